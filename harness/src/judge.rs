@@ -1,17 +1,18 @@
 //! From a history to a verdict: runs the checkers within their budget and composes the results.
 //! Needs no cluster, so that a stored run can be judged again, by a later version, elsewhere.
 
-use std::collections::HashSet;
-use std::time::{Duration, Instant};
+mod checking;
+mod explanation;
+
+use std::time::Duration;
 
 use checkers::evidence::Finding;
-use checkers::linearizability::{Symptom, possible_answers, register_symptoms, smallest};
-use checkers::{Budget, Checker, Evidence, History, Judgement, Value, Verdict, check_guarded};
+use checkers::{Checker, Evidence, History, Judgement};
 use results::compose::{Trouble, compose};
 use results::coverage::{Coverage, Demands};
-use results::headline::{Headline, NOT_LINEARIZABLE, SYMPTOMS};
+use results::headline::Headline;
 use results::nemesis::{NemesisLog, Outcome};
-use results::run_results::{CheckerResult, CheckerResults, Recovery, RunFindings, RunResults, SmallestPart};
+use results::run_results::{CheckerResult, Recovery, RunFindings, RunResults};
 use results::stats::Stats;
 use serde_json::Value as Json;
 
@@ -21,11 +22,6 @@ const SERVERS: &str = "servers";
 const REPLICAS: &str = "replicas";
 /// The name under which it is filed that a run did not do all that a run does.
 const RUN: &str = "run";
-
-/// Longest time to look for a smaller violation in one that was found.
-const SMALLEST_LIMIT: Duration = Duration::from_secs(10);
-/// How many steps a checker may take for each part that it is asked about.
-const SMALLEST_STEPS: u64 = 2_000_000;
 
 /// Everything that a judgement is made of.
 pub struct Case<'a> {
@@ -57,42 +53,9 @@ pub struct Judged {
 
 /// Judges.
 pub fn judge(case: Case<'_>) -> Judged {
-    let began = Instant::now();
-    let limit = case.limit;
-    let stop = move || {
-        (began.elapsed() >= limit)
-            .then(|| format!("the checkers' time limit of {} s is over", limit.as_secs()))
-    };
-    let threads = std::thread::available_parallelism().map_or(1, usize::from);
-    let budget = Budget { threads, stop: Some(&stop), ..Budget::default() };
-
     let log = NemesisLog::of(case.history);
     let is_over = log.phases.iter().any(|phase| phase.name == "done");
-    let mut answers = CheckerResults::default();
-    let mut counterexample = None;
-    for checker in &case.checkers {
-        let began = Instant::now();
-        let mut judgement = check_guarded(checker.as_ref(), case.history, &budget);
-        if case.is_run && checker.needs_the_end() && judgement.verdict == Verdict::Invalid && !is_over {
-            let reason = format!(
-                "the run did not come to its end, until when it may come right: {}",
-                judgement.reason
-            );
-            judgement = Judgement::unknown("none", reason);
-        }
-        let took = began.elapsed();
-        let is_about_order = judgement.verdict == Verdict::Invalid && is_about_order(&judgement);
-        if is_about_order {
-            judgement = with_symptoms(judgement, checker.as_ref(), case.history, &stop);
-        }
-        let mut result = CheckerResult::new(judgement, took);
-        if is_about_order {
-            let (part, history) = explain(&result, checker.as_ref(), case.history, &stop).unzip();
-            result.smallest = part;
-            counterexample = counterexample.or(history);
-        }
-        answers.0.push((checker.name().to_owned(), result));
-    }
+    let (mut answers, counterexample) = checking::run_checkers(&case, is_over);
     if let Some(judgement) = judge_replicas(case.history, &log) {
         answers.0.push((REPLICAS.to_owned(), CheckerResult::new(judgement, Duration::ZERO)));
     }
@@ -117,98 +80,6 @@ pub fn judge(case: Case<'_>) -> Judged {
         plan: case.plan,
     });
     Judged { results, counterexample }
-}
-
-/// With what the violation looks like in front of the proof, where that can be told: names, and an example of each.
-fn with_symptoms(
-    judgement: Judgement,
-    checker: &dyn Checker,
-    history: &History,
-    stop: &(dyn Fn() -> Option<String> + Sync),
-) -> Judgement {
-    // Other objects have operations of the same names.
-    let model = judgement.details.get("model").and_then(Value::as_str).unwrap_or_default();
-    if !["register", "cas-register"].contains(&model.trim_start_matches("per-key-")) {
-        return judgement;
-    }
-    let keyed = judgement.evidence.iter().any(|evidence| match evidence {
-        Evidence::Linearizability(evidence) => evidence.key.is_some(),
-        Evidence::Finding(finding) => finding.key.is_some(),
-        _ => false,
-    });
-    let mut symptoms = register_symptoms(history, keyed);
-    if let Some(first) = symptoms.first_mut() {
-        expect(first, checker, history, stop);
-    }
-    let mut names: Vec<&str> = symptoms.iter().map(|symptom| symptom.name).collect();
-    // What is wrong elsewhere has no name, and must not hide behind those that have one.
-    let named: HashSet<&Value> = symptoms.iter().flat_map(|symptom| &symptom.registers).collect();
-    let refuted = judgement.details.get("objects_invalid").and_then(Value::as_int).unwrap_or(1);
-    if (named.len() as i64) < refuted {
-        names.push(NOT_LINEARIZABLE);
-    }
-    let Judgement { verdict, algorithm, reason, evidence, details } = judgement;
-    let reason = symptoms.first().map_or(reason, |symptom| symptom.example.sentence.clone());
-    let examples = symptoms.into_iter().map(|symptom| Evidence::Finding(symptom.example));
-    let evidence = examples.chain(evidence).collect();
-    Judgement { verdict, algorithm, reason, evidence, details }.with(SYMPTOMS, names)
-}
-
-/// Adds to the example of a symptom what the read could have found instead.
-fn expect(
-    symptom: &mut Symptom,
-    checker: &dyn Checker,
-    history: &History,
-    stop: &(dyn Fn() -> Option<String> + Sync),
-) {
-    let Some(read) = symptom.read else { return };
-    let budget = Budget { max_steps: SMALLEST_STEPS, stop: Some(stop), ..Budget::default() };
-    let key = symptom.example.key.clone();
-    let possible = possible_answers(history, checker, read, key.as_ref(), &symptom.candidates, &budget);
-    let words: Vec<String> = possible.iter().map(Value::to_string).collect();
-    let Some((last, others)) = words.split_last() else { return };
-    let words = if others.is_empty() { last.clone() } else { format!("{} or {last}", others.join(", ")) };
-    let words = if symptom.more_candidates > 0 { format!("{words}, for example") } else { words };
-    symptom.example.steps.push(format!("it could have found {words}"));
-    symptom.example.expected = Some(words);
-}
-
-/// The least that a person has to look at, as operations and as a history of its own.
-fn explain(
-    result: &CheckerResult,
-    checker: &dyn Checker,
-    history: &History,
-    stop: &(dyn Fn() -> Option<String> + Sync),
-) -> Option<(SmallestPart, History)> {
-    let began = Instant::now();
-    let stop =
-        || stop().or_else(|| (began.elapsed() >= SMALLEST_LIMIT).then(|| "it took too long".to_owned()));
-    let budget = Budget { max_steps: SMALLEST_STEPS, stop: Some(&stop), ..Budget::default() };
-    let evidence = result.evidence.first()?;
-    let found = smallest(history, checker, evidence, &budget)?;
-    let keyed = match evidence {
-        Evidence::Linearizability(evidence) => evidence.key.is_some(),
-        Evidence::Finding(finding) => finding.key.is_some(),
-        _ => false,
-    };
-    let operations = found.quoted(history, keyed);
-    let shown = operations.iter().filter(|operation| found.open.contains(&operation.call)).count();
-    let part = SmallestPart {
-        needed: found.needed.clone(),
-        open_writes: found.open.len() - shown,
-        minimal: found.minimal,
-        operations,
-    };
-    Some((part, found.history))
-}
-
-/// Whether the evidence is about linearizability, which says that something is wrong but not what.
-fn is_about_order(judgement: &Judgement) -> bool {
-    judgement.evidence.iter().any(|evidence| match evidence {
-        Evidence::Linearizability(_) => true,
-        Evidence::Finding(finding) => finding.problem == "not-linearizable",
-        _ => false,
-    })
 }
 
 /// What a run of ours lacks for its history to show that a promise was kept; `None` if nothing.
@@ -300,8 +171,8 @@ fn recovery(log: &NemesisLog) -> Recovery {
 
 #[cfg(test)]
 mod tests {
-    use checkers::SetFull;
     use checkers::jsonl::{self, TornTail};
+    use checkers::{SetFull, Verdict};
 
     use super::*;
 

@@ -1,0 +1,106 @@
+//! Explains a violation of linearizability: its symptoms and its smallest counterexample.
+
+use std::collections::HashSet;
+use std::time::{Duration, Instant};
+
+use checkers::linearizability::{Symptom, possible_answers, register_symptoms, smallest};
+use checkers::{Budget, Checker, Evidence, History, Judgement, Value};
+use results::headline::{NOT_LINEARIZABLE, SYMPTOMS};
+use results::run_results::{CheckerResult, SmallestPart};
+
+/// Longest time to look for a smaller violation in one that was found.
+const SMALLEST_LIMIT: Duration = Duration::from_secs(10);
+/// How many steps a checker may take for each part that it is asked about.
+const SMALLEST_STEPS: u64 = 2_000_000;
+
+/// With what the violation looks like in front of the proof, where that can be told: names, and an example of each.
+pub(super) fn with_symptoms(
+    judgement: Judgement,
+    checker: &dyn Checker,
+    history: &History,
+    stop: &(dyn Fn() -> Option<String> + Sync),
+) -> Judgement {
+    // Other objects have operations of the same names.
+    let model = judgement.details.get("model").and_then(Value::as_str).unwrap_or_default();
+    if !["register", "cas-register"].contains(&model.trim_start_matches("per-key-")) {
+        return judgement;
+    }
+    let keyed = judgement.evidence.iter().any(|evidence| match evidence {
+        Evidence::Linearizability(evidence) => evidence.key.is_some(),
+        Evidence::Finding(finding) => finding.key.is_some(),
+        _ => false,
+    });
+    let mut symptoms = register_symptoms(history, keyed);
+    if let Some(first) = symptoms.first_mut() {
+        expect(first, checker, history, stop);
+    }
+    let mut names: Vec<&str> = symptoms.iter().map(|symptom| symptom.name).collect();
+    // What is wrong elsewhere has no name, and must not hide behind those that have one.
+    let named: HashSet<&Value> = symptoms.iter().flat_map(|symptom| &symptom.registers).collect();
+    let refuted = judgement.details.get("objects_invalid").and_then(Value::as_int).unwrap_or(1);
+    if (named.len() as i64) < refuted {
+        names.push(NOT_LINEARIZABLE);
+    }
+    let Judgement { verdict, algorithm, reason, evidence, details } = judgement;
+    let reason = symptoms.first().map_or(reason, |symptom| symptom.example.sentence.clone());
+    let examples = symptoms.into_iter().map(|symptom| Evidence::Finding(symptom.example));
+    let evidence = examples.chain(evidence).collect();
+    Judgement { verdict, algorithm, reason, evidence, details }.with(SYMPTOMS, names)
+}
+
+/// Adds to the example of a symptom what the read could have found instead.
+fn expect(
+    symptom: &mut Symptom,
+    checker: &dyn Checker,
+    history: &History,
+    stop: &(dyn Fn() -> Option<String> + Sync),
+) {
+    let Some(read) = symptom.read else { return };
+    let budget = Budget { max_steps: SMALLEST_STEPS, stop: Some(stop), ..Budget::default() };
+    let key = symptom.example.key.clone();
+    let possible = possible_answers(history, checker, read, key.as_ref(), &symptom.candidates, &budget);
+    let words: Vec<String> = possible.iter().map(Value::to_string).collect();
+    let Some((last, others)) = words.split_last() else { return };
+    let words = if others.is_empty() { last.clone() } else { format!("{} or {last}", others.join(", ")) };
+    let words = if symptom.more_candidates > 0 { format!("{words}, for example") } else { words };
+    symptom.example.steps.push(format!("it could have found {words}"));
+    symptom.example.expected = Some(words);
+}
+
+/// The least that a person has to look at, as operations and as a history of its own.
+pub(super) fn explain(
+    result: &CheckerResult,
+    checker: &dyn Checker,
+    history: &History,
+    stop: &(dyn Fn() -> Option<String> + Sync),
+) -> Option<(SmallestPart, History)> {
+    let began = Instant::now();
+    let stop =
+        || stop().or_else(|| (began.elapsed() >= SMALLEST_LIMIT).then(|| "it took too long".to_owned()));
+    let budget = Budget { max_steps: SMALLEST_STEPS, stop: Some(&stop), ..Budget::default() };
+    let evidence = result.evidence.first()?;
+    let found = smallest(history, checker, evidence, &budget)?;
+    let keyed = match evidence {
+        Evidence::Linearizability(evidence) => evidence.key.is_some(),
+        Evidence::Finding(finding) => finding.key.is_some(),
+        _ => false,
+    };
+    let operations = found.quoted(history, keyed);
+    let shown = operations.iter().filter(|operation| found.open.contains(&operation.call)).count();
+    let part = SmallestPart {
+        needed: found.needed.clone(),
+        open_writes: found.open.len() - shown,
+        minimal: found.minimal,
+        operations,
+    };
+    Some((part, found.history))
+}
+
+/// Whether the evidence is about linearizability, which says that something is wrong but not what.
+pub(super) fn is_about_order(judgement: &Judgement) -> bool {
+    judgement.evidence.iter().any(|evidence| match evidence {
+        Evidence::Linearizability(_) => true,
+        Evidence::Finding(finding) => finding.problem == "not-linearizable",
+        _ => false,
+    })
+}
