@@ -2,8 +2,10 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use crate::answers::Mismatch;
 use crate::history::{History, Operation};
 use crate::model::DecodeError;
+use crate::tape::ValueRef;
 use crate::verdict::Judgement;
 
 /// Judges one promise from a history alone.
@@ -18,6 +20,16 @@ pub trait Checker: Send + Sync {
     /// The first event that it does not understand.
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         let _ = history;
+        Ok(())
+    }
+
+    /// Whether `answer`, the value of an `ok`, can belong to an invocation of `f` with the value `request`. This does
+    /// not ask whether the system was right to give it. See [`answers`](crate::answers).
+    ///
+    /// # Errors
+    /// The answer is about another key, value or step, or has the wrong shape.
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        let _ = (f, request, answer);
         Ok(())
     }
 

@@ -13,6 +13,7 @@
 //! | [`jsonl`] | the `history.jsonl` format |
 //! | [`formats`] | other people's histories, read and written |
 //! | [`checker`] | the trait, and what bounds a check |
+//! | [`answers`] | whether an answer belongs to its request |
 //! | [`verdict`], [`evidence`] | what a checker answers |
 //! | [`model`], [`models`] | what a register should do |
 //! | [`linearizability`] | whether there is an order that explains everything |
@@ -33,6 +34,7 @@
 //! # Ok::<(), checkers::jsonl::ReadError>(())
 //! ```
 
+pub mod answers;
 pub mod availability;
 pub mod checker;
 pub mod event;

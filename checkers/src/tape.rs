@@ -126,6 +126,29 @@ impl<'t> ValueRef<'t> {
         std::str::from_utf8(text).ok()
     }
 
+    /// The bytes of a text of at most 255 bytes.
+    #[inline]
+    pub(crate) fn as_short_text(self) -> Option<&'t [u8]> {
+        match self.0 {
+            [STR, _, text @ ..] => Some(text),
+            _ => None,
+        }
+    }
+
+    /// A quick test that this equals `other`, or that both are short triples which differ only where `other` ends
+    /// with nil.
+    #[inline]
+    pub(crate) fn fills(self, other: ValueRef<'_>) -> bool {
+        if let ([LIST, _, 3, filled @ ..], [LIST, _, 3, head @ .., NIL]) = (self.0, other.0) {
+            // A last byte of zero may also be the end of a number.
+            let first = length(head);
+            if first + length(&head[first..]) == head.len() {
+                return filled.starts_with(head);
+            }
+        }
+        self.0 == other.0
+    }
+
     /// The truth value, if this is one.
     pub fn as_bool(self) -> Option<bool> {
         match self.0[0] {

@@ -10,10 +10,12 @@ use super::rounds::{Searched, Stopping, map, solve_all};
 use super::search::Limits;
 use super::solve::{Answer, SEARCH};
 use super::special::{Special, register};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::hash::FastHash;
 use crate::history::{Fate, History, Operation};
 use crate::model::{Call, Calls, DecodeError, Decoded, Model, Recorded};
+use crate::tape::ValueRef;
 use crate::value::Value;
 use crate::verdict::Judgement;
 
@@ -133,6 +135,10 @@ impl<M: Model> Checker for Linearizability<M> {
     fn knows_processes(&self) -> bool {
         // A lock belongs to whoever took it.
         ["mutex", "lock"].iter().any(|word| self.model.name().contains(word))
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        crate::answers::by_model(&self.model, f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

@@ -109,6 +109,9 @@ impl Model for FencedLock {
                         ))
                     })?),
                 };
+                if named.is_some() && operation.result.is_some_and(|token| token.as_int().is_some()) {
+                    super::register::repeats_argument(operation)?;
+                }
                 let output = shape::is_ok(operation).then_some(FencedLockOutput::Done);
                 let input = FencedLockInput::Release(named);
                 if operation.fate == Fate::Fail { None } else { decoded(input, output) }

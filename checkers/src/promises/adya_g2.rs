@@ -6,9 +6,11 @@
 
 use super::findings::{Findings, shorten, valid_unless};
 use super::shape::{NONE, Numbering, Pace, Undecided, judged, misshapen, only};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::history::{Fate, History};
 use crate::model::DecodeError;
+use crate::tape::ValueRef;
 use crate::verdict::Judgement;
 
 const ALGORITHM: &str = "adya-g2";
@@ -30,7 +32,11 @@ impl Checker for AdyaG2 {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "a table of guarded rows", &["insert"])
+        only(self, history, "a table of guarded rows", &["insert"])
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        crate::answers::repeated(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

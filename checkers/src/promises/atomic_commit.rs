@@ -23,6 +23,7 @@ use std::collections::HashMap;
 
 use super::findings::{Findings, shorten, valid_unless};
 use super::shape::{Numbering, Pace, Undecided, field, judged, misshapen, only, word};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::hash::FastHash;
 use crate::history::{Fate, History};
@@ -57,7 +58,11 @@ impl Checker for AtomicCommit {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "a commit protocol", &["commit", "vote", "outcome"])
+        only(self, history, "a commit protocol", &["commit", "vote", "outcome"])
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::atomic_commit(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

@@ -26,6 +26,7 @@ use std::collections::HashMap;
 
 use super::findings::{Findings, valid_unless};
 use super::shape::{Key, Pace, Undecided, entries, field, judged, misshapen, only};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::hash::FastHash;
 use crate::history::{Fate, History};
@@ -63,7 +64,11 @@ impl Checker for Bank {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "a bank", &["read", "transfer"])
+        only(self, history, "a bank", &["read", "transfer"])
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::bank(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

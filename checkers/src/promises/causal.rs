@@ -18,11 +18,13 @@ use std::collections::HashSet;
 
 use super::findings::{Findings, shorten, valid_unless};
 use super::shape::{Undecided, judged, misshapen, only, timed};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::event::EventRef;
 use crate::hash::FastHash;
 use crate::history::{Fate, History};
 use crate::model::DecodeError;
+use crate::tape::ValueRef;
 use crate::value::Value;
 use crate::verdict::Judgement;
 
@@ -38,7 +40,11 @@ impl Checker for Causal {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "a causal register", &["read-init", "read", "write"])
+        only(self, history, "a causal register", &["read-init", "read", "write"])
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::causal(f, request, answer)
     }
 
     fn check(&self, history: &History, _: &Budget<'_>) -> Judgement {

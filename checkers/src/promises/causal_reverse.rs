@@ -21,10 +21,12 @@ use std::collections::HashSet;
 
 use super::findings::{Findings, shorten, valid_unless};
 use super::shape::{NONE, Numbering, Pace, Undecided, elements, judged, only, timed};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::hash::FastHash;
 use crate::history::{Fate, History};
 use crate::model::DecodeError;
+use crate::tape::ValueRef;
 use crate::verdict::Judgement;
 
 /// Judges the order in which writes become visible.
@@ -64,7 +66,11 @@ impl Checker for CausalReverse {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "a table of comments", &["write", "read"])
+        only(self, history, "a table of comments", &["write", "read"])
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::collection(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker, check_guarded};
 use crate::history::History;
 use crate::model::DecodeError;
+use crate::tape::ValueRef;
 use crate::value::to_value;
 use crate::verdict::{Judgement, Verdict};
 
@@ -62,6 +64,10 @@ impl Checker for Composition {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         self.parts.iter().try_for_each(|(_, checker)| checker.understands(history))
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        self.parts.iter().try_for_each(|(_, checker)| checker.compare_answer(f, request, answer))
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

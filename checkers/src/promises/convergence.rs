@@ -16,9 +16,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::findings::{Findings, shorten, valid_unless};
-use super::shape::{Pace, Undecided, field, judged, timed};
+use super::shape::{Pace, Undecided, answered_as_asked, field, judged, timed};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::history::{Fate, History};
+use crate::model::DecodeError;
 use crate::tape::ValueRef;
 use crate::verdict::Judgement;
 
@@ -36,6 +38,14 @@ pub struct Convergence {
 impl Checker for Convergence {
     fn name(&self) -> &str {
         "convergence"
+    }
+
+    fn understands(&self, history: &History) -> Result<(), DecodeError> {
+        history.operations().try_for_each(|operation| answered_as_asked(self, history, &operation))
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::register(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {
@@ -59,6 +69,7 @@ impl Convergence {
             {
                 continue;
             }
+            answered_as_asked(self, history, &operation)?;
             updates += 1;
             unanswered += usize::from(operation.fate() == Fate::Info);
             quiet_from = quiet_from.max(operation.ret().unwrap_or(operation.call));

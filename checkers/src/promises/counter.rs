@@ -14,11 +14,13 @@ use std::collections::HashMap;
 
 use super::findings::{Findings, valid_unless};
 use super::shape::{Pace, Undecided, judged, misshapen, only, timed};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::event::EventType;
 use crate::hash::FastHash;
 use crate::history::{Fate, History};
 use crate::model::DecodeError;
+use crate::tape::ValueRef;
 use crate::verdict::Judgement;
 
 const ALGORITHM: &str = "counter";
@@ -49,7 +51,11 @@ impl Checker for Counter {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "a counter", &["add", "increment", "decrement", "read"])
+        only(self, history, "a counter", &["add", "increment", "decrement", "read"])
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::counter(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

@@ -13,6 +13,7 @@
 
 use super::findings::{Findings, shorten, valid_unless};
 use super::shape::{Numbering, Pace, Undecided, judged, only, timed};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::history::{Fate, History};
 use crate::model::DecodeError;
@@ -38,7 +39,11 @@ impl Checker for Durability {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "a durable register", &["write", "read", "final-read"])
+        only(self, history, "a durable register", &["write", "read", "final-read"])
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::register(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

@@ -191,7 +191,7 @@ fn has(item: ValueRef<'_>, wanted: ValueRef<'_>) -> bool {
 }
 
 /// The first characters of a value, for messages.
-pub(super) fn shorten(value: &ValueRef<'_>) -> String {
+pub(crate) fn shorten(value: &ValueRef<'_>) -> String {
     const MAX_CHARS: usize = 80;
     // Converting a whole read only to cut it would make one message cost as much as a check.
     if value.as_bytes().len() > 64 * MAX_CHARS {

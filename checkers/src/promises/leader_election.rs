@@ -17,6 +17,7 @@ use std::collections::HashMap;
 
 use super::findings::{Findings, shorten, valid_unless};
 use super::shape::{Pace, Undecided, field, judged, misshapen, only, timed};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::event::EventType;
 use crate::hash::FastHash;
@@ -40,7 +41,11 @@ impl Checker for LeaderElection {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "an election", &["leader", "status"])
+        only(self, history, "an election", &["leader", "status"])
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::election(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

@@ -19,10 +19,12 @@
 use super::findings::{Findings, valid_unless};
 use super::lock_safety::{FUNCTIONS, lease_ns};
 use super::shape::{Pace, Undecided, judged, only, timed};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::event::{EventRef, EventType};
 use crate::history::History;
 use crate::model::DecodeError;
+use crate::tape::ValueRef;
 use crate::verdict::Judgement;
 
 const ALGORITHM: &str = "lock-progress";
@@ -49,11 +51,15 @@ impl Checker for LockProgress {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "a lock", FUNCTIONS)
+        only(self, history, "a lock", FUNCTIONS)
     }
 
     fn needs_the_end(&self) -> bool {
         true
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::lock(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

@@ -31,6 +31,7 @@ use std::collections::HashMap;
 
 use super::findings::{Findings, valid_unless};
 use super::shape::{Pace, Undecided, field, judged, misshapen, only, timed};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::event::{EventType, Process};
 use crate::hash::FastHash;
@@ -90,7 +91,11 @@ impl Checker for LockSafety {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "a lock", FUNCTIONS)
+        only(self, history, "a lock", FUNCTIONS)
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::lock(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

@@ -17,6 +17,7 @@ use super::findings::{Findings, shorten, valid_unless};
 use super::lock_progress::is_held;
 use super::lock_safety::FUNCTIONS;
 use super::shape::{Pace, Undecided, judged, misshapen, only, timed};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::event::{EventType, Process};
 use crate::hash::FastHash;
@@ -83,7 +84,11 @@ impl Checker for LockWaits {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "several locks", FUNCTIONS)
+        only(self, history, "several locks", FUNCTIONS)
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::locks(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

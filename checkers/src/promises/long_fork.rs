@@ -22,7 +22,8 @@
 use std::collections::HashMap;
 
 use super::findings::{Findings, shorten, valid_unless};
-use super::shape::{NONE, Numbering, Pace, Undecided, judged, refuse, word};
+use super::shape::{NONE, Numbering, Pace, Undecided, answered_as_asked, judged, refuse, word};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::hash::FastHash;
 use crate::history::{Fate, History, Operation};
@@ -52,7 +53,13 @@ impl Checker for LongFork {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         let mut operations = history.operations().filter(|operation| operation.fate() != Fate::Fail);
-        operations.try_for_each(|operation| parse(history, &operation).map(|_| ()))
+        operations.try_for_each(|operation| {
+            parse(history, &operation).and_then(|_| answered_as_asked(self, history, &operation))
+        })
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::long_fork(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {
@@ -117,6 +124,7 @@ impl LongFork {
                 Err(_) if fate == Fate::Fail => continue,
                 Err(error) => return Err(error.into()),
             };
+            answered_as_asked(self, history, &operation)?;
             match txn {
                 Txn::Write(key, value) => {
                     pace.did(1)?;

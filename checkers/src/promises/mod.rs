@@ -32,6 +32,7 @@
 //! | writes, watchers of them | [`Watch`] `watch` | etcd's watch guarantees; Jepsen's etcd `watch` |
 
 mod adya_g2;
+mod answers;
 mod atomic_commit;
 mod bank;
 mod causal;
@@ -66,6 +67,7 @@ pub use compose::Composition;
 pub use convergence::Convergence;
 pub use counter::Counter;
 pub use durability::Durability;
+pub(crate) use findings::shorten;
 pub use kafka::{Kafka, Subscription};
 pub use leader_election::LeaderElection;
 pub use lock_progress::LockProgress;

@@ -22,6 +22,7 @@ use std::collections::HashMap;
 
 use super::findings::{Findings, shorten, valid_unless};
 use super::shape::{NONE, Numbering, Pace, Undecided, elements, field, judged, misshapen, only, timed};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::hash::FastHash;
 use crate::history::{Fate, History};
@@ -50,7 +51,11 @@ impl Checker for Monotonic {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "a table of rising values", &["add", "read"])
+        only(self, history, "a table of rising values", &["add", "read"])
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::monotonic(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

@@ -3,8 +3,10 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use super::answers::without_key;
 use super::findings::shorten;
 use super::shape::{Numbering, Pace, Undecided, judged, refuse};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker, check_guarded};
 use crate::event::EventRef;
 use crate::history::{EventHead, Fate, History, HistoryBuilder, Rules};
@@ -41,9 +43,6 @@ impl PerKey {
     }
 }
 
-/// Functions whose answer is what there is: where it names no key, nobody knows what they were told.
-const LOOKS: [&str; 4] = ["read", "read-init", "final-read", "dequeue"];
-
 /// Which events belong to which key.
 struct Split<'h> {
     keys: Numbering<'h>,
@@ -73,14 +72,9 @@ fn split<'h>(history: &'h History, budget: &Budget<'_>) -> Result<Split<'h>, Und
         let number = keys.number(key) as u32;
         owners.push((operation.call as u32, number));
         if let Some((at, completion)) = operation.completion.filter(|(at, _)| *at != operation.call) {
-            let answer = completion.value;
-            let same = answer.as_pair().is_some_and(|(other, _)| other == key)
-                || answer.is_nil() && !LOOKS.contains(&operation.invocation.f.as_str());
-            if operation.fate() == Fate::Ok && !same {
-                let (f, key) = (operation.invocation.f, shorten(&key));
-                let shown = shorten(&answer);
-                let problem = format!("`{f}` of the key {key} must answer [{key}, value], not {shown}");
-                return Err(refuse(history, at, problem).into());
+            if operation.fate() == Fate::Ok {
+                without_key(completion.f, key, completion.value)
+                    .map_err(|mismatch| mismatch.at(history.origin(at)))?;
             }
             owners.push((at as u32, number));
         }
@@ -158,6 +152,11 @@ impl Checker for PerKey {
             Err(Undecided::Stopped(_)) => return Ok(()),
         };
         (0..parts.keys.len()).try_for_each(|number| self.inner.understands(&part(history, &parts, number)?))
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        let Some((key, request)) = request.as_pair() else { return Ok(()) };
+        self.inner.compare_answer(f, request, without_key(f, key, answer)?)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

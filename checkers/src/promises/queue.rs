@@ -22,6 +22,7 @@
 
 use super::findings::{Findings, MAX_TOLD, shorten, valid_unless};
 use super::shape::{NONE, Numbering, Pace, Undecided, elements, judged, only, timed};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::history::{Fate, History};
 use crate::model::DecodeError;
@@ -236,7 +237,11 @@ impl Checker for Queue {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "a queue", FUNCTIONS)
+        only(self, history, "a queue", FUNCTIONS)
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::collection(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {
@@ -262,7 +267,11 @@ impl Checker for TotalQueue {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "a queue", FUNCTIONS)
+        only(self, history, "a queue", FUNCTIONS)
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::collection(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

@@ -7,9 +7,11 @@
 
 use super::findings::{Findings, shorten, valid_unless};
 use super::shape::{Pace, Undecided, judged, misshapen, only};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::history::{Fate, History};
 use crate::model::DecodeError;
+use crate::tape::ValueRef;
 use crate::verdict::Judgement;
 
 const ALGORITHM: &str = "sequential-writes";
@@ -24,7 +26,11 @@ impl Checker for SequentialWrites {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "a table of rows in sequence", &["write", "read"])
+        only(self, history, "a table of rows in sequence", &["write", "read"])
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::sequential_writes(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

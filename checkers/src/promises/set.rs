@@ -18,9 +18,11 @@
 
 use super::findings::{Findings, shorten, valid_unless};
 use super::shape::{NONE, Numbering, Pace, Undecided, elements, judged, only, timed};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::history::{Fate, History};
 use crate::model::DecodeError;
+use crate::tape::ValueRef;
 use crate::verdict::Judgement;
 
 const ALGORITHM: &str = "set";
@@ -51,7 +53,11 @@ impl Checker for Set {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "a set", &["add", "read"])
+        only(self, history, "a set", &["add", "read"])
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::collection(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

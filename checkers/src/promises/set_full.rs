@@ -30,6 +30,8 @@
 
 use std::collections::HashMap;
 
+use super::shape::answered_as_asked;
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::evidence::{Evidence, QuotedOperation, SetElementEvidence, time_between};
 use crate::hash::FastHash;
@@ -216,7 +218,9 @@ impl Checker for SetFull {
             operation.fate() != Fate::Fail && !matches!(operation.invocation.f.as_str(), "add" | "read")
         };
         match history.operations().find(foreign) {
-            None => Ok(()),
+            None => {
+                history.operations().try_for_each(|operation| answered_as_asked(self, history, &operation))
+            }
             Some(operation) => Err(DecodeError {
                 position: history.origin(operation.call),
                 problem: format!(
@@ -225,6 +229,10 @@ impl Checker for SetFull {
                 ),
             }),
         }
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::collection(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {
@@ -262,6 +270,8 @@ fn survey(history: &History, linearizable: bool, budget: &Budget<'_>) -> Result<
         match (operation.invocation.f.as_str(), operation.fate()) {
             (_, Fate::Fail) | ("read", _) => {}
             ("add", fate) => {
+                answered_as_asked(&SetFull::default(), history, &operation)
+                    .map_err(|error| error.to_string())?;
                 let index = elements.index(operation.invocation.value);
                 let element = &mut elements.all[index];
                 element.attempt = element.attempt.min(operation.call as u32);

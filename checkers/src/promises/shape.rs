@@ -3,9 +3,10 @@
 use std::collections::HashMap;
 
 use super::findings::shorten;
-use crate::checker::Budget;
+use crate::checker::{Budget, Checker};
+use crate::event::EventType;
 use crate::hash::FastHash;
-use crate::history::{Fate, History, Operation};
+use crate::history::{History, Operation};
 use crate::model::DecodeError;
 use crate::tape::{Items, ValueRef};
 use crate::verdict::Judgement;
@@ -48,23 +49,58 @@ pub(super) fn misshapen(history: &History, position: usize, needed: &str) -> Dec
     refuse(history, position, format!("`{}` needs {needed}, not {shown}", event.f))
 }
 
-/// Whether every operation that may have happened is one of `functions`.
-pub(super) fn only(history: &History, object: &str, functions: &[&str]) -> Result<(), DecodeError> {
-    let known: Vec<u16> = functions.iter().filter_map(|f| history.f_number(f)).collect();
-    let foreign = |operation: &Operation<'_>| {
-        !known.contains(&operation.invocation.f_number) && operation.fate() != Fate::Fail
-    };
-    match history.operations().find(foreign) {
-        None => Ok(()),
-        Some(operation) => {
+/// Whether every operation that may have happened is one of `functions`, and every `ok` fits its request.
+pub(super) fn only(
+    checker: &impl Checker,
+    history: &History,
+    object: &str,
+    functions: &[&str],
+) -> Result<(), DecodeError> {
+    let known: Vec<(u16, &str)> = functions.iter().filter_map(|f| Some((history.f_number(f)?, *f))).collect();
+    for call in 0..history.len() {
+        let request = history.brief(call);
+        let ret = match request.event_type {
+            _ if request.process.is_nemesis() => continue,
+            EventType::Invoke => history.partner(call),
+            _ if history.completions_only() => Some(call),
+            _ => continue,
+        };
+        let answer = ret.map(|ret| (ret, history.brief(ret)));
+        if answer.is_some_and(|(_, answer)| answer.event_type == EventType::Fail) {
+            continue;
+        }
+        let Some((_, f)) = known.iter().find(|(number, _)| *number == request.f_number) else {
+            let f = history.event(call).f;
             let names: Vec<String> = functions.iter().map(|f| format!("`{f}`")).collect();
             let problem = format!(
-                "{object} has no `{}`, only {}; choose the checker that this history is for",
-                operation.invocation.f,
+                "{object} has no `{f}`, only {}; choose the checker that this history is for",
                 names.join(", ")
             );
-            Err(refuse(history, operation.call, problem))
+            return Err(refuse(history, call, problem));
+        };
+        if let Some((ret, answer)) = answer
+            && ret != call
+            && answer.event_type == EventType::Ok
+        {
+            let compared = checker.compare_answer(f, request.value, answer.value);
+            compared.map_err(|mismatch| mismatch.at(history.origin(ret)))?;
         }
+    }
+    Ok(())
+}
+
+/// Whether the operation's `ok`, if it has one, fits its request.
+#[inline]
+pub(super) fn answered_as_asked(
+    checker: &impl Checker,
+    history: &History,
+    operation: &Operation<'_>,
+) -> Result<(), DecodeError> {
+    match operation.completion {
+        Some((ret, answer)) if answer.event_type == EventType::Ok => checker
+            .compare_answer(answer.f, operation.invocation.value, answer.value)
+            .map_err(|mismatch| mismatch.at(history.origin(ret))),
+        _ => Ok(()),
     }
 }
 

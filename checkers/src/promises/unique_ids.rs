@@ -5,9 +5,11 @@
 
 use super::findings::{Findings, shorten, valid_unless};
 use super::shape::{Numbering, Pace, Undecided, judged, misshapen, only};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::history::{Fate, History};
 use crate::model::DecodeError;
+use crate::tape::ValueRef;
 use crate::verdict::Judgement;
 
 const ALGORITHM: &str = "unique-ids";
@@ -22,7 +24,11 @@ impl Checker for UniqueIds {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "a source of ids", &["generate"])
+        only(self, history, "a source of ids", &["generate"])
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::unique_ids(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

@@ -27,6 +27,7 @@ use std::collections::HashMap;
 
 use super::findings::{Findings, shorten, valid_unless};
 use super::shape::{Pace, Undecided, field, judged, misshapen, only, timed};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::event::Process;
 use crate::hash::FastHash;
@@ -60,7 +61,11 @@ impl Checker for Watch {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "a watched store", &["write", "watch"])
+        only(self, history, "a watched store", &["write", "watch"])
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::watch(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {
@@ -68,7 +73,7 @@ impl Checker for Watch {
     }
 }
 
-fn revision(value: ValueRef<'_>) -> Option<i64> {
+pub(super) fn revision(value: ValueRef<'_>) -> Option<i64> {
     let paired = || value.as_pair().and_then(|(revision, _)| revision.as_int());
     value.as_int().or_else(|| field(value, "revision")?.as_int()).or_else(paired)
 }

@@ -8,6 +8,7 @@ use super::search::{Found, search};
 use super::text::Text;
 use super::windows;
 use super::witness::{Tried, try_order};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::evidence::{Evidence, Finding};
 use crate::history::{Fate, History};
@@ -15,6 +16,7 @@ use crate::linearizability::special::{Special, register};
 use crate::linearizability::{Answer, check_operations};
 use crate::model::{Calls, DecodeError, Model};
 use crate::models::{AnyModel, RegisterInput, RegisterOutput, Thing};
+use crate::tape::ValueRef;
 use crate::verdict::{Judgement, Verdict};
 
 const LINEARIZABLE: &str = "just-in-time linearization";
@@ -99,6 +101,10 @@ impl<M: Model> Checker for Sequential<M> {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         Entries::new(&self.model, history).map(|_| ())
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        crate::answers::by_model(&self.model, f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

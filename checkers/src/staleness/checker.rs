@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::atomicity::{Atomicity, atomicity};
 use super::register::{Read, Register, Unmeasured, position, stale_for};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::event::EventType;
 use crate::evidence::{Evidence, Finding};
@@ -13,6 +14,7 @@ use crate::hash::FastHash;
 use crate::history::{Fate, History};
 use crate::model::{Call, Calls, DecodeError, Model, Recorded};
 use crate::models::{PerKey, Register as RegisterModel};
+use crate::tape::ValueRef;
 use crate::value::Value;
 use crate::verdict::Judgement;
 
@@ -62,6 +64,13 @@ impl Checker for Staleness {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         registers(history).map(|_| ())
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        match request.as_pair() {
+            Some(_) => crate::answers::by_model(&PerKey::new(RegisterModel), f, request, answer),
+            None => crate::answers::by_model(&RegisterModel, f, request, answer),
+        }
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

@@ -7,6 +7,7 @@
 use std::ops::Range;
 
 use super::numbering::Numbering;
+use crate::answers::{self, Mismatch};
 use crate::event::{EventType, Process};
 use crate::history::{Fate, History};
 use crate::model::DecodeError;
@@ -108,6 +109,25 @@ pub enum Holds {
     Registers,
 }
 
+impl Holds {
+    /// Whether `answer` has the steps of `request`, and its reads return what such keys hold.
+    pub(super) fn compare_answer(
+        self,
+        f: &str,
+        request: ValueRef<'_>,
+        answer: ValueRef<'_>,
+    ) -> Result<(), Mismatch> {
+        answers::transaction(f, request, answer)?;
+        for mop in answer.as_list().into_iter().flatten() {
+            let parts = parts(mop).ok_or_else(|| not_a_mop(0, mop));
+            parts
+                .and_then(|(f, _, value)| step(self, Fate::Ok, 0, mop, f, value))
+                .map_err(|error| Mismatch::new(error.problem))?;
+        }
+        Ok(())
+    }
+}
+
 impl TxnHistory {
     /// The transactions of a history.
     ///
@@ -184,7 +204,14 @@ pub(super) fn not_a_mop(position: usize, mop: ValueRef<'_>) -> DecodeError {
 /// Function, key and value of a micro-operation; a read may leave the value out.
 pub(super) fn parts(mop: ValueRef<'_>) -> Option<(&str, ValueRef<'_>, ValueRef<'_>)> {
     if let Some((f, key, value)) = mop.as_triple() {
-        return Some((f.as_str()?, key, value));
+        // Comparing bytes is cheaper than validating them as text.
+        let f = match f.as_short_text() {
+            Some(b"r") => "r",
+            Some(b"w") => "w",
+            Some(b"append") => "append",
+            _ => f.as_str()?,
+        };
+        return Some((f, key, value));
     }
     let (f, key) = mop.as_pair()?;
     (f.as_str()? == "r").then_some(("r", key, ValueRef::NIL))
@@ -233,8 +260,10 @@ fn walk<'h>(history: &'h History, holds: Holds, taker: &mut impl Taker<'h>) -> R
         };
         let (position, value) = match completion {
             Some((at, event)) if fate == Fate::Ok => (at, event.value),
-            // An `info` that repeats nothing still did what was asked.
-            Some((at, event)) if fate == Fate::Info && !event.value.is_nil() => (at, event.value),
+            // An `info` that does not repeat the request may still have done what was asked.
+            Some((at, event)) if fate == Fate::Info && answers::same_steps(invocation.value, event.value) => {
+                (at, event.value)
+            }
             _ => (call, invocation.value),
         };
         let Some(mops) = value.as_list() else {
@@ -245,6 +274,9 @@ fn walk<'h>(history: &'h History, holds: Holds, taker: &mut impl Taker<'h>) -> R
                 return Err(not_a_mop(position, mop));
             };
             taker.step(key, step(holds, fate, position, mop, f, value)?);
+        }
+        if fate == Fate::Ok && !answers::same_steps(invocation.value, value) {
+            return Err(answers::other_steps(history.event(call).f, invocation.value, value).at(position));
         }
         let ret = completion.map_or(NONE, |(at, _)| at as u32);
         taker.end(call as u32, ret, invocation.process, fate);

@@ -10,6 +10,7 @@ use crate::event::Process;
 use crate::hash::FastHash;
 use crate::history::{Fate, History, Operation};
 use crate::model::DecodeError;
+use crate::promises::answers;
 use crate::tape::{ValueRef, ValueWriter};
 use crate::value::Value;
 
@@ -141,6 +142,9 @@ impl<'h> Operations<'h> {
         let invoked = operation.invocation.value;
         // An answer repeats the parts with results; one without parts says nothing new.
         let answered = operation.completion.filter(|(_, event)| event.value.as_list().is_some());
+        // Without an `ok`, parts that were not requested say nothing either.
+        let answered = answered
+            .filter(|(_, event)| fate == Fate::Ok || answers::kafka(event.f, invoked, event.value).is_ok());
         let (position, value) = answered.map_or((operation.call, invoked), |(at, event)| (at, event.value));
         let bad = || {
             misshapen(

@@ -36,9 +36,11 @@
 
 use super::findings::{Findings, MAX_TOLD, shorten, valid_unless};
 use super::shape::{Undecided, judged, only, timed};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::history::{Fate, History};
 use crate::model::DecodeError;
+use crate::tape::ValueRef;
 use crate::verdict::Judgement;
 
 mod cycles;
@@ -74,7 +76,11 @@ impl Checker for Kafka {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(history, "a log", FUNCTIONS)
+        only(self, history, "a log", FUNCTIONS)
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::kafka(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

@@ -18,6 +18,7 @@ use super::graph::{GraphBuilder, RW, RWP, WR, WRP, WW};
 use super::history::NONE;
 use super::judge::{Inferred, Promise, judge};
 use super::notes::{Notes, quoted};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::hash::FastHash;
 use crate::history::{Fate, History};
@@ -51,6 +52,11 @@ impl Checker for ClosedPredicate {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         Universe::new(history).map(|_| ())
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        // The answer to `init` says what the keys hold, which may differ from the request.
+        if f == "init" { Ok(()) } else { crate::answers::transaction(f, request, answer) }
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

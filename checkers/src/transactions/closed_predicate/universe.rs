@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use crate::answers;
 use crate::hash::FastHash;
 use crate::history::{Fate, History};
 use crate::model::DecodeError;
@@ -117,7 +118,10 @@ impl<'h> Universe<'h> {
             let mops = if is_initial {
                 universe.initial(position, txn, fate, value, operation.invocation.value)?
             } else {
-                universe.transaction(position, fate, value)?
+                let mops = universe.transaction(position, fate, value)?;
+                answers::transaction(operation.invocation.f, operation.invocation.value, value)
+                    .map_err(|mismatch| mismatch.at(position))?;
+                mops
             };
             universe.mops.push(mops);
             universe.txns.push(Txn {

@@ -10,6 +10,7 @@
 //! although the transaction had looked; from snapshot isolation on the rest of such a read, which is what
 //! others had appended, shows that an update was missed.
 
+use crate::answers;
 use crate::history::{Fate, History};
 use crate::model::DecodeError;
 use crate::tape::ValueRef;
@@ -84,7 +85,7 @@ impl<'h> Columns<'h> {
             let (position, value) = match operation.completion {
                 Some((at, event)) if fate == Fate::Ok => (at, event.value),
                 Some((at, event))
-                    if fate == Fate::Info && answers(event.value, operation.invocation.value) =>
+                    if fate == Fate::Info && answers::same_steps(operation.invocation.value, event.value) =>
                 {
                     (at, event.value)
                 }
@@ -101,6 +102,10 @@ impl<'h> Columns<'h> {
                     columns.last_append.push((NONE, NONE, 0));
                 }
                 columns.mop(position, txn, fate, number, (f, value, mop))?;
+            }
+            if fate == Fate::Ok {
+                answers::transaction(operation.invocation.f, operation.invocation.value, value)
+                    .map_err(|mismatch| mismatch.at(position))?;
             }
             let mops = first..columns.mops.len() as u32;
             let ret = operation.completion.map_or(NONE, |(at, _)| at as u32);
@@ -214,13 +219,5 @@ impl<'h> Columns<'h> {
     /// What became of a transaction.
     pub(super) fn fate(&self, txn: u32) -> Fate {
         self.txns[txn as usize].fate
-    }
-}
-
-/// Whether the value of an `info` repeats the transaction that was asked for.
-fn answers(value: ValueRef<'_>, asked: ValueRef<'_>) -> bool {
-    match (value.as_list(), asked.as_list()) {
-        (Some(value), Some(asked)) => value.len() == asked.len(),
-        _ => false,
     }
 }

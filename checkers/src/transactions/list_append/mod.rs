@@ -6,11 +6,14 @@
 //! (`duplicate-appends`) are anomalies, and not errors. What a transaction without an answer read counts only
 //! if somebody saw one of its appends: otherwise it may have been rolled back.
 
+use super::history::Holds;
 use super::judge::{Inferred, Promise, judge};
 use super::notes::Notes;
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::history::History;
 use crate::model::DecodeError;
+use crate::tape::ValueRef;
 use crate::verdict::Judgement;
 
 mod anomalies;
@@ -57,6 +60,10 @@ impl Checker for ListAppend {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         Columns::new(history).map(|_| ())
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        Holds::Lists.compare_answer(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

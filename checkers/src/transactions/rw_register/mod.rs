@@ -9,9 +9,11 @@
 use super::history::{Holds, TxnHistory};
 use super::judge::{Inferred, Promise, judge};
 use super::notes::Notes;
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::history::History;
 use crate::model::DecodeError;
+use crate::tape::ValueRef;
 use crate::verdict::Judgement;
 
 mod accesses;
@@ -48,6 +50,10 @@ impl Checker for RwRegister {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         TxnHistory::understands(history, Holds::Registers)
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        Holds::Registers.compare_answer(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

@@ -10,10 +10,12 @@ use super::meter::Meter;
 use super::serial::{Keeps, Kind};
 use super::words::Words;
 use super::{Decision, observers, saturated, serial, sessions, views};
+use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::evidence::Evidence;
 use crate::history::History;
 use crate::model::DecodeError;
+use crate::tape::ValueRef;
 use crate::verdict::Judgement;
 
 /// Whether a history of transactions keeps a [`Level`].
@@ -198,6 +200,10 @@ impl Checker for Isolation {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         TxnHistory::understands(history, self.holds)
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        self.holds.compare_answer(f, request, answer)
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

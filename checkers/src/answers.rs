@@ -1,0 +1,170 @@
+//! Whether an answer belongs to its request.
+//!
+//! If a client asks to write 1 and reports that it wrote 2, the history does not say what the system did. Such a
+//! history is never judged: [`Checker::understands`] refuses it, and [`Checker::check`] says `unknown`. A recorder
+//! can call [`compare`] on each answer and record a mismatch as `info`.
+
+use std::fmt;
+
+use crate::checker::Checker;
+use crate::event::Process;
+use crate::history::Fate;
+use crate::model::{DecodeError, Model, Recorded};
+use crate::promises::shorten;
+use crate::tape::{ValueRef, ValueWriter};
+use crate::value::Value;
+
+/// Why an answer does not belong to its request, in one sentence.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Mismatch(Box<str>);
+
+impl Mismatch {
+    /// A mismatch with this explanation.
+    pub fn new(sentence: impl Into<String>) -> Self {
+        Mismatch(sentence.into().into())
+    }
+
+    /// The answer breaks `rule`, which continues the words "an `ok` must".
+    #[cold]
+    pub(crate) fn breaks(rule: &str, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Self {
+        let (request, answer) = (shorten(&request), shorten(&answer));
+        Mismatch::new(format!(
+            "`{f}` was invoked with {request}, and its `ok` has {answer}; an `ok` must {rule}"
+        ))
+    }
+
+    /// The same as an error about the completion at `position`.
+    pub(crate) fn at(self, position: usize) -> DecodeError {
+        DecodeError { position, problem: self.0.into() }
+    }
+}
+
+impl fmt::Display for Mismatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+impl std::error::Error for Mismatch {}
+
+/// Compares the value of an `ok` with the value of its invocation, by the rules of all `checkers`.
+///
+/// ```
+/// use checkers::{Value, answers, registry};
+///
+/// let checkers = [registry::checker_by_name("set-full").unwrap()];
+/// assert!(answers::compare(&checkers, "add", &Value::Int(1), &Value::Int(1)).is_ok());
+/// assert!(answers::compare(&checkers, "add", &Value::Int(1), &Value::Int(2)).is_err());
+/// ```
+///
+/// # Errors
+/// The first mismatch that a checker finds.
+pub fn compare(
+    checkers: &[Box<dyn Checker>],
+    f: &str,
+    request: &Value,
+    answer: &Value,
+) -> Result<(), Mismatch> {
+    let mut tape = Vec::with_capacity(128);
+    let mut encode = |value| match ValueWriter::new(&mut tape).value(value) {
+        Ok(()) => Ok(tape.len()),
+        Err(error) => Err(Mismatch::new(format!("the value of `{f}` cannot be recorded: {error}"))),
+    };
+    let middle = encode(request)?;
+    encode(answer)?;
+    let (request, answer) = (ValueRef::new(&tape[..middle]), ValueRef::new(&tape[middle..]));
+    checkers.iter().try_for_each(|checker| checker.compare_answer(f, request, answer))
+}
+
+/// The answer repeats the request, or is null.
+#[inline]
+pub(crate) fn repeated(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+    if answer == request || answer.is_nil() {
+        return Ok(());
+    }
+    Err(Mismatch::breaks("repeat the value or have null", f, request, answer))
+}
+
+/// A model compares request and answer when it decodes them.
+pub(crate) fn by_model(
+    model: &impl Model,
+    f: &str,
+    request: ValueRef<'_>,
+    answer: ValueRef<'_>,
+) -> Result<(), Mismatch> {
+    let operation = Recorded {
+        call: 0,
+        completion: Some(1),
+        process: Process::NEMESIS,
+        f,
+        argument: request,
+        result: Some(answer),
+        fate: Fate::Ok,
+        key: None,
+    };
+    match model.decode(&operation) {
+        // There is no history yet, so the model's words about one would mislead.
+        Err(DecodeError { position: 1, problem }) => {
+            let problem = problem.trim_end_matches(" correct the history").trim_end_matches([',', ';']);
+            Err(Mismatch::new(problem.replacen(" at event 0,", ",", 1)))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The answer has the micro-operations of the request, in their order. It may fill in what was read, and values
+/// that the request left null. A request that is null as a whole names no steps: they were chosen while it ran.
+#[inline]
+pub(crate) fn transaction(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+    if same_steps(request, answer) { Ok(()) } else { Err(other_steps(f, request, answer)) }
+}
+
+/// The test of [`transaction`], without a message.
+#[inline]
+pub(crate) fn same_steps(request: ValueRef<'_>, answer: ValueRef<'_>) -> bool {
+    match (request.as_list(), answer.as_list()) {
+        (Some(asked), Some(answered)) => {
+            asked.len() == answered.len()
+                && asked
+                    .zip(answered)
+                    .all(|(asked, answered)| answered.fills(asked) || same_step(asked, answered))
+        }
+        (_, answered) => request.is_nil() && answered.is_some(),
+    }
+}
+
+fn same_step(asked: ValueRef<'_>, answered: ValueRef<'_>) -> bool {
+    let (Some(mut asked), Some(mut answered)) = (asked.as_list(), answered.as_list()) else {
+        return asked == answered;
+    };
+    let f = asked.next();
+    let reads = matches!(f.and_then(ValueRef::as_str), Some("r" | ":r" | "rp"));
+    f == answered.next()
+        && asked.next() == answered.next()
+        && (reads || asked.next().is_none_or(|value| value.is_nil() || Some(value) == answered.next()))
+}
+
+/// Names the first step that differs, which a shortened transaction might not show.
+#[cold]
+pub(crate) fn other_steps(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Mismatch {
+    const RULE: &str = "repeat the micro-operations in their order, with the values read";
+    let (Some(mut asked), Some(mut answered)) = (request.as_list(), answer.as_list()) else {
+        let other = if answer.as_list().is_none() { answer } else { request };
+        return Mismatch::new(format!(
+            "a transaction is a list of micro-operations, not {}",
+            shorten(&other)
+        ));
+    };
+    let difference = loop {
+        break match (asked.next(), answered.next()) {
+            (Some(one), Some(other)) if same_step(one, other) => continue,
+            (Some(one), Some(other)) => {
+                format!("has {} where the request has {}", shorten(&other), shorten(&one))
+            }
+            (Some(one), None) => format!("lacks the requested {}", shorten(&one)),
+            (None, other) => {
+                format!("has {}, which was not requested", shorten(&other.unwrap_or(ValueRef::NIL)))
+            }
+        };
+    };
+    Mismatch::new(format!("the answer to `{f}` {difference}; an `ok` must {RULE}"))
+}
