@@ -72,7 +72,9 @@ pub struct Plan {
     /// The command that runs this plan again.
     pub rerun: String,
     faults_typed: Option<String>,
-    fault_interval: Duration,
+    pub(crate) fault_timing: storm::FaultTiming,
+    /// How many clients are partitioned along with their home nodes.
+    pub(crate) partitioned_clients: u32,
 }
 
 /// Why there is no plan.
@@ -208,7 +210,8 @@ impl Plan {
         let scene =
             storm::Scene { target: target.as_ref(), nodes: &nodes, place, clients: concurrency, seed };
         let storm = storm::plan(args, &scene)?;
-        let backend = backend(args, place, &storm, seed)?;
+        let partitioned_clients = storm::partitioned_clients(target.as_ref(), &storm.classes, concurrency);
+        let backend = backend(args, place, &storm, partitioned_clients, seed)?;
         let rerun = rerun(args, target.as_ref(), program, node_count, seed);
         Ok(Plan {
             backend,
@@ -231,7 +234,8 @@ impl Plan {
             out: args.out.clone(),
             rerun,
             faults_typed: args.faults.clone(),
-            fault_interval: args.fault_interval,
+            fault_timing: storm.timing,
+            partitioned_clients,
         })
     }
 
@@ -273,7 +277,7 @@ impl Plan {
             "faults": self.fault_classes,
             "fault_kinds": self.fault_kinds,
             "faults_typed": self.faults_typed,
-            "fault_interval_ms": ms(self.fault_interval),
+            "fault_interval_ms": ms(self.fault_timing.recorded_interval()),
             "impossible": self.impossible,
             "bugs": self.options.bugs,
             "options": self.options.options.iter().map(|(name, value)| {
@@ -322,6 +326,7 @@ fn backend(
     args: &RunArgs,
     place: Place,
     storm: &storm::PlannedStorm,
+    partitioned_clients: u32,
     seed: u64,
 ) -> Result<Backend, PlanError> {
     let bad = |sentence: &str| Err(PlanError::Bad(sentence.to_owned()));
@@ -348,6 +353,10 @@ fn backend(
         }
         Place::Local => {}
     }
+    let mut lone_clients = storm.schedule.lone_clients();
+    if partitioned_clients > 0 {
+        lone_clients.get_or_insert_default().extend(0..partitioned_clients);
+    }
     Ok(Backend::Local(LocalOptions {
         seed,
         mtu: args.mtu,
@@ -358,7 +367,7 @@ fn backend(
             true => NameRule::Posix,
             false => NameRule::Journaled,
         },
-        lone_clients: storm.schedule.lone_clients(),
+        lone_clients,
     }))
 }
 
@@ -489,7 +498,7 @@ fn rerun(args: &RunArgs, target: &dyn Target, program: &str, nodes: usize, seed:
             if let Some(trigger) = &args.when {
                 option("--when", trigger.to_string());
             }
-            if args.endpoint.is_empty() {
+            if !args.fault_interval.is_zero() {
                 option("--fault-interval", format!("{}ms", args.fault_interval.as_millis()));
             }
         }

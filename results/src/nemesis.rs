@@ -19,6 +19,10 @@
 use checkers::{Event, History, Value};
 use serde::{Deserialize, Serialize};
 
+/// The field of a healing's evidence that says why the fault had no effect although it was in force. Such a
+/// fault counts as skipped.
+pub const NO_EFFECT: &str = "no_effect";
+
 /// What became of an attempt to install a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -268,6 +272,10 @@ impl NemesisLog {
                 && attempt.heal.as_ref().is_none_or(|heal| !heal.healed)
         };
         let Some(attempt) = self.attempts.iter_mut().rev().find(open) else { return false };
+        if let Some(why) = evidence(event).as_ref().and_then(|evidence| evidence[NO_EFFECT].as_str()) {
+            (attempt.outcome, attempt.reason) = (Outcome::Skipped, Some(why.to_owned()));
+            return true;
+        }
         attempt.heal = Some(Heal {
             position,
             time: event.time,

@@ -156,6 +156,10 @@ impl Target for RedisLock {
         (!there).then(|| "there is no `redis-server`; install the package of this name".to_owned())
     }
 
+    fn has_independent_servers(&self) -> bool {
+        true
+    }
+
     fn elects_primary(&self) -> bool {
         false
     }

@@ -295,6 +295,12 @@ pub trait Target: Send + Sync {
         true
     }
 
+    /// Whether its servers never talk to each other, as with Redlock, where each client asks all of them.
+    /// Partitions then separate clients from servers.
+    fn has_independent_servers(&self) -> bool {
+        false
+    }
+
     /// Whether [`status`](Target::status) tells the leader with its term, both of one moment. Where it does not, the
     /// workload `election` is for the system's clients, who elect one of themselves.
     fn tells_leaders(&self) -> bool {

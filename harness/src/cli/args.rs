@@ -111,7 +111,7 @@ pub struct RunArgs {
     /// Operations per second over all clients; 0 for as many as they can
     #[arg(short, long, default_value_t = 1000.0, value_name = "OPS", allow_negative_numbers = true)]
     pub rate: f64,
-    /// How long the load lasts
+    /// How long the load lasts; up to 60s more if the system recovers too slowly to meet every requested fault
     #[arg(short, long, default_value = "30s", value_parser = duration, value_name = "TIME")]
     pub time_limit: Duration,
     /// Faults, by comma: `partition`, `clock:strobe=200ms`, `disk:full@primaries`; `none`; `all` (see `stormglass list faults`) [default: partition, kill, pause]
@@ -126,8 +126,8 @@ pub struct RunArgs {
     /// Refuse to run if a fault that is asked for cannot happen here
     #[arg(long)]
     pub require_faults: bool,
-    /// How long a fault of a class lasts, about, and a little more than the pause between two
-    #[arg(long, default_value = "5s", value_parser = duration, value_name = "TIME")]
+    /// How long a fault of a class lasts, about, and a little more than the pause between two; `auto` is 5s, or less if the time limit is short
+    #[arg(long, default_value = "auto", value_parser = duration_or_auto, value_name = "TIME")]
     pub fault_interval: Duration,
     /// Adds this partition to the faults: `n1:n2,n3;n2:n1` has n1 refuse what n2 and n3 send, n2 what n1 sends; `clients` is a name too
     #[arg(long, value_name = "GRUDGE")]
@@ -447,6 +447,11 @@ pub fn duration(text: &str) -> Result<Duration, String> {
         return Err(format!("`{text}` is out of range; between 1ms and 24h make sense"));
     }
     Ok(Duration::from_secs_f64(seconds))
+}
+
+/// A time, or zero for `auto`.
+fn duration_or_auto(text: &str) -> Result<Duration, String> {
+    if text == "auto" { Ok(Duration::ZERO) } else { duration(text) }
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //!
 //! | module | what lives there |
 //! |---|---|
+//! | `pacer`, `uptime`, `dispatch` | when each step begins, given how fast the system recovers |
 //! | `aim` | who is primary, or recovering, when a fault begins |
 //! | `triggers` | what a fault waits for |
 //! | `partitions`, `weather` | cuts and bad links in force, imposed together |
@@ -15,13 +16,16 @@
 
 mod afflictions;
 mod aim;
+mod dispatch;
 pub mod excuses;
 mod failpoints;
 mod membership;
 mod outcome;
+mod pacer;
 mod partitions;
 mod processes;
 mod triggers;
+mod uptime;
 mod weather;
 
 use std::collections::BTreeMap;
@@ -31,9 +35,10 @@ use std::time::Duration;
 use checkers::{Event, EventType, Extra, Process, Value};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
+use results::nemesis::NO_EFFECT;
 use serde_json::{Value as Json, json};
 use tokio::sync::watch;
-use tokio::task::{JoinError, JoinSet};
+use tokio::task::JoinError;
 use tokio::time::Instant;
 
 use super::class::FaultClass;
@@ -48,9 +53,11 @@ use crate::nodes::{Answer, Cluster, Limits, Task};
 use crate::recorder::Recorder;
 use crate::world::{LinkCheck, LinkTrouble, Links};
 use afflictions::{Afflictions, Suffering};
+pub(crate) use dispatch::{Delays, LoadStatus};
 use excuses::{Covers, Excuses};
 use membership::Members;
 use outcome::{Healing, Injection};
+pub(crate) use pacer::{MAX_EXTENSION, Pacing};
 use partitions::Partitions;
 use processes::Processes;
 use weather::Weathers;
@@ -88,6 +95,7 @@ pub struct Storm {
     excuses: Arc<Excuses>,
     /// Faults in force, in words, for the status line.
     in_force: Mutex<BTreeMap<u64, String>>,
+    waiting: Mutex<Option<pacer::Wait>>,
 }
 
 impl Storm {
@@ -102,7 +110,7 @@ impl Storm {
         let processes = Arc::new(Processes::new(Arc::clone(&cluster), Arc::clone(&excuses)));
         Storm {
             partitions: Partitions::new(Arc::clone(&links)),
-            weathers: Weathers::new(links),
+            weathers: Weathers::new(links, cluster.target().has_independent_servers()),
             afflictions: Afflictions::new(Arc::clone(&cluster), Arc::clone(&processes), Arc::clone(&excuses)),
             members: Members::new(Arc::clone(&cluster), Arc::clone(&processes), Arc::clone(&excuses)),
             processes,
@@ -110,7 +118,14 @@ impl Storm {
             recorder,
             excuses,
             in_force: Mutex::default(),
+            waiting: Mutex::default(),
         }
+    }
+
+    /// For servers that do not talk to each other: partitions then separate this many clients, too.
+    pub(crate) fn with_partitioned_clients(mut self, clients: u32) -> Self {
+        self.partitions.include_clients(clients, self.cluster.names());
+        self
     }
 
     /// Faults in force now, in words.
@@ -137,24 +152,21 @@ impl Storm {
         schedule: Schedule,
         calm: watch::Receiver<bool>,
     ) -> Result<(), JoinError> {
-        let began = Instant::now();
+        self.run_schedule(schedule, calm, None).await.map(drop)
+    }
+
+    /// As [`Storm::rage`]. With a `load`, steps wait until the system serves, and only `calm` ends the call.
+    pub(crate) async fn run_schedule(
+        self: Arc<Self>,
+        schedule: Schedule,
+        calm: watch::Receiver<bool>,
+        load: Option<Arc<LoadStatus>>,
+    ) -> Result<Delays, JoinError> {
         let clocks = schedule.classes().contains(&FaultClass::Clock).then(|| {
             let storm = Arc::clone(&self);
             tokio::spawn(async move { storm.watch_clocks().await })
         });
-        let mut steps = JoinSet::new();
-        for step in schedule.steps {
-            let (storm, calm) = (Arc::clone(&self), calm.clone());
-            steps.spawn(async move { storm.carry_out(step, began, calm).await });
-        }
-        let mut result = Ok(());
-        while let Some(ended) = steps.join_next().await {
-            if let Err(error) = &ended {
-                tracing::error!(%error, "a step of the schedule failed");
-                self.note("nemesis-error", json!({"error": error.to_string()}), None, None);
-            }
-            result = result.and(ended);
-        }
+        let result = self.dispatch(schedule.steps, &calm, load.as_deref()).await;
         if let Some(clocks) = clocks {
             clocks.abort();
             self.note_clocks(&mut BTreeMap::new()).await;
@@ -197,10 +209,10 @@ impl Storm {
         for resumed in futures_all(names.iter().map(|name| self.cluster.perform(name, Task::Resume))).await {
             unhealed.ours.extend(resumed.err().map(|error| error.to_string()));
         }
-        // Whoever is away joins the others, and needs their consent: they come first.
-        let away = self.members.away();
-        if !away.is_empty() {
-            let others = names.iter().filter(|name| !away.contains(*name));
+        // A removed node can only join a cluster that has a quorum. A node whose removal is in doubt may
+        // be part of that quorum, so it is started with the members.
+        if !self.members.away().is_empty() {
+            let others = names.iter().filter(|name| !self.members.is_removed(name));
             // Who does not come up is told below.
             let _ = futures_all(others.map(|name| self.processes.start_one(name))).await;
             unhealed.servers.extend(self.members.end_all().await);
@@ -231,17 +243,11 @@ impl Storm {
         unhealed
     }
 
-    async fn carry_out(&self, step: Step, began: Instant, mut calm: watch::Receiver<bool>) {
-        tokio::select! {
-            () = tokio::time::sleep_until(began + Duration::from_millis(step.at_ms)) => {}
-            _ = calm.wait_for(|calm| *calm) => return,
-        }
-        if *calm.borrow() {
-            return;
-        }
+    /// Injects a fault, lets it last and heals it. Returns whether it took effect.
+    async fn carry_out(&self, step: Step, waited: Duration, mut calm: watch::Receiver<bool>) -> bool {
         // A step that waits for something ends when it would have ended without waiting, so that
         // it never runs into the next of its class.
-        let end = Instant::now() + Duration::from_millis(step.for_ms);
+        let mut end = Instant::now() + Duration::from_millis(step.for_ms);
         let mut seen_at = None;
         if let Some(trigger) = &step.after {
             let seen = tokio::select! {
@@ -251,7 +257,7 @@ impl Storm {
             if !seen {
                 let reason = format!("what it waits for ({trigger}) was not seen in the time of this step");
                 self.report_install(&step, &step.fault, Injection::Skipped(reason));
-                return;
+                return false;
             }
             seen_at = Some(Instant::now());
         }
@@ -261,6 +267,14 @@ impl Storm {
             let took_ms = seen_at.elapsed().as_secs_f64() * 1000.0;
             evidence.insert("in_force_ms_after_trigger".to_owned(), json!(took_ms));
         }
+        if let (false, Injection::Installed(Json::Object(evidence))) = (waited.is_zero(), &mut injection) {
+            evidence.insert("waited_for_system_ms".to_owned(), json!(waited.as_millis() as u64));
+        }
+        if step.after.is_none() {
+            // A slow injection must not use up the time in which clients meet the fault.
+            end = end.max(Instant::now() + Duration::from_millis(step.for_ms / 2));
+        }
+        let is_installed = matches!(injection, Injection::Installed(_));
         let mut again = 0;
         let in_vain = matches!(injection, Injection::Skipped(_));
         if !in_vain {
@@ -269,23 +283,27 @@ impl Storm {
         }
         self.report_install(&step, &fault, injection);
         if in_vain {
-            return;
+            return false;
         }
         tokio::select! {
             () = self.last_until(end, &step, &fault, &mut again) => {}
             _ = calm.wait_for(|calm| *calm) => {}
         }
+        let healing_began = self.recorder.now();
         let mut healing = self.heal(step.id, &fault).await;
         if again > 0 {
             healing.evidence["killed_again"] = json!(again);
         }
         self.in_force.lock().unwrap_or_else(PoisonError::into_inner).remove(&step.id);
+        let took_effect = is_installed && healing.evidence[NO_EFFECT].is_null();
         let (outcome, evidence) = match healing.doubt {
             None => ("healed", healing.evidence),
             Some(doubt) => ("indeterminate", json!({"reason": doubt, "found": healing.evidence})),
         };
-        let value = describe(step.id, "heal", &fault);
+        let mut value = describe(step.id, "heal", &fault);
+        value["began"] = json!(healing_began);
         self.note(fault.class().name(), value, Some(outcome), Some(evidence));
+        took_effect
     }
 
     /// Injects, and tries again until `deadline` while there is nobody to strike: with every server
@@ -359,13 +377,14 @@ impl Storm {
 
     async fn shift(&self, id: u64, kind: &str, grudge: Grudge) {
         let value = json!({"id": id, "action": "move", "kind": kind, "grudge": grudge});
-        let (outcome, evidence) = match self.partitions.shift(id, grudge).await {
-            Ok(check) if check.holds => ("installed", check.evidence),
-            Ok(check) => ("indeterminate", check.evidence),
-            Err(LinkTrouble::Cannot(reason) | LinkTrouble::Failed(reason)) => {
-                ("indeterminate", json!({"reason": reason}))
-            }
-        };
+        let (outcome, evidence) =
+            match self.partitions.shift(id, self.partitions.with_clients(kind, &grudge)).await {
+                Ok(check) if check.holds => ("installed", check.evidence),
+                Ok(check) => ("indeterminate", check.evidence),
+                Err(LinkTrouble::Cannot(reason) | LinkTrouble::Failed(reason)) => {
+                    ("indeterminate", json!({"reason": reason}))
+                }
+            };
         self.note("partition-move", value, Some(outcome), Some(evidence));
     }
 
@@ -381,7 +400,7 @@ impl Storm {
             let whole = grudge.clone().unwrap_or_default();
             let first = Self::moves(step, kind, &whole).into_iter().next().map(|(_, grudge)| grudge);
             return match first.filter(|grudge| !grudge.is_empty()) {
-                Some(first) => self.partitions.begin(id, first).await,
+                Some(first) => self.partitions.begin(id, self.partitions.with_clients(kind, &first)).await,
                 None => Injection::Skipped("no node says that it is primary".to_owned()),
             };
         }
@@ -392,6 +411,12 @@ impl Storm {
             [] => return Injection::Skipped("no node says that it is primary".to_owned()),
             nodes => nodes,
         };
+        // A server that is stopped while it joins would block every later change of members.
+        let away = if fault.class() == FaultClass::Membership { [].into() } else { self.members.away() };
+        let nodes: &Vec<String> = &nodes.iter().filter(|name| !away.contains(*name)).cloned().collect();
+        if nodes.is_empty() {
+            return Injection::Skipped("its nodes are leaving or joining the cluster".to_owned());
+        }
         let kill = &Task::Kill;
         match fault {
             Fault::Kill { .. } | Fault::CrashLoop { .. } => self.processes.bring_down(id, nodes, kill).await,

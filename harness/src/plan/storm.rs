@@ -3,6 +3,7 @@
 mod moments;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use targets::Target;
 
@@ -12,7 +13,15 @@ use crate::doctor::{self, Backend};
 use crate::nemesis::class::FaultClass;
 use crate::nemesis::profile::{Profile, every_class};
 use crate::nemesis::{FaultSpec, Schedule, ScheduleOptions, Strike};
+use crate::net::address::MAX_LANES;
 use crate::world::endpoints::NOT_OURS;
+
+/// The fault interval of a run that is long enough for it.
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
+/// A shorter run has this many default intervals.
+const INTERVALS_PER_RUN: u32 = 4;
+/// The default interval is not shortened below this.
+const MIN_INTERVAL: Duration = Duration::from_millis(20);
 
 /// What a plan knows of its faults.
 pub(super) struct PlannedStorm {
@@ -24,6 +33,31 @@ pub(super) struct PlannedStorm {
     pub(super) schedule: Schedule,
     /// What was asked for and cannot happen here, a sentence each.
     pub(super) impossible: Vec<String>,
+    pub(super) timing: FaultTiming,
+}
+
+/// How the faults of a run are spread over time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct FaultTiming {
+    /// What `--fault-interval` is or defaults to; `None` if no schedule was drawn.
+    pub(crate) interval: Option<Duration>,
+    /// Whether the system must be available for half of the load: with a profile and with `all`.
+    pub(crate) limits_downtime: bool,
+}
+
+impl FaultTiming {
+    /// The interval as `plan.json` has it, where every run has one.
+    pub(super) fn recorded_interval(self) -> Duration {
+        self.interval.unwrap_or(DEFAULT_INTERVAL)
+    }
+}
+
+/// How many clients a partition separates along with their home nodes. A partition between servers that do
+/// not talk to each other would otherwise cut no traffic.
+pub(super) fn partitioned_clients(target: &dyn Target, classes: &[FaultClass], clients: u32) -> u32 {
+    let applies = target.has_independent_servers() && classes.contains(&FaultClass::Partition);
+    // The other lanes are left for clients that the schedule names.
+    if applies { clients.min(MAX_LANES as u32 / 2) } else { 0 }
 }
 
 /// What a storm comes over.
@@ -52,7 +86,7 @@ pub(super) fn plan(args: &RunArgs, scene: &Scene<'_>) -> Result<PlannedStorm, Pl
                 Some(cannot(&format!("{class}:{kind}"), &impossible(class, Some(kind), target, place)?))
             });
             let impossible = impossible.collect();
-            PlannedStorm { classes, kinds: Vec::new(), schedule, impossible }
+            PlannedStorm { classes, kinds: Vec::new(), schedule, impossible, timing: FaultTiming::default() }
         }
         None => drawn(args, scene)?,
     };
@@ -75,7 +109,13 @@ fn untouched(args: &RunArgs) -> Result<PlannedStorm, PlanError> {
         return Err(PlanError::Bad(format!("--faults: {NOT_OURS}")));
     }
     let impossible = vec![format!("no fault can happen here: {NOT_OURS}")];
-    Ok(PlannedStorm { classes: Vec::new(), kinds: Vec::new(), schedule: Schedule::empty(), impossible })
+    Ok(PlannedStorm {
+        classes: Vec::new(),
+        kinds: Vec::new(),
+        schedule: Schedule::empty(),
+        impossible,
+        timing: FaultTiming::default(),
+    })
 }
 
 /// Refuses a run without some of its faults, if all are required.
@@ -91,7 +131,15 @@ fn drawn(args: &RunArgs, scene: &Scene<'_>) -> Result<PlannedStorm, PlanError> {
     let Wish { specs, insistence } = wish(args, nodes)?;
     moments::validate(&specs, args, target)?;
     let (mut faults, mut impossible_ones) = (Vec::new(), Vec::new());
+    let is_profile = args
+        .faults
+        .as_deref()
+        .map_or(args.profile.is_some() || args.grudge.is_empty(), |list| list.trim() == "all");
     for spec in specs {
+        // As with a single node, there is no traffic between servers for a profile to disturb.
+        if is_profile && target.has_independent_servers() && spec.classes() == [FaultClass::Network] {
+            continue;
+        }
         validate(&spec, target, nodes)?;
         let narrowed = spec.narrowed();
         let kind = narrowed.as_ref().map(|(_, kind)| kind.as_str());
@@ -110,9 +158,9 @@ fn drawn(args: &RunArgs, scene: &Scene<'_>) -> Result<PlannedStorm, PlanError> {
     classes.sort();
     classes.dedup();
     let profile = args.profile.unwrap_or(Profile::Default);
-    let options = ScheduleOptions {
-        faults,
-        interval: args.fault_interval.div_f64(profile.haste()),
+    let options = |interval: Duration| ScheduleOptions {
+        faults: faults.clone(),
+        interval: interval.div_f64(profile.haste()),
         time_limit: args.time_limit,
         after: moments::trigger(args),
         most_at_once: args.max_faults.map(|most| most as usize).or(profile.most_at_once()),
@@ -121,35 +169,56 @@ fn drawn(args: &RunArgs, scene: &Scene<'_>) -> Result<PlannedStorm, PlanError> {
         impossible: if place == Place::Local { &[] } else { doctor::ONLY_ON_OUR_SWITCH },
         failpoints: target.failpoints().iter().map(|point| point.name.to_owned()).collect(),
     };
-    let schedule = Schedule::draw(&options, nodes, seed);
+    let asked = classes.iter().map(|class| (*class, None));
+    let asked: Vec<_> =
+        asked.chain(narrowed.iter().map(|(class, kind)| (*class, Some(kind.as_str())))).collect();
+    let left_out = |schedule: &Schedule| -> Vec<(FaultClass, Option<&str>)> {
+        asked.iter().copied().filter(|(class, kind)| !contains(schedule, *class, *kind)).collect()
+    };
+    let mut interval = args.fault_interval;
+    if interval.is_zero() {
+        let fits =
+            |interval: &Duration| left_out(&Schedule::draw(&options(*interval), nodes, seed)).is_empty();
+        interval = default_intervals(args.time_limit).find(fits).unwrap_or(MIN_INTERVAL);
+    }
+    let schedule = Schedule::draw(&options(interval), nodes, seed);
     if let Some(reason) = schedule.steps.iter().find_map(|step| step.fault.check().err()) {
         return Err(PlanError::Bad(format!("--faults: {reason}")));
     }
-    let drawn = |class: FaultClass, kind: Option<&str>| {
-        let mut steps = schedule.steps.iter().map(|step| &step.fault);
-        steps.any(|fault| fault.class() == class && kind.is_none_or(|kind| fault.kind() == kind))
-    };
-    if insistence == Insistence::ByName {
-        let asked = classes.iter().map(|class| (*class, None));
-        let asked = asked.chain(narrowed.iter().map(|(class, kind)| (*class, Some(kind.as_str()))));
-        if let Some((class, kind)) = asked.into_iter().find(|(class, kind)| !drawn(*class, *kind)) {
-            return Err(no_room(args, class, kind));
+    for (class, kind) in left_out(&schedule) {
+        let sentence = no_room(args, interval, class, kind);
+        if insistence == Insistence::ByName {
+            return Err(PlanError::Bad(sentence));
         }
+        impossible_ones.push(sentence);
+        classes.retain(|other| *other != class);
     }
-    // Of a profile or of `all`, what found no room was not asked for.
-    classes.retain(|class| drawn(*class, None));
     let kinds = narrowed.iter().map(|(class, kind)| format!("{class}:{kind}")).collect();
-    Ok(PlannedStorm { classes, kinds, schedule, impossible: impossible_ones })
+    let timing = FaultTiming { interval: Some(interval), limits_downtime: is_profile };
+    Ok(PlannedStorm { classes, kinds, schedule, impossible: impossible_ones, timing })
 }
 
-fn no_room(args: &RunArgs, class: FaultClass, kind: Option<&str>) -> PlanError {
+/// The intervals to try when none is given, longest first. They are whole milliseconds, as the command that
+/// repeats the run has them.
+fn default_intervals(time_limit: Duration) -> impl Iterator<Item = Duration> {
+    let longest = DEFAULT_INTERVAL.min(time_limit / INTERVALS_PER_RUN).as_millis() as u64;
+    let shrinking = std::iter::successors(Some(longest), |ms| Some(ms * 4 / 5));
+    shrinking.map(Duration::from_millis).take_while(|interval| *interval >= MIN_INTERVAL)
+}
+
+fn contains(schedule: &Schedule, class: FaultClass, kind: Option<&str>) -> bool {
+    let mut faults = schedule.steps.iter().map(|step| &step.fault);
+    faults.any(|fault| fault.class() == class && kind.is_none_or(|kind| fault.kind() == kind))
+}
+
+fn no_room(args: &RunArgs, interval: Duration, class: FaultClass, kind: Option<&str>) -> String {
     let kind = kind.map(|kind| format!(":{kind}")).unwrap_or_default();
     let most = args.max_faults.map(|most| format!(" and --max-faults {most}")).unwrap_or_default();
-    PlanError::Bad(format!(
+    format!(
         "--time-limit {:?} leaves no room for {class}{kind} with --fault-interval {:?}{most}; take a longer \
          time or a shorter interval",
-        args.time_limit, args.fault_interval
-    ))
+        args.time_limit, interval
+    )
 }
 
 /// What somebody wants.

@@ -18,10 +18,12 @@ use super::effort::Stopwatch;
 use super::interrupt::Interrupt;
 use super::load::{Load, LoadError, LoadOptions};
 use super::opener::TargetClients;
+use super::pacing::{self, UnderFaults};
 use super::progress::Progress;
 use super::recovery::UntilServing;
 use super::witness;
 use crate::nemesis::storm::excuses::Excuses;
+use crate::nemesis::storm::{LoadStatus, MAX_EXTENSION};
 use crate::nemesis::{Storm, storm};
 use crate::nodes::{Cluster, ClusterError, OnCrash};
 use crate::plan::Plan;
@@ -87,7 +89,7 @@ pub fn execute(
     let World { seats, links, keeper, description: _ } = world;
     let cluster = Arc::new(Cluster::new(Arc::clone(&plan.target), plan.options.clone(), seats));
     let storm = Storm::new(Arc::clone(&cluster), Arc::clone(&links), Arc::clone(recorder), excuses);
-    let storm = Arc::new(storm);
+    let storm = Arc::new(storm.with_partitioned_clients(plan.partitioned_clients));
     progress.watch(Arc::clone(recorder), Arc::clone(&storm));
 
     let phases = Phases {
@@ -198,24 +200,13 @@ impl Phases<'_> {
         let workload = &self.plan.workload;
 
         self.phase("load");
-        let stopwatch = Stopwatch::start();
-        let (calm_down, calm) = watch::channel(false);
-        let raging = {
-            let (storm, schedule) = (Arc::clone(self.storm), self.plan.schedule.clone());
-            storm_runtime.spawn(async move { storm.rage(schedule, calm).await })
-        };
         let mut generator: Box<dyn Generator> = workload.generator(&workload_options);
-        let end = self.recorder.now() + self.plan.time_limit.as_nanos() as u64;
-        let loaded = if self.plan.rate > 0.0 {
-            let mut paced = (&mut generator).stagger(per_second(self.plan.rate));
-            load.run(&mut paced, Some(end), self.interrupt).await
+        if self.plan.rate > 0.0 {
+            let at_rate = (&mut generator).stagger(per_second(self.plan.rate));
+            self.load_under_faults(&mut load, at_rate, storm_runtime).await?;
         } else {
-            load.run(&mut generator, Some(end), self.interrupt).await
-        };
-        storm::record(self.recorder, "effort", stopwatch.stop(), None, None);
-        let _ = calm_down.send(true);
-        raging.await??;
-        loaded?;
+            self.load_under_faults(&mut load, &mut generator, storm_runtime).await?;
+        }
 
         self.phase("heal");
         let storm = Arc::clone(self.storm);
@@ -258,6 +249,31 @@ impl Phases<'_> {
             self.phase("done");
         }
         Ok(())
+    }
+
+    async fn load_under_faults(
+        &self,
+        load: &mut Load,
+        generator: impl Generator,
+        storm_runtime: &tokio::runtime::Handle,
+    ) -> Result<(), ExecuteError> {
+        let stopwatch = Stopwatch::start();
+        let began = self.recorder.now();
+        let status = Arc::new(LoadStatus::new(pacing::of(self.plan), began));
+        let (calm_down, calm) = watch::channel(false);
+        let (storm, schedule) = (Arc::clone(self.storm), self.plan.schedule.clone());
+        let faults = storm_runtime.spawn(storm.run_schedule(schedule, calm, Some(Arc::clone(&status))));
+        let end = began + self.plan.time_limit.as_nanos() as u64;
+        let mut generator = UnderFaults::new(generator, status, end);
+        let loaded =
+            load.run(&mut generator, Some(end + MAX_EXTENSION.as_nanos() as u64), self.interrupt).await;
+        storm::record(self.recorder, "effort", stopwatch.stop(), None, None);
+        let _ = calm_down.send(true);
+        let delays = faults.await??;
+        let notes = pacing::notes(&delays, generator.extension(), self.plan.fault_timing.interval);
+        notes.iter().for_each(|note| self.progress.say(note));
+        pacing::record(self.recorder, delays, generator.extension(), &notes);
+        Ok(loaded?)
     }
 
     fn start_load(&self) -> Load {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`load`] | the loop that owns the load, and its workers |
 //! | [`mod@execute`] | the phases, in order |
+//! | `pacing` | what the load reports to the nemesis, and when it ends |
 //! | [`effort`] | what the harness takes for itself |
 //! | [`recovery`] | whether the system serves again |
 //! | [`interrupt`] | Ctrl-C |
@@ -15,6 +16,7 @@ pub mod execute;
 pub mod interrupt;
 pub mod load;
 pub mod opener;
+mod pacing;
 pub mod progress;
 pub mod recovery;
 pub mod witness;

@@ -149,6 +149,8 @@ fn tick(shared: &Shared) {
                 (last_count, last_time) = (all, now);
                 let faults = storm.in_force();
                 let faults = if faults.is_empty() { "no faults".to_owned() } else { faults.join(", ") };
+                let waiting = storm.waiting_for().map(|what| format!("; the next waits for {what}"));
+                let faults = faults + &waiting.unwrap_or_default();
                 format!(
                     "{:6.1}s  {phase:<12} {rate:>7.0} ops/s   ok {ok}  fail {fail}  info {info}   {faults}",
                     shared.began.elapsed().as_secs_f64()

@@ -10,6 +10,7 @@
 //! | `suite` | what runs are like on every backend |
 //! | `hostile` | text that could fool a reader |
 //! | `run` | runs that come to their end, and what they store |
+//! | `pacing` | when faults begin, and which of them count |
 //! | `deaths` | SIGKILL and Ctrl-C in mid-run |
 //! | `servers` | servers that die by themselves |
 //! | `endpoints` | servers that are there already |
@@ -26,6 +27,7 @@ mod documentation;
 mod endpoints;
 mod hostile;
 mod listings;
+mod pacing;
 mod program;
 mod run;
 mod serve;

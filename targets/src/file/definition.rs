@@ -23,6 +23,7 @@ const FIELDS: &[&str] = &[
     "workloads",
     "min_nodes",
     "max_nodes",
+    "independent_servers",
     "ports",
     "options",
     "peers",
@@ -43,6 +44,8 @@ pub struct Definition {
     /// How many nodes it can have, and where that is said.
     pub nodes: RangeInclusive<usize>,
     pub nodes_place: Place,
+    /// Whether its servers never talk to each other.
+    pub independent_servers: bool,
     pub ports: BTreeMap<String, u16>,
     pub options: Vec<Choice>,
     pub peers: Option<Peers>,
@@ -107,6 +110,7 @@ impl Definition {
             },
             nodes,
             nodes_place,
+            independent_servers: independent_servers(source, &top)?,
             packages: top.each("packages", |name, field| Ok((name.to_owned(), field.text()?)))?,
             ports: top.each("ports", port)?,
             options: top.each("options", choice)?,
@@ -120,6 +124,20 @@ impl Definition {
             primary: top.field("primary").map(|field| Primary::read(&field)).transpose()?,
         })
     }
+}
+
+/// Unless the file says otherwise, servers are independent if it gives them no way to find each other.
+fn independent_servers(source: &Source, top: &Table) -> Result<bool, FileError> {
+    if let Some(field) = top.field("independent_servers") {
+        return field.flag();
+    }
+    let expressions = [("{{", "}}"), ("{%", "%}")].into_iter().flat_map(|(open, close)| {
+        source.text.split(open).skip(1).filter_map(move |rest| rest.split(close).next())
+    });
+    let mut words =
+        expressions.flat_map(|expression| expression.split(|c: char| !c.is_alphanumeric() && c != '_'));
+    let names_peers = words.any(|word| ["ip", "nodes", "peers"].contains(&word));
+    Ok(!names_peers && top.field("primary").is_none())
 }
 
 /// How many nodes there can be, and where that is said.

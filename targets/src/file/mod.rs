@@ -420,6 +420,10 @@ impl Target for FileTarget {
         false
     }
 
+    fn has_independent_servers(&self) -> bool {
+        self.definition.independent_servers
+    }
+
     fn elects_primary(&self) -> bool {
         self.definition.primary.is_some() || self.definition.client.tells_primary()
     }

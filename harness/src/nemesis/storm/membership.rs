@@ -36,6 +36,8 @@ struct Away {
     step: u64,
     /// Whether its data are gone: not if the cluster did not say in time that it was removed.
     wiped: bool,
+    /// Whether its step has ended without bringing it back.
+    is_overdue: bool,
 }
 
 /// In the place of a step: the node was left out on purpose, until it is added.
@@ -54,6 +56,11 @@ impl Members {
     /// Removes members one by one, stops their servers and wipes their data; replaced ones join again at
     /// once. Or adds those that were left out.
     pub(super) async fn begin(&self, id: u64, nodes: &[String], change: Change) -> Injection {
+        // Changes that did not finish would add up until the cluster has no quorum.
+        let unfinished = self.rejoin_all(|away| away.is_overdue).await;
+        if let Some(reason) = unfinished.doubt {
+            return Injection::Skipped(format!("an earlier change of members is unfinished: {reason}"));
+        }
         // Whose removal is in doubt may be a member still, and would not be added.
         let is_spare =
             |name: &String| self.lock().get(name).is_some_and(|away| away.step == SPARE && away.wiped);
@@ -83,7 +90,14 @@ impl Members {
                 Injection::Indeterminate(reason, found) => Healing::doubtful(&reason, found),
             };
         }
-        self.rejoin_all(|away| away.step == id).await
+        let healing = self.rejoin_all(|away| away.step == id).await;
+        self.lock().values_mut().filter(|away| away.step == id).for_each(|away| away.is_overdue = true);
+        healing
+    }
+
+    /// Whether the cluster has confirmed that this node is no member.
+    pub(super) fn is_removed(&self, name: &str) -> bool {
+        self.lock().get(name).is_some_and(|away| away.wiped)
     }
 
     /// Who is no member now.
@@ -160,7 +174,7 @@ impl Members {
         let server =
             self.cluster.look(name).await.map_err(|error| error.to_string())?.pid.unwrap_or_default();
         // From here on it counts as away, so that it comes back whatever happens next.
-        self.lock().insert(name.to_owned(), Away { step: id, wiped: false });
+        self.lock().insert(name.to_owned(), Away { step: id, wiped: false, is_overdue: false });
         self.processes.hold_down(id, name, server.into());
         self.excuses.begin(id, &[name.to_owned()], REMOVED, &Covers::Server(server));
         in_time("removing", name, membership.remove(all, address)).await?;
@@ -182,7 +196,7 @@ impl Members {
 
     /// A node that is away becomes a member again.
     async fn rejoin(&self, membership: &dyn Membership, name: &str) -> Result<Json, String> {
-        let Some(Away { step, wiped }) = self.lock().get(name).copied() else {
+        let Some(Away { step, wiped, .. }) = self.lock().get(name).copied() else {
             return Ok(json!({"node": name, "is": "a member"}));
         };
         let (address, all) = (self.address(name)?, self.cluster.addresses());

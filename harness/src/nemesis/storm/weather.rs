@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde_json::Value as Json;
+use results::nemesis::NO_EFFECT;
+use serde_json::{Value as Json, json};
 use tokio::sync::Mutex;
 
 use super::outcome::{Healing, Injection};
@@ -17,11 +18,12 @@ const CONTRADICTED: &str = "the links were not found as the fault says";
 pub(super) struct Weathers {
     links: Arc<dyn Links>,
     steps: Mutex<BTreeMap<u64, Weather>>,
+    has_independent_servers: bool,
 }
 
 impl Weathers {
-    pub(super) fn new(links: Arc<dyn Links>) -> Self {
-        Weathers { links, steps: Mutex::default() }
+    pub(super) fn new(links: Arc<dyn Links>, has_independent_servers: bool) -> Self {
+        Weathers { links, steps: Mutex::default(), has_independent_servers }
     }
 
     /// From now on the links from and to `struck` are so.
@@ -56,7 +58,15 @@ impl Weathers {
         let mut steps = self.steps.lock().await;
         steps.remove(&id);
         match self.make(&steps).await {
-            Ok(check) if check.holds => Healing::done(check.evidence),
+            Ok(LinkCheck { holds: true, mut evidence }) => {
+                // Only local links count frames; elsewhere the target has to know.
+                let counted =
+                    evidence["counted_while_bad"]["frames"].as_object().filter(|_| steps.is_empty());
+                if counted.map_or(self.has_independent_servers, serde_json::Map::is_empty) {
+                    evidence[NO_EFFECT] = json!("the servers sent nothing over the affected links");
+                }
+                Healing::done(evidence)
+            }
             Ok(check) => Healing::doubtful(CONTRADICTED, check.evidence),
             Err(LinkTrouble::Cannot(reason) | LinkTrouble::Failed(reason)) => {
                 Healing::doubtful(&reason, Json::Null)

@@ -1,0 +1,142 @@
+//! The load's side of pacing: it reports successes to the nemesis, and goes on while the nemesis needs it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use checkers::{Event, EventType};
+use serde_json::json;
+use workloads::{Context, Generator, Next, Thread};
+
+use crate::nemesis::Schedule;
+use crate::nemesis::storm::{self, Delays, LoadStatus, Pacing};
+use crate::plan::Plan;
+use crate::recorder::Recorder;
+
+/// The file with the steps as they ran.
+const ACTUAL_SCHEDULE: &str = "schedule-actual.json";
+/// After the time limit, how often an idle load asks whether it may end, ns.
+const ASK_EVERY: u64 = 20_000_000;
+/// A workload that has issued this many reads in a row is taken to have no changes.
+const READS_ONLY: u32 = 30;
+/// Shorter waits and extensions are not worth a line, s.
+const NOTICEABLE: f64 = 0.5;
+
+/// How the schedule of this plan adapts to the system.
+pub(super) fn of(plan: &Plan) -> Pacing {
+    let classes = plan.fault_classes.iter().map(ToString::to_string);
+    Pacing {
+        time_limit: plan.time_limit,
+        recovery_limit: plan.recovery_limit,
+        rate: plan.rate,
+        required: classes.chain(plan.fault_kinds.iter().cloned()).collect(),
+        requires_every_step: plan.fault_timing.interval.is_none(),
+        limits_downtime: plan.fault_timing.limits_downtime,
+    }
+}
+
+/// Passes a workload's operations through until the time limit, or longer if the nemesis needs that.
+pub(super) struct UnderFaults<G> {
+    load: G,
+    status: Arc<LoadStatus>,
+    /// The time limit, in ns of the run.
+    end: u64,
+    last_asked: u64,
+    is_over: bool,
+    invoked_at: BTreeMap<Thread, u64>,
+    reads_in_a_row: u32,
+}
+
+impl<G: Generator> UnderFaults<G> {
+    pub(super) fn new(load: G, status: Arc<LoadStatus>, end: u64) -> Self {
+        let invoked_at = BTreeMap::new();
+        UnderFaults { load, status, end, last_asked: 0, is_over: false, invoked_at, reads_in_a_row: 0 }
+    }
+
+    /// How long the load went on after its time limit.
+    pub(super) fn extension(&self) -> Duration {
+        Duration::from_nanos(self.last_asked.saturating_sub(self.end))
+    }
+}
+
+impl<G: Generator> Generator for UnderFaults<G> {
+    fn next(&mut self, ctx: &mut Context<'_>) -> Next {
+        self.is_over |= ctx.time >= self.end && !self.status.needs_load();
+        if self.is_over {
+            return Next::Done;
+        }
+        self.last_asked = ctx.time;
+        let ask_again = self.end.max(ctx.time + ASK_EVERY);
+        match self.load.next(ctx) {
+            Next::Pending(until) => {
+                Next::Pending(Some(until.map_or(ask_again, |until| until.min(ask_again))))
+            }
+            next => next,
+        }
+    }
+
+    fn update(&mut self, thread: Thread, event: &Event) {
+        self.load.update(thread, event);
+        let is_read = event.f.as_str() == "read";
+        match event.event_type {
+            EventType::Invoke => {
+                self.invoked_at.insert(thread, event.time);
+                self.reads_in_a_row = if is_read { self.reads_in_a_row.saturating_add(1) } else { 0 };
+            }
+            // A replica may answer reads while the system accepts no change.
+            EventType::Ok if !is_read || self.reads_in_a_row >= READS_ONLY => {
+                self.status.note_success(self.invoked_at.get(&thread).copied().unwrap_or_default());
+            }
+            _ => {}
+        }
+    }
+}
+
+/// What the user should know of the waits, a sentence each. `interval` is `None` for a schedule from a file.
+pub(super) fn notes(delays: &Delays, extension: Duration, interval: Option<Duration>) -> Vec<String> {
+    let Delays { steps_planned, waited_seconds: waited, slowest_recovery_seconds: recovery, .. } = *delays;
+    let steps_begun = delays.begun.len();
+    let mut notes = Vec::new();
+    if waited >= NOTICEABLE {
+        notes.push(format!(
+            "faults waited {waited:.1} s for the system; {steps_begun} of {steps_planned} planned faults began"
+        ));
+    }
+    if extension.as_secs_f64() >= NOTICEABLE {
+        let seconds = extension.as_secs_f64();
+        notes.push(format!(
+            "the load ran {seconds:.1} s longer, so that clients were served after every kind of fault"
+        ));
+    }
+    if let Some(interval) =
+        interval.filter(|interval| waited >= NOTICEABLE && recovery > interval.as_secs_f64())
+    {
+        notes.push(format!(
+            "warning: the fault interval of {interval:?} is too short: the system took up to {recovery:.1} s to \
+             recover; use --fault-interval {}s and a longer --time-limit",
+            (2.0 * recovery).ceil()
+        ));
+    }
+    notes
+}
+
+/// Stores how the run differed from its schedule.
+pub(super) fn record(recorder: &Recorder, delays: Delays, extension: Duration, notes: &[String]) {
+    if delays.steps_planned == 0 {
+        return;
+    }
+    let value = json!({
+        "steps_planned": delays.steps_planned,
+        "steps_begun": delays.begun.len(),
+        "waited_seconds": delays.waited_seconds,
+        "slowest_recovery_seconds": delays.slowest_recovery_seconds,
+        "extended_seconds": extension.as_secs_f64(),
+        "notes": notes,
+    });
+    storm::record(recorder, "pacing", value, None, None);
+    let actual = json!(Schedule { steps: delays.begun, ..Schedule::empty() });
+    // The history has the same facts, so the verdict does not depend on this file.
+    if let Err(error) = std::fs::write(recorder.beside(ACTUAL_SCHEDULE), format!("{actual:#}\n")) {
+        tracing::warn!(%error, "cannot write {ACTUAL_SCHEDULE}");
+    }
+}
