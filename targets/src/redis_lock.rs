@@ -160,6 +160,10 @@ impl Target for RedisLock {
         true
     }
 
+    fn uses_disk(&self) -> bool {
+        false
+    }
+
     fn elects_primary(&self) -> bool {
         false
     }

@@ -309,6 +309,7 @@ fn impossible(class: FaultClass, kind: Option<&str>, target: &dyn Target, place:
         FaultClass::Failpoint if target.failpoints().is_empty() => {
             Some(format!("{} has no failpoints", target.name()))
         }
+        FaultClass::Disk if !target.uses_disk() => Some(format!("{} keeps no data on disk", target.name())),
         _ => doctor::refusal(class, kind, backend(place)),
     }
 }

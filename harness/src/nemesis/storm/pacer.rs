@@ -223,7 +223,21 @@ impl Pacer {
     }
 
     fn leaves_out(&self, step: &Step, now: Duration) -> bool {
-        !self.is_required(step) && (now >= self.pacing.time_limit || self.is_downtime_used_up(now))
+        // In a profile that is behind its schedule, a class does not repeat before the others had their turn.
+        let delays_others = || {
+            let is_behind = self.pacing.limits_downtime && self.delay >= self.pacing.time_limit / 4;
+            is_behind
+                && self
+                    .pending
+                    .iter()
+                    .any(|other| self.is_required(other) && !self.has_begun(other.fault.class()))
+        };
+        !self.is_required(step)
+            && (now >= self.pacing.time_limit || self.is_downtime_used_up(now) || delays_others())
+    }
+
+    fn has_begun(&self, class: FaultClass) -> bool {
+        self.healed.contains_key(&class) || self.running.iter().any(|step| step.fault.class() == class)
     }
 
     fn is_downtime_used_up(&self, now: Duration) -> bool {
