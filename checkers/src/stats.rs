@@ -22,6 +22,17 @@ const MAX_KINDS: usize = 1024;
 /// How many characters of an error are kept, and compared.
 const MAX_ERROR_CHARS: usize = 200;
 
+/// Fewer failures than this can be bad luck with the timing of faults.
+const RARE: usize = 20;
+/// A function, and another whose successes test the same promise.
+const SUBSTITUTES: [(&str, &str); 5] = [
+    ("renew", "acquire"),
+    ("release", "acquire"),
+    ("cas", "write"),
+    ("write", "cas"),
+    ("read", "final-read"),
+];
+
 /// Numbers over all client operations of a history.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Stats {
@@ -232,6 +243,9 @@ impl Stats {
 /// Counts, and asks that every function got something through. After Jepsen's `checker/stats`,
 /// which calls a function without any `ok` invalid; here it is a doubt, because such a history
 /// shows no broken promise. The numbers themselves are [`Stats::of`].
+///
+/// A function that was tried fewer than 20 times need not succeed if another tests the same promise,
+/// as `acquire` does for `renew`. `crash`, which ends a client, never succeeds.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct StatsChecker;
 
@@ -242,10 +256,15 @@ impl Checker for StatsChecker {
 
     fn check(&self, history: &History, _budget: &Budget<'_>) -> Judgement {
         let stats = Stats::of(history);
+        let succeeded = |f: &str| stats.by_f.get(f).is_some_and(|outcomes| outcomes.ok.count > 0);
+        let is_dispensable = |f: &str, tries: usize| match f {
+            "crash" => stats.all.ok.count > 0,
+            _ => tries < RARE && SUBSTITUTES.iter().any(|(rare, other)| *rare == f && succeeded(other)),
+        };
         let without: Vec<String> = stats
             .by_f
             .iter()
-            .filter(|(_, outcomes)| outcomes.ok.count == 0)
+            .filter(|(f, outcomes)| outcomes.ok.count == 0 && !is_dispensable(f, outcomes.count))
             .map(|(f, outcomes)| format!("none of {} operations `{f}`", outcomes.count))
             .collect();
         if stats.all.count == 0 {
@@ -305,6 +324,23 @@ mod tests {
         assert_eq!(stats.by_f["write"].fail.count, 2);
         assert_eq!((stats.duration_ms, stats.errors_omitted), (7.0, 0));
         assert_eq!(Stats::of(&History::default()), Stats::default());
+    }
+
+    #[test]
+    fn a_rare_failure_is_no_doubt_if_the_promise_was_tested_otherwise() {
+        for (succeeds, fails, times, verdict) in [
+            ("acquire", "renew", 2, "valid"),
+            ("acquire", "renew", RARE, "unknown"),
+            ("acquire", "crash", RARE, "valid"),
+            ("release", "acquire", 2, "unknown"),
+            ("write", "cas", 2, "valid"),
+            ("write", "read", 2, "unknown"),
+        ] {
+            let call = |f, end| [event(0, 0, EventType::Invoke, f, None), event(0, 0, end, f, None)];
+            let failures = (0..times).flat_map(|_| call(fails, EventType::Fail));
+            let history = History::new(failures.chain(call(succeeds, EventType::Ok))).unwrap();
+            assert_eq!(StatsChecker.check(&history, &Budget::default()).verdict.as_str(), verdict, "{fails}");
+        }
     }
 
     #[test]
