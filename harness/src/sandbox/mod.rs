@@ -35,6 +35,7 @@
 
 mod namespaces;
 mod processes;
+mod scratch;
 pub(crate) mod trial;
 
 use std::io::{self, Write};
@@ -55,6 +56,7 @@ pub struct Options {
     ///
     /// The sandbox lays an empty file system over `/run`, unless one of these,
     /// the working directory, the program itself or `$TMPDIR` lies there.
+    /// It has its own `/tmp` and `/dev/shm`, unless one of these needs a new entry directly in them.
     pub keep_visible: Vec<PathBuf>,
 }
 
@@ -135,7 +137,7 @@ pub enum SandboxError {
     Loopback(#[from] NetlinkError),
     /// A plain system call failed that practically never does.
     #[error(
-        "could not {action} for the sandbox: {source}; try again when the machine has memory and processes to spare"
+        "could not {action} for the sandbox: {source}; check free memory and the limits on processes and open files (`ulimit -u`, `ulimit -n`)"
     )]
     System {
         /// What was being done.
@@ -185,6 +187,7 @@ pub fn enter(options: &Options) -> Result<Sandbox, SandboxError> {
 
     processes::become_init(watch)?;
     namespaces::furnish(fresh_run)?;
+    scratch::make_private(&options.keep_visible);
 
     // SAFETY: as above, init has one thread.
     match unsafe { nix::unistd::fork() }.map_err(SandboxError::system("fork the controller"))? {

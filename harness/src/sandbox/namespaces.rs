@@ -62,7 +62,7 @@ pub(super) fn may_replace_run(keep_visible: &[PathBuf]) -> bool {
 
 /// The path without symbolic links, as far as it exists already: `--out` may
 /// name a folder yet to be made, and `/var/run` is a link to `/run`.
-fn resolve(path: &Path) -> PathBuf {
+pub(super) fn resolve(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     path.ancestors()
         .find_map(|ancestor| {
