@@ -3,16 +3,18 @@
 
 mod checking;
 mod explanation;
+mod unfinished;
 
 use std::time::Duration;
 
 use checkers::evidence::Finding;
-use checkers::{Checker, Evidence, History, Judgement};
+use checkers::{Checker, Evidence, History, Judgement, Verdict};
 use results::compose::{Trouble, compose};
 use results::coverage::{Coverage, Demands};
 use results::headline::Headline;
 use results::nemesis::{NemesisLog, Outcome};
-use results::run_results::{CheckerResult, Recovery, RunFindings, RunResults};
+use results::run_results::{CheckerResult, CheckerResults, HARNESS, Recovery, RunFindings, RunResults};
+use results::service::{SERVICE, Service};
 use results::stats::Stats;
 use serde_json::Value as Json;
 
@@ -55,18 +57,26 @@ pub struct Judged {
 pub fn judge(case: Case<'_>) -> Judged {
     let log = NemesisLog::of(case.history);
     let is_over = log.phases.iter().any(|phase| phase.name == "done");
+    let history = case.history;
+    let before_loss = case.is_run.then(|| unfinished::before_loss(history, &log)).flatten();
+    let trouble = match unfinished::recorded_failure(&log) {
+        Some(reason) if case.is_run => Trouble::Failed(reason),
+        _ => case.trouble,
+    };
+    let case = Case { history: before_loss.as_ref().unwrap_or(history), trouble, ..case };
     let (mut answers, counterexample) = checking::run_checkers(&case, is_over);
-    if let Some(judgement) = judge_replicas(case.history, &log) {
-        answers.0.push((REPLICAS.to_owned(), CheckerResult::new(judgement, Duration::ZERO)));
+    if let Some(judgement) = judge_replicas(history, &log).filter(|_| before_loss.is_none()) {
+        answers.0.push(entry(REPLICAS, judgement));
     }
-    if let Some(judgement) = judge_servers(&log) {
-        answers.0.push((SERVERS.to_owned(), CheckerResult::new(judgement, Duration::ZERO)));
+    let case = Case { history, ..case };
+    let mut coverage = Coverage::of(history, &case.demands);
+    if case.is_run && !is_over {
+        unfinished::retract_unproven(&mut answers);
     }
-    if let Some(reason) = case.is_run.then(|| shortfall(case.history, &log, &case.plan)).flatten() {
-        let judgement = Judgement::unknown("phases", reason);
-        answers.0.push((RUN.to_owned(), CheckerResult::new(judgement, Duration::ZERO)));
+    judge_course(&case, &log, &mut answers, &mut coverage);
+    if let Trouble::Failed(reason) = &case.trouble {
+        note_failure(&mut answers, reason);
     }
-    let coverage = Coverage::of(case.history, &case.demands);
     let recovery = recovery(&log);
     let overall = compose(&answers, &coverage, &recovery, &case.trouble);
     let results = RunResults::from(RunFindings {
@@ -82,8 +92,41 @@ pub fn judge(case: Case<'_>) -> Judged {
     Judged { results, counterexample }
 }
 
+fn entry(name: &str, judgement: Judgement) -> (String, CheckerResult) {
+    (name.to_owned(), CheckerResult::new(judgement, Duration::ZERO))
+}
+
+/// Adds what the course of a run shows: crashes, missing phases, too little service.
+fn judge_course(case: &Case<'_>, log: &NemesisLog, answers: &mut CheckerResults, coverage: &mut Coverage) {
+    let mut found: Vec<_> =
+        judge_servers(log).map(|judgement| entry(SERVERS, judgement)).into_iter().collect();
+    if case.is_run {
+        let doubt = |reason| entry(RUN, Judgement::unknown("phases", reason));
+        let unfinished = shortfall(log, &case.plan);
+        let omitted = unfinished.is_none().then(|| omission(case.history, log, &case.plan)).flatten();
+        found.extend(unfinished.map(doubt));
+        if let Some(service) = Service::of(case.history, log, &case.demands, &case.plan) {
+            service.refine(coverage);
+            found.push(entry(SERVICE, service.judgement()));
+        }
+        found.extend(omitted.map(doubt));
+    }
+    // The first doubt becomes the reason of the verdict, and these are the causes of the checkers' doubts.
+    let first_doubt = answers.0.iter().position(|(_, result)| result.verdict == Verdict::Unknown);
+    let at = first_doubt.unwrap_or(answers.0.len());
+    answers.0.splice(at..at, found);
+}
+
+/// Keeps a failure of the harness visible beside a violation, which takes the verdict and the exit code.
+pub(crate) fn note_failure(answers: &mut CheckerResults, reason: &str) {
+    let is_invalid = answers.0.iter().any(|(_, result)| result.verdict == Verdict::Invalid);
+    if is_invalid && answers.0.iter().all(|(name, _)| name != HARNESS) {
+        answers.0.push(entry(HARNESS, Judgement::unknown("none", reason)));
+    }
+}
+
 /// What a run of ours lacks for its history to show that a promise was kept; `None` if nothing.
-fn shortfall(history: &History, log: &NemesisLog, plan: &Json) -> Option<String> {
+fn shortfall(log: &NemesisLog, plan: &Json) -> Option<String> {
     if plan.is_null() {
         return Some("there is no plan.json, so it is unknown what the run was to try".to_owned());
     }
@@ -91,8 +134,20 @@ fn shortfall(history: &History, log: &NemesisLog, plan: &Json) -> Option<String>
         let last = log.phases.last().map_or("before its first phase", |phase| phase.name.as_str());
         return Some(format!("the run did not come to its end; it ended in the phase `{last}`"));
     }
-    if recovery(log).recovered.is_none() {
-        return Some("whether the system served again after the faults could not be established".to_owned());
+    let Recovery { recovered, reason, .. } = recovery(log);
+    recovered.is_none().then(|| {
+        let doubt = "whether the system served again after the faults could not be established";
+        if reason.is_empty() { doubt.to_owned() } else { format!("{doubt}: {reason}") }
+    })
+}
+
+/// What a run that reached its end has left untested; `None` if nothing.
+fn omission(history: &History, log: &NemesisLog, plan: &Json) -> Option<String> {
+    let settling = log.marks.iter().find(|mark| mark.f == crate::run::execute::SETTLE_EVENT);
+    if let Some(missing) = settling.and_then(|mark| mark.value.get("missing")?.as_str()) {
+        return Some(format!(
+            "the system did not settle, so the final reads may hide lost writes: {missing}"
+        ));
     }
     let took_effect = |wanted: &str| {
         let installed = log.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Installed);
@@ -180,10 +235,12 @@ mod tests {
 {"time":1,"process":0,"type":"invoke","f":"add","value":1}
 {"time":2,"process":0,"type":"ok","f":"add","value":1}
 {"time":3,"process":"nemesis","type":"info","f":"kill","value":{"id":1,"action":"install","kind":"one","nodes":["n1"]},"outcome":"installed"}
+{"time":3,"process":0,"type":"invoke","f":"add","value":2}
+{"time":3,"process":0,"type":"ok","f":"add","value":2}
 {"time":4,"process":"nemesis","type":"info","f":"recovery","value":{"recovered":true,"millis":5.0,"reason":"served again"}}
 {"time":5,"process":"nemesis","type":"info","f":"phase","value":{"phase":"final-reads"}}
 {"time":6,"process":0,"type":"invoke","f":"read","value":null}
-{"time":7,"process":0,"type":"ok","f":"read","value":[1]}
+{"time":7,"process":0,"type":"ok","f":"read","value":[1,2]}
 {"time":8,"process":"nemesis","type":"info","f":"phase","value":{"phase":"done"}}
 "#;
 
@@ -224,6 +281,25 @@ mod tests {
         assert!(diverged.reason.contains("n1 and n2 hold different data"), "{}", diverged.reason);
     }
 
+    fn mark(f: &str, value: &str) -> String {
+        format!(r#"{{"time":9,"process":"nemesis","type":"info","f":"{f}","value":{value}}}"#) + "\n"
+    }
+
+    #[test]
+    fn a_violation_outlasts_a_failure_of_the_harness_only_if_it_was_proven_before() {
+        for (read, last_seen, exit_code) in
+            [("[1,2,9]", 8, 1), ("[1,9]", 8, 1), ("[1,2,9]", 6, 255), ("[1]", 8, 255), ("[1,2]", 8, 255)]
+        {
+            let lines = without("done").replace("[1,2]", read)
+                + &mark("node-lost", &format!(r#"{{"node":"n1","last_seen":{last_seen}}}"#))
+                + &mark("harness-failure", r#"{"reason":"n1 is gone."}"#);
+            let results = judged(&lines);
+            assert_eq!(results.exit_code, exit_code, "{read} {last_seen}: {}", results.reason);
+            assert_eq!(results.harness_failure(), Some("n1 is gone."));
+            assert_eq!(results.headline.is_some(), exit_code == 1);
+        }
+    }
+
     #[test]
     fn a_run_that_lacks_a_part_is_unknown_and_says_which() {
         assert_eq!(judged(WHOLE).verdict, Verdict::Valid, "{}", judged(WHOLE).reason);
@@ -233,6 +309,7 @@ mod tests {
                 without("\"recovery\""),
                 "whether the system served again after the faults could not be established",
             ),
+            (WHOLE.to_owned() + &mark("settle", r#"{"missing":"no node is primary"}"#), "did not settle"),
             (without("\"install\""), "the fault `kill:one` was requested but never took effect"),
             (
                 WHOLE.replace(r#""ok","f":"read""#, r#""fail","f":"read""#),

@@ -19,18 +19,22 @@ function checkersSection(data) {
 function coverageSection(data) {
   const {coverage} = data;
   const number = n => el("span", {class: n ? null : "muted"}, count(n));
+  const service = data.checkers.find(checker => checker.name === "service");
+  const byFault = (service && service.details.by_fault) || {};
+  const served = (fault, what) => Object.hasOwn(byFault, fault.class) ? number(byFault[fault.class][what]) : "";
   const rows = coverage.faults.map(fault => [
     [dot(`var(${bandColor(data, fault.class)})`), fault.class],
     fault.requested ? "yes" : "no",
     fault.requested && !fault.installed ? el("b", {class: "word-thin"}, "! 0") : number(fault.installed),
-    number(fault.skipped), number(fault.indeterminate), number(fault.healed),
+    number(fault.skipped), number(fault.indeterminate), number(fault.healed), served(fault, "ok"), served(fault, "changes"),
     faultNotes(data, fault),
   ]);
   return section("coverage", "Coverage",
     el("p", {class: "lead"}, word(coverage.verdict), ". ", coverage.reason),
     rows.length ? el("div", {class: "panel"}, table([
       {head: "Fault"}, {head: "Requested"}, {head: "Installed", number: true}, {head: "Skipped", number: true},
-      {head: "In doubt", number: true}, {head: "Healed", number: true}, {head: "Evidence", wide: true}], rows)) : null,
+      {head: "In doubt", number: true}, {head: "Healed", number: true},
+      {head: "Ok under it", number: true}, {head: "Changes under it", number: true}, {head: "Evidence", wide: true}], rows)) : null,
     impactPanel(data));
 }
 
@@ -159,5 +163,6 @@ function crashesSection(data) {
   return section("crashes", "Servers that died by themselves", data.crashes.slice(0, 50).map(crash =>
     el("div", {class: "panel"},
       el("h3", {}, (crash.node || "a server") + " at ", el("a", {href: "#t=" + crash.at.toFixed(3) + "s"}, clockText(data, crash.at)), crash.status ? ": " + crash.status : ""),
+      crash.excuse ? el("p", {}, "A fault explains this: " + crash.excuse + ".") : null,
       crash.log_tail ? el("details", {open: data.crashes.length < 3}, el("summary", {}, "Last lines of its log"), el("pre", {}, crash.log_tail)) : null)));
 }

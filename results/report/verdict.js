@@ -15,7 +15,7 @@ function headline(data) {
       ? "Invalid: " + brokenPromise(data) + ", before the run was interrupted" : "Unknown: the run was interrupted";
     case 255: return "Unknown: the harness failed, not the system";
     default:
-      return data.coverage.verdict === "thin" && data.checkers.length && data.checkers.every(c => c.verdict === "valid")
+      return data.coverage.verdict === "thin" && data.checkers.length && data.checkers.every(c => c.verdict === "valid" || c.name === "service")
         ? "Unknown: the run tried too little" : "Unknown: neither shown nor refuted";
   }
 }
@@ -45,12 +45,14 @@ function verdictSection(data) {
   const reason = data.headline ? data.headline.sentence : data.reason;
   // An interrupted or broken run says more than its first violation.
   const more = data.headline && ![0, 1].includes(data.exit_code) ? el("p", {class: "small"}, data.reason) : null;
+  const harness = data.checkers.find(checker => checker.name === "harness");
+  const failure = harness ? el("p", {class: "small"}, "The harness failed after this violation: " + harness.reason) : null;
   return el("header", {class: "verdict is-" + data.verdict, id: "verdict"},
     el("div", {class: "icon", "aria-hidden": "true"}, ICONS[data.verdict] || "?"),
     el("div", {},
       el("div", {class: "class"}, [data.title, seededBugs(data), "exit code " + data.exit_code].filter(Boolean).join(" · ")),
       el("h1", {}, headline(data)),
-      el("p", {}, reason), more, whereAndWhen(data)));
+      el("p", {}, reason), more, failure, whereAndWhen(data)));
 }
 
 function copyButton(text) {

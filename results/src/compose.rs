@@ -3,7 +3,7 @@
 //! `invalid` beats `unknown` beats `valid`. Thin coverage turns a valid run into an unknown one.
 //! A system that kept its promise and did not come back stays `valid`, with a code of its own.
 //! An interrupted run shows nothing good, but what it violated up to there is `invalid`.
-//! When the harness failed there is no verdict about the system at all.
+//! The same holds when the harness failed; without a violation that has an exit code of its own.
 
 use checkers::Verdict;
 
@@ -52,12 +52,14 @@ pub struct Overall {
 
 /// How the reason of a failure of ours begins.
 const FAILED: &str = "The harness failed: ";
-/// What is said between that and a violation.
+/// Separates a violation from a later failure of the harness.
+const FAILED_LATER: &str = " The harness failed later: ";
+/// Separates a failure from a violation in the results of earlier versions.
 const UP_TO_THERE: &str = " Up to there a checker found a violation: ";
 
 /// What went wrong with us, from the reason that [`compose`] made of it.
 pub fn trouble_told(reason: &str) -> &str {
-    let reason = reason.trim_start_matches(FAILED);
+    let reason = reason.rsplit_once(FAILED_LATER).map_or(reason, |(_, why)| why).trim_start_matches(FAILED);
     reason.split_once(UP_TO_THERE).map_or(reason, |(why, _)| why)
 }
 
@@ -76,7 +78,7 @@ pub fn compose(
     let finding = finding(checkers, worst);
     let (verdict, exit_code, reason) = match (trouble, worst, coverage.verdict, recovery.recovered) {
         (Trouble::Failed(why), Invalid, _, _) => {
-            (Unknown, exit_code::HARNESS_FAILURE, format!("{FAILED}{}{UP_TO_THERE}{finding}", sentence(why)))
+            (Invalid, exit_code::INVALID, format!("{finding}{FAILED_LATER}{}", sentence(why)))
         }
         (Trouble::Failed(why), Unknown | Valid, _, _) => {
             (Unknown, exit_code::HARNESS_FAILURE, format!("{FAILED}{}", sentence(why)))
@@ -221,7 +223,7 @@ mod tests {
             (&[Unknown, Invalid], Thin,     None,        &Interrupted, Invalid, 130, "The run was interrupted, and what was recorded up to there shows a violation: c1: element 1 was lost."),
             (&[Valid],          Sufficient, Some(true),  &failed, Unknown, 255, "The harness failed: node n1 did not start."),
             (&[],               Thin,       None,        &failed, Unknown, 255, "The harness failed: node n1 did not start."),
-            (&[Invalid],        Sufficient, Some(true),  &failed, Unknown, 255, "The harness failed: node n1 did not start. Up to there a checker found a violation: c0: element 1 was lost."),
+            (&[Invalid],        Sufficient, Some(true),  &failed, Invalid, 1, "c0: element 1 was lost. The harness failed later: node n1 did not start."),
         ];
         for (verdicts, coverage, recovered, trouble, verdict, exit_code, reason) in table {
             let overall = composed(verdicts, coverage, recovered, trouble);

@@ -211,10 +211,13 @@ fn lacks(operations: OperationCounts, faults: &[FaultCoverage], demands: &Demand
         lacks.push(never_installed(fault));
     }
     if let Some(first) = lacks.first_mut() {
-        let head = first.chars().next().map(|c| c.to_uppercase().to_string()).unwrap_or_default();
-        *first = head + &first.chars().skip(1).collect::<String>();
+        *first = capitalized(first);
     }
     lacks
+}
+
+pub(crate) fn capitalized(text: &str) -> String {
+    text.chars().take(1).flat_map(char::to_uppercase).chain(text.chars().skip(1)).collect()
 }
 
 fn never_installed(fault: &FaultCoverage) -> String {
@@ -228,14 +231,17 @@ fn never_installed(fault: &FaultCoverage) -> String {
 }
 
 fn tried(operations: OperationCounts, faults: &[FaultCoverage]) -> String {
-    let OperationCounts { ok, .. } = operations;
+    format!("{} of {} operations succeeded under {}.", operations.ok, operations.total(), installed(faults))
+}
+
+/// The installed faults in words: `partition 2×, kill 1×`.
+pub(crate) fn installed(faults: &[FaultCoverage]) -> String {
     let installed: Vec<String> = faults
         .iter()
         .filter(|fault| fault.installed > 0)
         .map(|fault| format!("{} {}×", fault.class, fault.installed))
         .collect();
-    let under = if installed.is_empty() { "no faults".to_owned() } else { installed.join(", ") };
-    format!("{ok} of {} operations succeeded under {under}.", operations.total())
+    if installed.is_empty() { "no faults".to_owned() } else { installed.join(", ") }
 }
 
 #[cfg(test)]

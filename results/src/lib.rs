@@ -10,6 +10,7 @@
 //! | [`run_results`] | `results.json`, the whole of it |
 //! | [`compose`] | verdict and exit code of a run, one table |
 //! | [`coverage`] | whether the run tried enough |
+//! | [`service`] | what succeeded during the load and under each class of faults |
 //! | [`stats`] | counts, latencies, errors, availability, as `checkers` computes them |
 //! | [`nemesis`] | faults, phases and crashes, read from the history |
 //! | [`headline`] | of a broken promise: what, where and when, in a few words |
@@ -70,6 +71,7 @@ pub mod nemesis;
 mod page;
 pub mod report;
 pub mod run_results;
+pub mod service;
 pub mod site;
 pub mod stats;
 pub mod store;

@@ -8,13 +8,16 @@ use checkers::{Evidence, Judgement, Verdict};
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
-use crate::compose::Overall;
+use crate::compose::{Overall, exit_code, trouble_told};
 use crate::coverage::Coverage;
 use crate::headline::Headline;
 use crate::stats::Stats;
 
 /// The version of the formats that this crate writes, and the newest that it reads.
 pub const FORMAT: u32 = 1;
+
+/// The entry among the checkers that holds a failure of the harness when the verdict is `invalid`.
+pub const HARNESS: &str = "harness";
 
 /// Everything in `results.json`.
 #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
@@ -110,6 +113,18 @@ impl RunResults {
         let parts: Vec<&str> =
             ["target", "workload", "file"].iter().filter_map(|field| self.plan_text(field)).collect();
         if parts.is_empty() { "History".to_owned() } else { parts.join(" · ") }
+    }
+
+    /// Why the harness failed, if it did. A run that had proven a violation by then is still `invalid`.
+    pub fn harness_failure(&self) -> Option<&str> {
+        match self.exit_code {
+            exit_code::HARNESS_FAILURE => Some(trouble_told(&self.reason)),
+            _ => self.checker(HARNESS).map(|result| result.reason.as_str()),
+        }
+    }
+
+    pub(crate) fn checker(&self, name: &str) -> Option<&CheckerResult> {
+        self.checkers.0.iter().find(|(known, _)| known == name).map(|(_, result)| result)
     }
 
     /// All evidence with the name of the checker that found it.

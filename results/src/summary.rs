@@ -4,8 +4,10 @@ use std::fmt::Write as _;
 
 use checkers::Verdict;
 
+use crate::compose::exit_code;
 use crate::coverage::{CoverageVerdict, FaultCoverage};
-use crate::run_results::{CheckerResult, RunResults};
+use crate::run_results::{CheckerResult, HARNESS, RunResults};
+use crate::service::Served;
 use crate::text::{shorten, visible};
 
 /// Width of a terminal's line. Paths and words of a command are never cut, even if they are longer.
@@ -14,6 +16,8 @@ const WIDTH: usize = 100;
 const INDENT: usize = 13;
 /// Checkers told one by one, and fault classes.
 const LISTED: usize = 5;
+/// Lines shown of a log that the reason quotes.
+const QUOTED_LINES: usize = 5;
 
 /// What a summary is made of.
 #[derive(Clone, Copy, Debug)]
@@ -62,7 +66,7 @@ impl Summary<'_> {
         let head = if color == Color::On { format!("\x1b[1;{code}m{head}\x1b[0m") } else { head };
         let title = wrap(&results.title(), 60, 1).remove(0);
         let mut out = format!("{head}  {title}  (exit code {})\n", results.exit_code);
-        for line in wrap(&results.reason, WIDTH - 2, 3) {
+        for line in self.reason_lines() {
             let _ = writeln!(out, "  {line}");
         }
         out.push('\n');
@@ -72,6 +76,26 @@ impl Summary<'_> {
         out
     }
 
+    /// A failure of the harness may quote a log, whose last lines name the cause.
+    fn reason_lines(&self) -> Vec<String> {
+        let reason = self.results.reason.as_str();
+        let parts = reason.split_once('\n').filter(|_| self.results.exit_code == exit_code::HARNESS_FAILURE);
+        let (sentence, log) = parts.unwrap_or((reason, ""));
+        let log: Vec<&str> = log.lines().collect();
+        let tail = &log[log.len().saturating_sub(QUOTED_LINES)..];
+        let quoted: Vec<String> = tail.iter().flat_map(|line| wrap(line, WIDTH - 4, 3)).collect();
+        let quoted =
+            quoted[quoted.len().saturating_sub(QUOTED_LINES)..].iter().map(|line| format!("| {line}"));
+        wrap(sentence, WIDTH - 2, 3).into_iter().chain(quoted).collect()
+    }
+
+    /// The most frequent error, where it may explain why the run has no verdict or did not recover.
+    fn error_line(&self) -> Option<String> {
+        let group = self.results.stats.operations.errors.first()?;
+        matches!(self.results.exit_code, exit_code::UNKNOWN | exit_code::NOT_RECOVERED)
+            .then(|| format!("{}× {}: {}", group.count, group.f, group.error))
+    }
+
     fn rows(&self) -> Vec<Row> {
         let results = self.results;
         let mut rows = Vec::new();
@@ -79,7 +103,10 @@ impl Summary<'_> {
         if let Some(evidence) = self.other_evidence() {
             add("evidence", evidence, RowKind::Prose(2));
         }
-        let checkers = &results.checkers.0;
+        if let Some(failure) = results.checker(HARNESS) {
+            add("harness", format!("failed: {}", failure.reason), RowKind::Prose(2));
+        }
+        let checkers: Vec<_> = results.checkers.0.iter().filter(|(name, _)| name != HARNESS).collect();
         for (n, (name, result)) in checkers.iter().take(LISTED).enumerate() {
             add(if n == 0 { "checkers" } else { "" }, checker_line(name, result), RowKind::Prose(1));
         }
@@ -94,7 +121,7 @@ impl Summary<'_> {
             RowKind::Prose(if thin { 2 } else { 1 }),
         );
         for fault in coverage.faults.iter().take(LISTED) {
-            add("", fault_line(fault), RowKind::Prose(1));
+            add("", fault_line(fault, Served::under(&fault.class, results)), RowKind::Prose(1));
         }
         if coverage.faults.len() > LISTED {
             add("", format!("… and {} more", coverage.faults.len() - LISTED), RowKind::Prose(1));
@@ -107,6 +134,9 @@ impl Summary<'_> {
                 format!("the harness itself took {share:.0} % of {} cores", effort.cores),
                 RowKind::Prose(1),
             );
+        }
+        if let Some(line) = self.error_line() {
+            add("top error", line, RowKind::Prose(1));
         }
         if let Some(line) = self.recovery_line() {
             add("recovery", line, RowKind::Prose(2));
@@ -192,12 +222,14 @@ impl Summary<'_> {
         let coverage = &results.coverage;
         let _ = writeln!(out, "Coverage: {}\n", markdown(&coverage.reason, 1000));
         if !coverage.faults.is_empty() {
-            out.push_str("| fault | requested | installed | skipped | in doubt | healed |\n");
-            out.push_str("|---|---|---:|---:|---:|---:|\n");
+            out.push_str("| fault | requested | installed | skipped | in doubt | healed | ok under it | changes under it |\n");
+            out.push_str("|---|---|---:|---:|---:|---:|---:|---:|\n");
             for fault in &coverage.faults {
+                let served = Served::under(&fault.class, results)
+                    .map_or("– | –".to_owned(), |Served { ok, changes }| format!("{ok} | {changes}"));
                 let _ = writeln!(
                     out,
-                    "| {} | {} | {} | {} | {} | {} |",
+                    "| {} | {} | {} | {} | {} | {} | {served} |",
                     markdown(&fault.class, 80),
                     if fault.requested { "yes" } else { "no" },
                     fault.installed,
@@ -211,6 +243,9 @@ impl Summary<'_> {
         let _ = writeln!(out, "- Operations: {}", markdown(&self.operations_line(), 300));
         if let Some(line) = self.recovery_line() {
             let _ = writeln!(out, "- Recovery: {}", markdown(&line, 500));
+        }
+        if let Some(line) = self.error_line() {
+            let _ = writeln!(out, "- Most frequent error: {}", markdown(&line, 300));
         }
         let _ = writeln!(out, "- Exit code: {}", results.exit_code);
         if let Some(seed) = results.seed {
@@ -251,12 +286,15 @@ fn checker_line(name: &str, result: &CheckerResult) -> String {
     format!("{icon} {name}: {} ({}, {took:.1} s)", result.verdict, result.algorithm)
 }
 
-fn fault_line(fault: &FaultCoverage) -> String {
+fn fault_line(fault: &FaultCoverage, served: Option<Served>) -> String {
     let mut line = format!("{}: {} installed, {} healed", fault.class, fault.installed, fault.healed);
     for (count, what) in [(fault.skipped, "skipped"), (fault.indeterminate, "in doubt")] {
         if count > 0 {
             let _ = write!(line, ", {count} {what}");
         }
+    }
+    if let Some(Served { ok, changes }) = served {
+        let _ = write!(line, ", {ok} ok under it ({changes} changes)");
     }
     if !fault.requested {
         line.push_str(", not requested");

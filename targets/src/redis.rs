@@ -5,6 +5,7 @@
 
 mod assembly;
 mod config;
+mod settled;
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -140,6 +141,10 @@ impl Target for Redis {
     async fn assemble(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
         let topology = Settings::read(options).map_err(|error| error.reason)?.topology;
         assembly::assemble(topology, cluster).await
+    }
+
+    async fn settled(&self, nodes: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
+        settled::check(Settings::read(options).map_err(|error| error.reason)?.topology, nodes).await
     }
 
     async fn open(

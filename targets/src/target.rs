@@ -339,6 +339,21 @@ pub trait Target: Send + Sync {
         Ok(())
     }
 
+    /// Checks once whether failovers and replication among these running nodes are complete. Final reads wait for
+    /// it. The harness itself checks that each node answers and that the number of primaries is right.
+    ///
+    /// # Errors
+    /// What is still in progress.
+    async fn settled(&self, _nodes: &[NodeAddress], _options: &TargetOptions) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// A mistake in the target's definition that makes [`status`](Target::status) fail however long the harness
+    /// waits, with the remedy.
+    fn misconfigured(&self) -> Option<String> {
+        None
+    }
+
     /// How long a server may take from its start until [`status`](Target::status) finds it.
     fn ready_within(&self) -> Duration {
         READY_WITHIN

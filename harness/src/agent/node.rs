@@ -22,7 +22,7 @@ use super::files::stays_below;
 use super::protocol::{Ask, Hello, Line, Lines, Listing, Order, Outcome, Read, Report, Request, Sign};
 use super::protocol::{PIECE_BYTES, VERSION, beat_every, line, wait_in_turns};
 use crate::nodes::local::LOG;
-use crate::nodes::{Answer, Node, NodeError, OnCrash, Task, UnexpectedEnd};
+use crate::nodes::{Answer, Loss, Node, NodeError, OnCrash, Task, UnexpectedEnd};
 
 /// How long an agent may take to say hello.
 const HELLO_LIMIT: Duration = Duration::from_secs(20);
@@ -151,6 +151,8 @@ struct State {
     leaves: bool,
     /// Why there will be no more answers.
     end: Option<End>,
+    /// The last sign of life before the end.
+    last_seen: Option<Instant>,
 }
 
 #[derive(Clone, Debug)]
@@ -159,6 +161,15 @@ enum End {
     Farewell(Vec<String>),
     /// The pipe broke, or nothing came any more.
     Lost(String),
+}
+
+impl End {
+    fn reason(&self) -> &str {
+        match self {
+            End::Farewell(_) => "its agent has left",
+            End::Lost(reason) => reason,
+        }
+    }
 }
 
 impl AgentNode {
@@ -388,10 +399,7 @@ impl AgentNode {
     }
 
     fn unknown(&self, end: &End) -> String {
-        let reason = match end {
-            End::Farewell(_) => "its agent has left",
-            End::Lost(reason) => reason,
-        };
+        let reason = end.reason();
         format!(
             "{reason}; the node's state is unknown, its agent ends everything there within {} ms of silence",
             self.hello.lease_ms
@@ -412,6 +420,11 @@ impl Node for AgentNode {
             task => task,
         };
         self.ask(Ask::Task(task), limit).await.map_err(trouble)
+    }
+
+    async fn lost(&self) -> Loss {
+        let reason = self.shared.end().await.reason().to_owned();
+        Loss { reason, last_seen: self.shared.state().last_seen.unwrap_or_else(Instant::now).into_std() }
     }
 }
 
@@ -489,7 +502,9 @@ impl Reader {
     async fn read_all<R: AsyncRead + Unpin>(&self, mut lines: Lines<R>, lease: Duration) {
         // An agent that is silent for so long has ended, or cannot reach us, which ends it.
         let silence = 2 * lease;
+        let mut last_seen;
         let end = loop {
+            last_seen = Instant::now();
             match self.next(&mut lines, silence).await {
                 None => break End::Lost(format!("nothing was heard of it for {} ms", silence.as_millis())),
                 Some(Err(error)) => break End::Lost(format!("the connection broke: {error}")),
@@ -514,6 +529,7 @@ impl Reader {
         };
         let mut state = self.shared.state();
         state.end = Some(end);
+        state.last_seen = Some(last_seen);
         // Dropping their senders tells those who wait.
         state.waiting.clear();
         drop(state);

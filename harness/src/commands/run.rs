@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use checkers::History;
-use results::compose::Trouble;
+use results::compose::{Trouble, compose};
 use results::coverage::Demands;
 use results::run_results::RunResults;
 use results::store::{RunDir, RunName};
@@ -18,11 +18,11 @@ use crate::cli::args::RunArgs;
 use crate::commands::convert::write_lines;
 use crate::commands::{complain, print_json};
 use crate::exit::Exit;
-use crate::judge::{Case, Judged, judge};
-use crate::nemesis::storm::excuses::Excuses;
+use crate::judge::{Case, Judged, judge, note_failure};
+use crate::nemesis::storm::{self, excuses::Excuses};
 use crate::plan::Plan;
 use crate::recorder::Recorder;
-use crate::run::execute::crash_recorder;
+use crate::run::execute::{FAILURE_EVENT, crash_recorder};
 use crate::run::{Interrupt, Interrupted, Progress, Voice, execute};
 use crate::say;
 use crate::world::Ground;
@@ -104,6 +104,9 @@ fn on(ground: Ground, args: &RunArgs, plan: &Plan) -> Result<(RunDir, RunResults
         (ran, housekeeping) = execute(plan, world?, &runtime, &recorder, excuses, &progress, &interrupt);
         ran.map_err(AnyError::from)
     });
+    if let Some(error) = ran.as_ref().err().filter(|error| !error.is::<Interrupted>()) {
+        storm::record(&recorder, FAILURE_EVENT, serde_json::json!({"reason": error.to_string()}), None, None);
+    }
     let closed = recorder.close();
 
     let trouble = match (ran, closed) {
@@ -117,7 +120,13 @@ fn on(ground: Ground, args: &RunArgs, plan: &Plan) -> Result<(RunDir, RunResults
         tracing::error!(reason, "the harness failed");
     }
     progress.phase("judging");
-    let history = dir.read_history()?.map(|(history, _)| history).unwrap_or_default();
+    let history = dir.read_history()?.map(|(history, _)| history);
+    let history = history.ok_or_else(|| {
+        format!(
+            "the history in {} was deleted during the run, so nothing can be judged",
+            dir.path().display()
+        )
+    })?;
     let judged = judge(Case {
         history: &history,
         checkers: plan.workload.checkers(),
@@ -128,8 +137,10 @@ fn on(ground: Ground, args: &RunArgs, plan: &Plan) -> Result<(RunDir, RunResults
         plan: record,
         seed: Some(plan.seed),
     });
-    write_results(&dir, &judged, &history).map_err(|error| unwritten(&judged.results, &error))?;
-    let results = judged.results;
+    let results = match write_results(&dir, &judged, &history) {
+        Ok(()) => judged.results,
+        Err(error) => unwritten(&dir, judged.results, &error)?,
+    };
     discard_data(plan, &dir, &results);
     progress.stop();
     // Beside the verdict, which stands: a person has something to do.
@@ -156,10 +167,21 @@ fn write_plan(dir: &RunDir, plan: &Plan, record: &Json) -> Result<(), AnyError> 
     Ok(())
 }
 
-/// The results cannot be written; what they would have said is said here, since it is known.
-fn unwritten(results: &RunResults, error: &AnyError) -> AnyError {
-    format!("the results are lost: {error}\nthey would have been: {}: {}", results.verdict, results.reason)
-        .into()
+/// Some result file cannot be written. A violation stands; any other verdict is quoted in the error.
+fn unwritten(dir: &RunDir, mut results: RunResults, error: &AnyError) -> Result<RunResults, AnyError> {
+    let failure = if dir.join(results::store::file::RESULTS).exists() {
+        format!("results.json is complete, but other result files are missing: {error}")
+    } else {
+        format!("the results are lost: {error}")
+    };
+    if results.exit_code != Exit::Invalid.code() {
+        return Err(format!("{failure}\nthe verdict was {}: {}", results.verdict, results.reason).into());
+    }
+    say::err(format_args!("error: {failure}"));
+    note_failure(&mut results.checkers, &failure);
+    results.reason =
+        compose(&results.checkers, &results.coverage, &results.recovery, &Trouble::Failed(failure)).reason;
+    Ok(results)
 }
 
 /// Writes what was found, for programs and for people.
@@ -219,11 +241,12 @@ fn start_log(dir: &RunDir, verbose: bool) -> Result<(), AnyError> {
 }
 
 fn announce(args: &RunArgs, dir: &RunDir, results: &RunResults) -> ExitCode {
-    let report = shown(&dir.join(results::store::file::REPORT));
+    let report = dir.join(results::store::file::REPORT);
+    let report = report.exists().then(|| shown(&report));
     if args.quiet && !args.json {
         say::out(format_args!("{}: {}", results.verdict, results.reason));
     } else {
-        say_results(results, Some(&report), Some(&shown(dir.path())), args.json);
+        say_results(results, report.as_deref(), Some(&shown(dir.path())), args.json);
     }
     ExitCode::from(results.exit_code)
 }

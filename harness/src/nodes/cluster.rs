@@ -11,7 +11,7 @@ use thiserror::Error;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::node::{Answer, Look, Node, NodeError, Task};
+use super::node::{Answer, Look, Loss, Node, NodeError, Task};
 
 /// How often a starting server is asked.
 const ASK_EVERY: Duration = Duration::from_millis(10);
@@ -137,9 +137,8 @@ impl Cluster {
     /// # Errors
     /// The first node that does not come up, with the end of its log.
     pub async fn deploy(&self) -> Result<(), ClusterError> {
-        for started in futures_all(self.names.iter().map(|name| self.start(name))).await {
-            started?;
-        }
+        // The other servers may wait long for one that has failed.
+        futures_util::future::try_join_all(self.names.iter().map(|name| self.start(name))).await?;
         self.target
             .assemble(&self.addresses, &self.options)
             .await
@@ -189,6 +188,9 @@ impl Cluster {
             let answer = self.target.status(&seat.address).await;
             let look = seat.look().await?;
             let waited = began.elapsed();
+            if let Some(mistake) = self.target.misconfigured() {
+                return Err(seat.error(mistake).into());
+            }
             match (&look.end, &answer) {
                 (Some(end), _) if look.ended_by_us => {
                     return Ok(json!({"node": name, "pid": look.pid, "ended_while_starting": end}));
@@ -290,6 +292,16 @@ impl Cluster {
             .iter()
             .map(|address| async { (address.name.to_string(), self.target.status(address).await) });
         futures_all(asked).await
+    }
+
+    /// Completes when the host or container of a node is lost, with the node's name.
+    pub(crate) async fn lost(&self) -> (&str, Loss) {
+        if self.seats.is_empty() {
+            return std::future::pending().await;
+        }
+        let (loss, at, _) =
+            futures_util::future::select_all(self.seats.iter().map(|seat| seat.node.lost())).await;
+        (&self.names[at], loss)
     }
 
     /// Kills every server; for the end of a run.

@@ -28,5 +28,5 @@ mod throttle;
 pub use cluster::{Cluster, ClusterError};
 pub use disk::DiskOptions;
 pub use local::{LocalNode, OnCrash, Place};
-pub use node::{Answer, Incoming, Limits, Look, Node, NodeError, Task};
+pub use node::{Answer, Incoming, Limits, Look, Loss, Node, NodeError, Task};
 pub use process::{ProcessError, UnexpectedEnd};

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::time::Instant;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -24,6 +25,20 @@ pub trait Node: Send + Sync {
     /// # Errors
     /// When it should have worked and did not: our trouble, or nobody knows.
     async fn perform(&self, task: Task) -> Result<Answer, NodeError>;
+
+    /// Completes when the node's host or container is gone for good. A local node is never lost.
+    async fn lost(&self) -> Loss {
+        std::future::pending().await
+    }
+}
+
+/// How the host or container of a node was lost.
+#[derive(Clone, Debug)]
+pub struct Loss {
+    /// What was observed.
+    pub reason: String,
+    /// Its last sign of life.
+    pub last_seen: Instant,
 }
 
 /// What a node can be asked to do. A value, so that it can be asked of another machine.

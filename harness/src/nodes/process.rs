@@ -417,6 +417,9 @@ impl Hold {
 
 fn in_states(family: &[Identity]) -> String {
     let states: String = family.iter().flat_map(|member| family::states(member.pid)).collect();
+    if states.is_empty() {
+        return "in a state that cannot be read from /proc (too many open files? see `ulimit -n`)".to_owned();
+    }
     format!("in the thread states `{states}`")
 }
 

@@ -21,11 +21,12 @@ use super::opener::TargetClients;
 use super::pacing::{self, UnderFaults};
 use super::progress::Progress;
 use super::recovery::UntilServing;
+use super::settle::Settled;
 use super::witness;
 use crate::nemesis::storm::excuses::Excuses;
 use crate::nemesis::storm::{LoadStatus, MAX_EXTENSION};
 use crate::nemesis::{Storm, storm};
-use crate::nodes::{Cluster, ClusterError, OnCrash};
+use crate::nodes::{Cluster, ClusterError, Loss, OnCrash};
 use crate::plan::Plan;
 use crate::recorder::{Recorder, RecorderError};
 use crate::world::{LeftBehind, Links, World};
@@ -34,6 +35,13 @@ use crate::world::{LeftBehind, Links, World};
 const FINAL_LIMIT: Duration = Duration::from_secs(30);
 /// Stream of the seed's generator that the load draws from; the schedule has its own.
 const LOAD_STREAM: u64 = 100;
+
+/// The history event that says why the harness failed.
+pub(crate) const FAILURE_EVENT: &str = "harness-failure";
+/// The history event that names a lost node and its last sign of life.
+pub(crate) const LOSS_EVENT: &str = "node-lost";
+/// The history event that says whether the system settled before the final reads.
+pub(crate) const SETTLE_EVENT: &str = "settle";
 
 /// What kept us from finishing a run: ours, never the system's.
 #[derive(Debug, Error)]
@@ -62,6 +70,14 @@ pub enum ExecuteError {
     /// A fault of ours that would not go away.
     #[error("the faults could not be healed: {0}")]
     Unhealed(String),
+    /// The host or container of a node is gone.
+    #[error("the host or container of {node} was lost ({reason})")]
+    Lost {
+        /// Which node.
+        node: String,
+        /// What was observed.
+        reason: String,
+    },
     /// A task of ours panicked.
     #[error("a task of the harness failed: {0}")]
     Task(#[from] tokio::task::JoinError),
@@ -88,7 +104,8 @@ pub fn execute(
 
     let World { seats, links, keeper, description: _ } = world;
     let cluster = Arc::new(Cluster::new(Arc::clone(&plan.target), plan.options.clone(), seats));
-    let storm = Storm::new(Arc::clone(&cluster), Arc::clone(&links), Arc::clone(recorder), excuses);
+    let storm =
+        Storm::new(Arc::clone(&cluster), Arc::clone(&links), Arc::clone(recorder), Arc::clone(&excuses));
     let storm = Arc::new(storm.with_partitioned_clients(plan.partitioned_clients));
     progress.watch(Arc::clone(recorder), Arc::clone(&storm));
 
@@ -99,13 +116,14 @@ pub fn execute(
         storm: &storm,
         recorder,
         progress,
-        interrupt,
+        excuses: &excuses,
+        interrupt: &Interrupt::default(),
         left_something: Cell::default(),
     };
     let witness = storm_runtime.spawn(witness::watch(Arc::clone(&cluster), Arc::clone(recorder)));
-    let result = load_runtime
-        .map_err(ExecuteError::from)
-        .and_then(|load| LocalSet::new().block_on(&load, phases.run(storm_runtime.handle())));
+    let result = load_runtime.map_err(ExecuteError::from).and_then(|load| {
+        LocalSet::new().block_on(&load, phases.supervise(storm_runtime.handle(), interrupt))
+    });
     witness.abort();
     if let Some(traffic) = links.traffic() {
         storm::record(recorder, "traffic", traffic, None, None);
@@ -149,12 +167,44 @@ struct Phases<'a> {
     storm: &'a Arc<Storm>,
     recorder: &'a Arc<Recorder>,
     progress: &'a Progress,
+    excuses: &'a Excuses,
+    /// Raised by Ctrl-C and by the loss of a node.
     interrupt: &'a Interrupt,
     /// Whether clients may have left something at the servers.
     left_something: Cell<bool>,
 }
 
 impl Phases<'_> {
+    /// Runs the phases, and ends them early when the user asks for it or a node is lost.
+    async fn supervise(
+        &self,
+        storm_runtime: &tokio::runtime::Handle,
+        user: &Interrupt,
+    ) -> Result<(), ExecuteError> {
+        let mut phases = std::pin::pin!(self.run(storm_runtime));
+        let mut failure = None;
+        loop {
+            tokio::select! {
+                biased;
+                (node, loss) = self.cluster.lost(), if failure.is_none() => failure = Some(self.note_loss(node, loss)),
+                () = user.raised(), if !self.interrupt.is_raised() => {}
+                // Any other error after a loss is its consequence.
+                result = &mut phases => return failure.map_or(result, Err),
+            }
+            self.interrupt.raise();
+        }
+    }
+
+    fn note_loss(&self, node: &str, Loss { reason, last_seen }: Loss) -> ExecuteError {
+        let last_seen = self.recorder.now().saturating_sub(last_seen.elapsed().as_nanos() as u64);
+        let value = json!({"node": node, "reason": reason, "last_seen": last_seen});
+        storm::record(self.recorder, LOSS_EVENT, value, None, None);
+        tracing::error!(node, reason, "a node was lost");
+        let error = ExecuteError::Lost { node: node.to_owned(), reason };
+        self.progress.say(&format!("{error}; ending the run and judging what was recorded before"));
+        error
+    }
+
     async fn run(&self, storm_runtime: &tokio::runtime::Handle) -> Result<(), ExecuteError> {
         self.phase("deploy");
         let mut deploy = {
@@ -182,6 +232,7 @@ impl Phases<'_> {
             () = self.interrupt.raised() => return Ok(()),
         }
 
+        let settled = Settled::like(self.cluster).await;
         let mut prepare = {
             let (storm, schedule) = (Arc::clone(self.storm), self.plan.schedule.clone());
             storm_runtime.spawn(async move { storm.prepare(&schedule).await })
@@ -211,7 +262,7 @@ impl Phases<'_> {
         self.phase("heal");
         let storm = Arc::clone(self.storm);
         let unhealed = storm_runtime.spawn(async move { storm.heal_all().await }).await?;
-        for trouble in unhealed.ours.iter().chain(&unhealed.servers) {
+        for trouble in &unhealed.servers {
             self.progress.say(&format!("healing: {trouble}"));
         }
         if !unhealed.ours.is_empty() {
@@ -223,10 +274,15 @@ impl Phases<'_> {
         }
 
         self.phase("recovery");
-        self.recover(&mut load, generator, &unhealed.lost).await?;
+        let recovered = self.recover(&mut load, generator, &unhealed.lost).await?;
+        // An election stores nothing that a late failover could lose.
+        if recovered && workload.name() != "election" {
+            self.settle(&settled, &unhealed.lost).await;
+        }
 
         if let Some(mut reads) = workload.final_generator(&workload_options)
             && !self.interrupt.is_raised()
+            && unhealed.lost.len() < self.cluster.names().len()
         {
             self.phase("final-reads");
             let end = self.recorder.now() + FINAL_LIMIT.as_nanos() as u64;
@@ -300,12 +356,13 @@ impl Phases<'_> {
 
     /// The load goes on, as fast as it is answered, until every client was served, or the limit;
     /// what came of it is recorded. Nothing is demanded for clients that are at home on `lost` nodes.
+    /// Returns whether the system recovered.
     async fn recover(
         &self,
         load: &mut Load,
         generator: Box<dyn Generator>,
         lost: &[String],
-    ) -> Result<(), ExecuteError> {
+    ) -> Result<bool, ExecuteError> {
         let names = self.cluster.names();
         let at_home = |thread: &u32| names.get(*thread as usize % names.len().max(1));
         let all = self.plan.concurrency;
@@ -315,21 +372,20 @@ impl Phases<'_> {
         let clients = until_serving.waiting();
         let began = self.recorder.now();
         let end = began + self.plan.recovery_limit.as_nanos() as u64;
-        load.run(&mut until_serving, Some(end), self.interrupt).await?;
+        if clients > 0 {
+            load.run(&mut until_serving, Some(end), self.interrupt).await?;
+        }
         if self.interrupt.is_raised() && until_serving.served_at().is_none() {
-            return Ok(());
+            return Ok(false);
         }
         let now = self.recorder.now();
+        let down =
+            |node: &String| Some(format!("{node} does not start because {}", self.excuses.for_good(node)?));
+        let down = lost.iter().filter_map(down).collect::<Vec<_>>().join("; ");
         let (recovered, at, reason) = match until_serving.served_at() {
-            Some(at) => (Some(true), at, "every client was served again".to_owned()),
-            None if !lost.is_empty() => {
-                let lost = lost.join(", ");
-                (
-                    None,
-                    now,
-                    format!("the files of {lost} were damaged, and the others did not serve everybody"),
-                )
-            }
+            Some(at) if lost.is_empty() => (Some(true), at, "every client was served again".to_owned()),
+            Some(at) => (Some(true), at, format!("{down}; the clients of the other nodes were served again")),
+            None if !lost.is_empty() => (None, now, down),
             None => match (until_serving.refused(), until_serving.never_asked()) {
                 (0, unasked) => {
                     (None, now, format!("{unasked} of {clients} clients had no operation to try"))
@@ -342,7 +398,23 @@ impl Phases<'_> {
         let seconds = at.saturating_sub(began) as f64 / 1e9;
         let value = json!({"recovered": recovered, "seconds": seconds, "reason": reason});
         storm::record(self.recorder, "recovery", value, None, None);
-        Ok(())
+        Ok(recovered == Some(true))
+    }
+
+    async fn settle(&self, settled: &Settled<'_>, lost: &[String]) {
+        let began = self.recorder.now();
+        let missing = tokio::select! {
+            waited = settled.wait(lost, self.plan.recovery_limit, self.progress) => waited.err(),
+            () = self.interrupt.raised() => return,
+        };
+        let seconds = self.recorder.now().saturating_sub(began) as f64 / 1e9;
+        storm::record(
+            self.recorder,
+            SETTLE_EVENT,
+            json!({"seconds": seconds, "missing": missing}),
+            None,
+            None,
+        );
     }
 
     fn phase(&self, name: &str) {

@@ -7,6 +7,7 @@
 //! | `pacing` | what the load reports to the nemesis, and when it ends |
 //! | [`effort`] | what the harness takes for itself |
 //! | [`recovery`] | whether the system serves again |
+//! | `settle` | whether failovers are complete before the final reads |
 //! | [`interrupt`] | Ctrl-C |
 //! | [`witness`] | who was primary, and when logs were written |
 //! | [`progress`] | what a person sees meanwhile |
@@ -19,6 +20,7 @@ pub mod opener;
 mod pacing;
 pub mod progress;
 pub mod recovery;
+mod settle;
 pub mod witness;
 
 pub use execute::{ExecuteError, execute};

@@ -88,6 +88,7 @@ fn value(input: &ReportInput<'_>) -> Value {
                 "position": crash.position,
                 "node": trimmed_text(&crash.node, 60),
                 "status": trimmed_text(&crash.status, 400),
+                "excuse": crash.excuse.as_ref().map(|excuse| trimmed_text(excuse, 400)),
                 "log_tail": last_lines(&crash.log_tail, 16 << 10),
             })
         })

@@ -432,6 +432,10 @@ impl Target for FileTarget {
         self.definition.client.compares_and_sets()
     }
 
+    fn misconfigured(&self) -> Option<String> {
+        self.definition.primary.as_ref()?.defect()
+    }
+
     fn ready_within(&self) -> Duration {
         let common = self.definition.node.ready_within.unwrap_or(READY_WITHIN);
         let special = self.definition.special.values().filter_map(|node| node.ready_within);

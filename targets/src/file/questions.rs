@@ -4,7 +4,8 @@ use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::time::Duration;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use minijinja::value::{Serde, Value};
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -21,6 +22,8 @@ use crate::subprocess::Subprocess;
 const ANSWER_LIMIT: Duration = Duration::from_millis(800);
 /// How long a program may take that finds out whether a node is ready: some start a whole machine first.
 const COMMAND_LIMIT: Duration = Duration::from_secs(10);
+/// So many late answers in a row show a slow `[primary]` command, not a server that is still starting.
+const LATE_ANSWERS: u32 = 3;
 /// More seconds than this nobody waits for a server.
 const MOST_SECONDS: i64 = 3600;
 /// How much of a log is looked through at once.
@@ -140,10 +143,17 @@ impl AskReady {
                 Err(format!("http://{}{} answered {} {body:?}", url.0, url.1, answer.status))
             }
             AskReady::Log(line) => log.ok_or("its log cannot be read from here")?.find(line),
-            AskReady::Command(command) => match within(COMMAND_LIMIT, run(command, dir)).await? {
+            AskReady::Command(command) => match within(COMMAND_LIMIT, run(command, dir))
+                .await
+                .map_err(|reason| format!("the `ready` command: {reason}"))?
+            {
                 (true, _) => Ok(()),
                 // Its arguments may be secrets.
-                (false, said) => Err(format!("`{}` failed: {}", command[0], said.trim())),
+                (false, said) => {
+                    // Warnings and stack traces come first, the cause last.
+                    let cause = said.trim().lines().next_back().unwrap_or_default();
+                    Err(format!("`{}` failed: {cause}", command[0]))
+                }
             },
         }
     }
@@ -155,6 +165,16 @@ pub struct Primary {
     ask: AskPrimary,
     /// An expression over `status`, `text` and `json` that is true of the primary.
     when: Option<Text>,
+    trial: Mutex<Trial>,
+}
+
+/// What is known about a `[primary]` command until it has answered in time.
+#[derive(Debug, Default)]
+struct Trial {
+    passed: bool,
+    late_answers: u32,
+    last_late_answer: Option<Instant>,
+    defect: Option<String>,
 }
 
 #[derive(Debug)]
@@ -179,7 +199,7 @@ impl Primary {
                     .error("write either http = \"URL\" or command = [\"program\", \"argument\"]"));
             }
         };
-        Ok(Primary { ask, when: table.text("when")? })
+        Ok(Primary { ask, when: table.text("when")?, trial: Mutex::default() })
     }
 
     /// The templates for one node are right.
@@ -202,12 +222,13 @@ impl Primary {
         let wrong = |error: FileError| error.to_string();
         let (status, success, text) = match &self.ask {
             AskPrimary::Http(url) => {
-                let answer = limited(get(&url_of(url, templates, scope).map_err(wrong)?)).await?;
+                let answer = limited(get(&url_of(url, templates, scope).map_err(wrong)?)).await;
+                let answer = answer.map_err(|reason| format!("the [primary] request: {reason}"))?;
                 (answer.status, answer.is_success(), answer.body)
             }
             AskPrimary::Command(command) => {
                 let command = templates.render_all(command, scope).map_err(wrong)?;
-                let (success, said) = limited(run(&command, dir)).await?;
+                let (success, said) = self.run_in_time(&command, dir).await?;
                 (u16::from(!success), success, said)
             }
         };
@@ -218,6 +239,48 @@ impl Primary {
                 Ok(templates.evaluate(when, &answer).map_err(wrong)?.is_true())
             }
         }
+    }
+
+    /// Why the command is of no use, once that is certain.
+    pub(super) fn defect(&self) -> Option<String> {
+        self.trial().defect.clone()
+    }
+
+    /// Until the command has worked once it may run past its limit, which distinguishes it from a silent server.
+    async fn run_in_time(&self, command: &[String], dir: &Path) -> Result<(bool, String), String> {
+        // Its arguments may be secrets.
+        let subject = format!("the [primary] command `{}`", command.first().map_or("", String::as_str));
+        let limit = if self.trial().passed { ANSWER_LIMIT } else { COMMAND_LIMIT };
+        let began = Instant::now();
+        let Ok(answer) = timeout(limit, run(command, dir)).await else {
+            return Err(format!("{subject} did not end within {} ms", limit.as_millis()));
+        };
+        let mut trial = self.trial();
+        let answer = answer.map_err(|reason| format!("the [primary] command: {reason}"));
+        if trial.passed {
+            return answer;
+        }
+        let (success, said) = answer.inspect_err(|reason| trial.defect = Some(reason.clone()))?;
+        if began.elapsed() <= ANSWER_LIMIT {
+            *trial = Trial { passed: success, ..Trial::default() };
+            return Ok((success, said));
+        }
+        let reason = format!(
+            "{subject} took {} ms, and the limit is {} ms; use a faster program, or ask with http = \"URL\"",
+            began.elapsed().as_millis(),
+            ANSWER_LIMIT.as_millis()
+        );
+        // Overlapping calls may all have waited for the same election.
+        if success && trial.last_late_answer.is_none_or(|last| last <= began) {
+            trial.late_answers += 1;
+            trial.last_late_answer = Some(Instant::now());
+            trial.defect = (trial.late_answers >= LATE_ANSWERS).then(|| reason.clone());
+        }
+        Err(reason)
+    }
+
+    fn trial(&self) -> MutexGuard<'_, Trial> {
+        self.trial.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

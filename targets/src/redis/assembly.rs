@@ -24,6 +24,7 @@ pub(super) struct View {
     pub(super) epoch: u64,
     /// Where the primary is.
     pub(super) primary: String,
+    pub(super) is_failing_over: bool,
     others: u64,
     replicas: u64,
 }
@@ -66,6 +67,7 @@ async fn view(wire: &mut Wire) -> Result<View, Trouble> {
     Ok(View {
         epoch: number("config-epoch")?,
         primary: field("ip").unwrap_or_default().to_owned(),
+        is_failing_over: field("flags").is_some_and(|flags| flags.contains("failover_in_progress")),
         others: number("num-other-sentinels")?,
         replicas: number("num-slaves")?,
     })
@@ -97,15 +99,15 @@ async fn again(deadline: Instant, missing: String) -> Result<(), String> {
     Ok(())
 }
 
-async fn connect(node: &NodeAddress) -> Result<Wire, String> {
+pub(super) async fn connect(node: &NodeAddress) -> Result<Wire, String> {
     Redis::default().dial(&client_address(node)).await.map_err(|trouble| told(node, &trouble))
 }
 
-async fn ask(wire: &mut Wire, node: &NodeAddress, words: &[&str]) -> Result<Reply, String> {
+pub(super) async fn ask(wire: &mut Wire, node: &NodeAddress, words: &[&str]) -> Result<Reply, String> {
     wire.call(words).await.map_err(|trouble| format!("{}: {}", words.join(" "), told(node, &trouble)))
 }
 
-fn told(node: &NodeAddress, trouble: &Trouble) -> String {
+pub(super) fn told(node: &NodeAddress, trouble: &Trouble) -> String {
     format!("{}: {trouble}", node.name)
 }
 

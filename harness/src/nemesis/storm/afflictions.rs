@@ -147,6 +147,7 @@ impl Afflictions {
     async fn cure(&self, id: u64, Affliction { nodes, suffering }: &Affliction) -> Healing {
         let cures = nodes.keys().map(|name| self.cluster.perform(name, suffering.cure.clone()));
         let healing = futures_all(cures).await.into_iter().collect::<Answers>().healing();
+        self.excuses.note_failed_fsyncs(id, &healing.evidence);
         if healing.doubt.is_none() {
             self.struck().remove(&id);
         }

@@ -1,7 +1,10 @@
 //! Servers that may die by themselves: a full disk or a missing file descriptor is a reason.
 
+use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use serde_json::Value as Json;
 
 use crate::nodes::UnexpectedEnd;
 
@@ -12,6 +15,8 @@ const LINGERS: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 pub struct Excuses {
     all: Mutex<Vec<Excuse>>,
+    /// Nodes whose server was restarted and has not answered since.
+    starting: Mutex<BTreeSet<String>>,
 }
 
 #[derive(Debug)]
@@ -34,6 +39,14 @@ pub(super) enum Covers {
     Server(i32),
     /// Any end for as long as the server has the files that were damaged.
     Damage,
+    /// A refusal to start on files with a hole where a failed fsync dropped data. Later crashes are not covered.
+    Hole,
+}
+
+impl Covers {
+    fn lasts_with_the_files(&self) -> bool {
+        matches!(self, Covers::Damage | Covers::Hole)
+    }
 }
 
 impl Excuses {
@@ -49,10 +62,34 @@ impl Excuses {
         self.lock().extend(excuses);
     }
 
+    /// Notes the servers whose fsync failed, according to the evidence of a healed disk fault.
+    pub(super) fn note_failed_fsyncs(&self, step: u64, healing: &Json) {
+        let nodes = healing["nodes"].as_array().into_iter().flatten();
+        let failed = nodes.filter(|seen| seen["server"]["counts"]["failed_fsyncs"].as_u64() > Some(0));
+        let nodes: Vec<String> = failed.filter_map(|seen| seen["node"].as_str().map(str::to_owned)).collect();
+        self.begin(step, &nodes, "a failed fsync damaged its files (disk:fsync-error)", &Covers::Hole);
+    }
+
+    /// Runs the start of a server, and remembers whether the server has answered since.
+    pub(super) async fn during_start<E>(
+        &self,
+        node: &str,
+        start: impl Future<Output = Result<Json, E>>,
+    ) -> Result<Json, E> {
+        self.starting().insert(node.to_owned());
+        let seen = start.await?;
+        if seen["stopped"].is_null() && seen["ended_while_starting"].is_null() {
+            self.starting().remove(node);
+        }
+        Ok(seen)
+    }
+
     /// Soon the reason of this step counts no more.
     pub(super) fn end(&self, step: u64) {
         let until = Instant::now() + LINGERS;
-        for excuse in self.lock().iter_mut().filter(|excuse| excuse.step == step) {
+        for excuse in
+            self.lock().iter_mut().filter(|excuse| excuse.step == step && excuse.covers != Covers::Hole)
+        {
             excuse.until.get_or_insert(until);
         }
     }
@@ -64,7 +101,7 @@ impl Excuses {
 
     /// This server has lost its files, and with them all damage.
     pub(super) fn wiped(&self, node: &str) {
-        self.lock().retain(|excuse| excuse.covers != Covers::Damage || excuse.node != node);
+        self.lock().retain(|excuse| !excuse.covers.lasts_with_the_files() || excuse.node != node);
     }
 
     /// Why this server may have ended like this, if there is a reason; without an `end`, why it may not
@@ -75,6 +112,7 @@ impl Excuses {
         all.retain(|excuse| excuse.until.is_none_or(|until| now < until));
         let covers = |excuse: &&Excuse| match &excuse.covers {
             Covers::Everything | Covers::Damage => true,
+            Covers::Hole => self.starting().contains(node),
             Covers::End(that) => end.is_some_and(|end| end.status == *that),
             Covers::Server(pid) => end.is_some_and(|end| end.pid == *pid),
         };
@@ -83,10 +121,14 @@ impl Excuses {
     }
 
     /// Why this server may stay down for good, if its files were damaged.
-    pub(super) fn for_good(&self, node: &str) -> Option<String> {
+    pub(crate) fn for_good(&self, node: &str) -> Option<String> {
         let all = self.lock();
-        let damage = all.iter().find(|excuse| excuse.node == node && excuse.covers == Covers::Damage);
+        let damage = all.iter().find(|excuse| excuse.node == node && excuse.covers.lasts_with_the_files());
         damage.map(|excuse| excuse.why.clone())
+    }
+
+    fn starting(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.starting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Excuse>> {
@@ -97,6 +139,20 @@ impl Excuses {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_failed_fsync_excuses_a_failed_start_and_no_later_crash() {
+        let excuses = Excuses::default();
+        let seen =
+            |node, failed| serde_json::json!({"node": node, "server": {"counts": {"failed_fsyncs": failed}}});
+        excuses.note_failed_fsyncs(1, &serde_json::json!({"nodes": [seen("n1", 1), seen("n2", 0)]}));
+        assert!(excuses.for_good("n1").is_some() && excuses.for_good("n2").is_none());
+        let end = UnexpectedEnd { pid: 7, status: "exit code 1".to_owned() };
+        for start in [Err(()), Ok(Json::Null)] {
+            let failed = excuses.during_start("n1", async { start }).await.is_err();
+            assert_eq!(excuses.of("n1", Some(&end)).is_some(), failed);
+        }
+    }
 
     #[test]
     fn a_reason_covers_what_it_is_a_reason_for() {

@@ -104,14 +104,18 @@ impl Processes {
     /// Starts this server, unless it runs.
     pub(super) async fn start_one(&self, name: &str) -> Result<Json, StartError> {
         for _ in 1..STARTS {
-            let seen = self.cluster.start(name).await?;
+            let seen = self.start_once(name).await?;
             let is_wanted_down = self.is_held_down(name) || holder(&self.falling, name).is_some();
             let was_dying = !seen["ended_while_starting"].is_null() && !is_wanted_down;
             if !was_dying {
                 return Ok(seen);
             }
         }
-        self.cluster.start(name).await
+        self.start_once(name).await
+    }
+
+    async fn start_once(&self, name: &str) -> Result<Json, StartError> {
+        self.excuses.during_start(name, self.cluster.start(name)).await
     }
 
     /// Whether some step keeps this node's server down.
@@ -148,7 +152,7 @@ impl Processes {
                     killing.await
                 };
                 // It is killed whether or not it answers by then: that is the point.
-                let (_, killed) = futures_util::future::join(self.cluster.start(name), killed).await;
+                let (_, killed) = futures_util::future::join(self.start_once(name), killed).await;
                 matches!(killed, Ok(Ok(Answer::Done(_))))
             });
             *count += futures_all(lives).await.into_iter().filter(|killed| *killed).count() as u64;

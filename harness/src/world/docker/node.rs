@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use crate::agent::AgentNode;
-use crate::nodes::{Answer, Node, NodeError, Task};
+use crate::nodes::{Answer, Loss, Node, NodeError, Task};
 
 /// Why the data directory of a container does not go wrong.
 const NO_DISK: &str =
@@ -23,5 +23,9 @@ impl Node for ContainerNode {
             Task::Disk(_) | Task::PowerFailure(_) | Task::Damage(_) => Ok(Answer::Cannot(NO_DISK.to_owned())),
             task => self.agent.perform(task).await,
         }
+    }
+
+    async fn lost(&self) -> Loss {
+        self.agent.lost().await
     }
 }

@@ -1,0 +1,46 @@
+//! Which violations stand when a run did not reach its end.
+
+use std::time::Duration;
+
+use checkers::{History, Judgement, Verdict};
+use results::headline::anomaly;
+use results::nemesis::NemesisLog;
+use results::run_results::{CheckerResult, CheckerResults};
+
+use crate::run::execute::{FAILURE_EVENT, LOSS_EVENT};
+
+/// Checkers that allow an element to be missing for a while. Only final reads can prove it `lost`.
+const NEED_FINAL_READS: [&str; 2] = ["set-full", "total-queue"];
+
+/// The failure of the harness that the run recorded.
+pub(super) fn recorded_failure(log: &NemesisLog) -> Option<String> {
+    let mark = log.marks.iter().find(|mark| mark.f == FAILURE_EVENT)?;
+    Some(mark.value.get("reason")?.as_str()?.to_owned())
+}
+
+/// The history up to the last sign of life of a lost node; `None` if no node was lost.
+///
+/// The node takes its server and data along. That fault was not requested, and the system need not tolerate it.
+pub(super) fn before_loss(history: &History, log: &NemesisLog) -> Option<History> {
+    let mark = log.marks.iter().find(|mark| mark.f == LOSS_EVENT)?;
+    let last_seen = u64::try_from(mark.value.get("last_seen")?.as_int()?).ok()?;
+    let events = history.events().take_while(|event| event.time <= last_seen);
+    Some(History::new(events.map(|event| event.to_event())).unwrap_or_default())
+}
+
+/// Turns violations into `unknown` that the missing final reads could have refuted.
+pub(super) fn retract_unproven(answers: &mut CheckerResults) {
+    for (name, result) in &mut answers.0 {
+        if result.verdict != Verdict::Invalid || !NEED_FINAL_READS.contains(&name.as_str()) {
+            continue;
+        }
+        result.evidence.retain(|evidence| !matches!(anomaly(evidence), "lost" | "stale"));
+        if let Some(proven) = result.evidence.first() {
+            result.reason = proven.sentence().to_owned();
+        } else {
+            let reason = format!("the run ended before final reads could confirm this: {}", result.reason);
+            *result =
+                CheckerResult::new(Judgement::unknown("none", reason), Duration::from_millis(result.millis));
+        }
+    }
+}

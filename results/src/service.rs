@@ -1,0 +1,181 @@
+//! What the system served during the load and under each class of faults, and whether that tested it.
+//!
+//! A system that refuses everything has a consistent history. A correct system also serves nothing while its majority
+//! is down or an election goes on, so a fault counts as a test if changes succeeded under it or on both sides of it.
+
+mod successes;
+mod windows;
+
+use std::collections::BTreeMap;
+
+use checkers::{History, Judgement};
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use crate::coverage::{Coverage, CoverageVerdict, Demands, capitalized, installed};
+use crate::nemesis::NemesisLog;
+use crate::run_results::RunResults;
+use successes::{Load, Success};
+use windows::Window;
+
+/// The name of this judgement among the checkers of a run.
+pub const SERVICE: &str = "service";
+const BY_FAULT: &str = "by_fault";
+
+const SECOND: u64 = 1_000_000_000;
+/// A system may pause for this long, or for one operation timeout, when a fault removes its leader.
+const FAILOVER: u64 = 2 * SECOND;
+/// After this much time with an untouched majority, failovers excluded, a change must have succeeded.
+const LONG_ENOUGH: u64 = 3 * SECOND;
+/// A fault hit a working system if a change succeeded at most this long before it.
+const RECENTLY: u64 = 5 * SECOND;
+
+/// Successful operations in some part of a run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Served {
+    pub(crate) ok: u64,
+    pub(crate) changes: u64,
+}
+
+impl Served {
+    fn count<'a>(successes: impl Iterator<Item = &'a Success>) -> Self {
+        successes.fold(Served::default(), |sum, success| Served {
+            ok: sum.ok + 1,
+            changes: sum.changes + u64::from(success.is_change),
+        })
+    }
+
+    /// The stored counts of a fault class. Files and the runs of earlier versions have none.
+    pub(crate) fn under(class: &str, results: &RunResults) -> Option<Self> {
+        Served::deserialize(results.checker(SERVICE)?.details.get(BY_FAULT)?.get(class)?).ok()
+    }
+}
+
+/// What a run served during its load.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Service {
+    load: Served,
+    under_faults: Served,
+    by_fault: BTreeMap<String, Served>,
+    /// Why it is too little for `valid`.
+    gap: Option<String>,
+}
+
+impl Service {
+    /// Measures the history of a run; `None` if the load never began. `plan` is the content of `plan.json`.
+    pub fn of(history: &History, log: &NemesisLog, demands: &Demands, plan: &Json) -> Option<Self> {
+        let load = Load::of(history, log)?;
+        let windows = Window::all(history, log, load.end);
+        let under = |class: Option<&str>| {
+            let chosen = windows.iter().filter(|w| w.is_installed && class.is_none_or(|c| c == w.class()));
+            Served::count(windows::union(chosen).into_iter().flat_map(|span| load.within(span)))
+        };
+        let mut by_fault = BTreeMap::new();
+        for window in windows.iter().filter(|window| window.is_installed) {
+            by_fault.entry(window.class().to_owned()).or_insert_with(|| under(Some(window.class())));
+        }
+        let gap = too_few(&load, demands).or_else(|| untested(&load, &windows, demands, plan));
+        let gap = gap.map(|gap| match load.most_frequent_error(history) {
+            Some(error) => format!("{gap} (most frequent error: {error})"),
+            None => gap,
+        });
+        Some(Service { load: Served::count(load.successes.iter()), under_faults: under(None), by_fault, gap })
+    }
+
+    /// `valid` or `unknown`, with the counts as details.
+    pub fn judgement(&self) -> Judgement {
+        let judgement = match &self.gap {
+            Some(gap) => Judgement::unknown("counting", gap),
+            None => Judgement::valid("counting"),
+        };
+        judgement
+            .with("load", self.load)
+            .with("under_faults", self.under_faults)
+            .with(BY_FAULT, &self.by_fault)
+    }
+
+    /// Corrects a coverage that was computed from the totals of the whole history.
+    pub fn refine(&self, coverage: &mut Coverage) {
+        match (coverage.verdict, &self.gap) {
+            (CoverageVerdict::Sufficient, Some(gap)) => {
+                coverage.verdict = CoverageVerdict::Thin;
+                coverage.reason = format!("{}.", capitalized(gap));
+            }
+            (CoverageVerdict::Sufficient, None) if !self.by_fault.is_empty() => {
+                coverage.reason = format!(
+                    "{} of {} operations succeeded, {} of them under {}.",
+                    coverage.operations.ok,
+                    coverage.operations.total(),
+                    self.under_faults.ok,
+                    installed(&coverage.faults)
+                );
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Successes of the recovery and of the final reads must not make up for a load that failed.
+fn too_few(load: &Load, demands: &Demands) -> Option<String> {
+    let noun = load.noun();
+    if load.progress().next().is_none() {
+        return Some(format!("no {noun} succeeded during the load"));
+    }
+    let (ok, tried) = load.success_ratio();
+    ((ok as f64) < demands.ok_share * tried as f64).then(|| {
+        let percent = 100.0 * demands.ok_share;
+        format!("only {ok} of {tried} {noun}s succeeded during the load; at least {percent} % must")
+    })
+}
+
+/// Why the faults did not test the system, if so.
+fn untested(load: &Load, windows: &[Window<'_>], demands: &Demands, plan: &Json) -> Option<String> {
+    let noun = load.noun();
+    let faults: Vec<&Window<'_>> = windows.iter().filter(|window| window.is_installed).collect();
+    let first_fault = faults.iter().map(|fault| fault.span.start).min()?;
+    let mut completions: Vec<u64> = load.progress().map(|success| success.completed).collect();
+    completions.sort_unstable();
+    let (first, last) = (*completions.first()?, *completions.last()?);
+    let last_invoked = load.progress().next_back()?.invoked;
+
+    let served_under =
+        |fault: &Window<'_>| load.within(fault.span.clone()).any(|success| success.is_progress);
+    let served_around = |fault: &Window<'_>| {
+        first <= fault.span.start && (last >= fault.span.end || last_invoked >= fault.span.start)
+    };
+    if !faults.iter().any(|fault| served_under(fault)) {
+        if !faults.iter().any(|fault| served_around(fault)) {
+            return Some(if first <= first_fault {
+                format!("no {noun} succeeded between the first fault and the end of the load")
+            } else {
+                format!("no {noun} succeeded before the first fault or while faults were in force")
+            });
+        }
+        let nodes: Vec<&str> =
+            plan["nodes"].as_array().into_iter().flatten().filter_map(Json::as_str).collect();
+        let failover = FAILOVER.max(plan["op_timeout_ms"].as_u64().unwrap_or(0).saturating_mul(1_000_000));
+        let stretches = windows::with_untouched_majority(windows, &nodes);
+        if stretches.iter().map(|length| length.saturating_sub(failover)).sum::<u64>() >= LONG_ENOUGH {
+            let seconds = stretches.iter().sum::<u64>() as f64 / 1e9;
+            return Some(format!(
+                "no {noun} succeeded while faults were in force, although they left a majority of the nodes \
+                 untouched for {seconds:.1} s"
+            ));
+        }
+    }
+
+    // The load may end under the only fault of a class. Recovery and final reads then show what that fault did.
+    let hit_working_system = |fault: &Window<'_>| {
+        let before = &completions[..completions.partition_point(|time| *time <= fault.span.start)];
+        before.last().is_some_and(|time| fault.span.start - time <= RECENTLY)
+    };
+    let class = demands.faults.iter().find(|class| {
+        let mut of_class = faults.iter().filter(|fault| fault.class() == *class).peekable();
+        of_class.peek().is_some()
+            && !of_class.any(|fault| served_under(fault) || served_around(fault) || hit_working_system(fault))
+    })?;
+    Some(format!("the fault `{class}` tested nothing: no {noun} succeeded shortly before it or under it"))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,108 @@
+use serde_json::json;
+
+use super::*;
+use crate::testing::history;
+
+fn nemesis(second: u64, f: &str, value: &Json, outcome: &str) -> Json {
+    json!({"time": second * SECOND, "process": "nemesis", "type": "info", "f": f, "value": value, "outcome": outcome})
+}
+
+/// Its healing takes a second more.
+fn fault(class: &str, from: u64, to: u64, mut value: Json) -> Vec<Json> {
+    value["action"] = json!("install");
+    let heal = json!({"action": "heal", "began": to * SECOND});
+    vec![nemesis(from, class, &value, "installed"), nemesis(to + 1, class, &heal, "healed")]
+}
+
+fn kill(from: u64, to: u64, nodes: &[&str]) -> Vec<Json> {
+    fault("kill", from, to, json!({"nodes": nodes}))
+}
+
+/// A load with one operation in each second: `w` a write, `r` a read, `-` a refused write, `x` the `other` one.
+fn run_with(other: (&str, Json), seconds: &str, faults: &[Vec<Json>]) -> Service {
+    let mut events = vec![nemesis(0, "phase", &json!({"phase": "load"}), "")];
+    events.push(nemesis(seconds.len() as u64, "phase", &json!({"phase": "recovery"}), ""));
+    events.extend(faults.concat());
+    // The write of the recovery must not count.
+    for (second, letter) in (0..).zip(seconds.chars().chain(['w'])) {
+        let (f, value) = match letter {
+            'r' => ("read", Json::Null),
+            'x' => other.clone(),
+            _ => ("write", json!(1)),
+        };
+        let event = |ns: u64, kind| json!({"time": second * SECOND + ns, "process": 0, "type": kind, "f": f, "value": value});
+        let mut completion = event(2, if letter == '-' { "fail" } else { "ok" });
+        if letter == '-' {
+            completion["error"] = json!("OOM");
+        }
+        events.extend([event(1, "invoke"), completion]);
+    }
+    events.sort_by_key(|event| event["time"].as_u64());
+    let history = history(&events.iter().map(Json::to_string).collect::<Vec<_>>().join("\n"));
+    let (demands, plan) =
+        (Demands::of_run(["kill", "partition", "pause"]), json!({"nodes": ["n1", "n2", "n3"]}));
+    Service::of(&history, &NemesisLog::of(&history), &demands, &plan).unwrap()
+}
+
+fn run(seconds: &str, faults: &[Vec<Json>]) -> Service {
+    run_with(("", Json::Null), seconds, faults)
+}
+
+#[test]
+fn a_run_counts_only_if_its_faults_met_a_working_system() {
+    let (one, two) = (&["n1"][..], &["n1", "n2"][..]);
+    let cut = |grudge: Json| fault("partition", 1, 7, json!({"grudge": grudge}));
+    let pause = |from, to| fault("pause", from, to, json!({"nodes": ["n2"]}));
+    let mostly_refused = format!("w{}", "-".repeat(200));
+    let table = [
+        ("wwww", vec![], None),
+        ("r-r-", vec![], Some("no change succeeded during the load (most frequent error: OOM)")),
+        (mostly_refused.as_str(), vec![], Some("only 1 of 201 changes")),
+        ("-ww-", vec![kill(1, 3, one)], None),
+        ("----ww", vec![kill(1, 3, two)], Some("before the first fault or while")),
+        ("wrrr--", vec![kill(1, 3, two)], Some("between the first fault and the end")),
+        ("w------w", vec![kill(1, 7, two)], None),
+        ("w---w", vec![kill(1, 4, one)], None),
+        ("ww", vec![kill(1, 1, one)], None),
+        ("w-r-r--w", vec![kill(1, 7, one)], Some("untouched for 6.0 s")),
+        ("w----ww----w", vec![kill(1, 5, one), kill(7, 11, one)], Some("untouched for 8.0 s")),
+        ("w------w", vec![kill(1, 7, one), pause(1, 7)], None),
+        ("w------w", vec![cut(json!({"n1": ["n2", "n3"], "n2": ["n1"]}))], Some("untouched")),
+        ("w------w", vec![cut(json!({"clients": ["n1", "n2", "n3"]}))], None),
+        ("www--", vec![kill(1, 2, one), pause(3, 5)], None),
+        ("ww----------", vec![kill(1, 2, one), pause(9, 10)], Some("`pause` tested nothing")),
+    ];
+    for (seconds, faults, expected) in table {
+        let gap = run(seconds, &faults).gap;
+        let fits = expected.map_or(gap.is_none(), |part| gap.as_ref().is_some_and(|gap| gap.contains(part)));
+        assert!(fits, "{seconds} {faults:?}: {gap:?}, not {expected:?}");
+    }
+}
+
+#[test]
+fn successes_are_counted_by_class_and_not_during_healing() {
+    let service = run("wwrwww", &[kill(1, 3, &["n1"]), fault("pause", 2, 4, json!({"nodes": ["n2"]}))]);
+    assert_eq!(
+        json!(service.judgement().details),
+        json!({
+            "load": {"ok": 6, "changes": 5},
+            "under_faults": {"ok": 3, "changes": 2},
+            "by_fault": {"kill": {"ok": 2, "changes": 1}, "pause": {"ok": 2, "changes": 1}},
+        })
+    );
+}
+
+#[test]
+fn each_workload_has_its_own_sign_of_progress() {
+    for (f, value, counts) in [
+        ("txn", json!([["r", "a", null]]), false),
+        ("txn", json!([["r", "a", null], ["append", "a", 1]]), true),
+        ("dequeue", Json::Null, false),
+        ("watch", json!({"from": 1}), false),
+        ("acquire", Json::Null, true),
+        ("leader", json!({"leader": null, "term": 1}), false),
+        ("leader", json!({"leader": "n1", "term": 1}), true),
+    ] {
+        assert_eq!(run_with((f, value.clone()), "xx", &[]).gap.is_none(), counts, "{f} {value}");
+    }
+}

@@ -1,0 +1,98 @@
+//! When each fault was in force, and which nodes it touched.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use checkers::History;
+
+use crate::nemesis::{Attempt, NemesisLog, Outcome};
+
+/// A fault that was installed or may have been. Times are in ns.
+pub(super) struct Window<'a> {
+    attempt: &'a Attempt,
+    pub(super) is_installed: bool,
+    /// From its installation until its healing began.
+    pub(super) span: Range<u64>,
+    /// When its healing was complete; a server may need many seconds to start.
+    healed: u64,
+}
+
+impl<'a> Window<'a> {
+    /// The faults of a run whose last load operation ended at `load_end`.
+    pub(super) fn all(history: &History, log: &'a NemesisLog, load_end: u64) -> Vec<Self> {
+        let limit = load_end.saturating_add(1);
+        let window = |attempt: &'a Attempt| {
+            let heal = attempt.heal.as_ref();
+            let end = heal.map_or(limit, |heal| {
+                let began = history.event(heal.position).value.get("began").and_then(|time| time.as_int());
+                began.and_then(|time| u64::try_from(time).ok()).unwrap_or(heal.time)
+            });
+            Window {
+                attempt,
+                is_installed: attempt.outcome == Outcome::Installed,
+                span: attempt.time..end.min(limit).max(attempt.time),
+                healed: heal.filter(|heal| heal.healed).map_or(u64::MAX, |heal| heal.time),
+            }
+        };
+        log.attempts.iter().filter(|attempt| attempt.outcome != Outcome::Skipped).map(window).collect()
+    }
+
+    pub(super) fn class(&self) -> &'a str {
+        &self.attempt.class
+    }
+
+    /// The nodes without which the others do not notice the fault; all of them if that is unknown.
+    fn touched<'n>(&self, nodes: &[&'n str]) -> Vec<&'n str> {
+        let Attempt { value, kind, nodes: named, .. } = self.attempt;
+        let grudge =
+            value.get("grudge").and_then(|grudge| serde_json::from_value(serde_json::json!(grudge)).ok());
+        match grudge {
+            // It follows every new primary.
+            Some(_) if kind.as_deref() == Some("rolling") => nodes.to_vec(),
+            Some(grudge) => cover(&grudge, nodes),
+            None if named.is_empty() => nodes.to_vec(),
+            None => nodes.iter().copied().filter(|node| named.iter().any(|name| name == node)).collect(),
+        }
+    }
+}
+
+/// Nodes that between them have an end of every cut link. A greedy choice may name too many, which demands less.
+fn cover<'n>(grudge: &BTreeMap<String, Vec<String>>, nodes: &[&'n str]) -> Vec<&'n str> {
+    let mut cuts: Vec<[&str; 2]> = grudge
+        .iter()
+        .flat_map(|(one, others)| others.iter().map(move |other| [one.as_str(), other.as_str()]))
+        .collect();
+    let mut cover = Vec::new();
+    while let Some((1.., node)) =
+        nodes.iter().map(|node| (cuts.iter().filter(|cut| cut.contains(node)).count(), *node)).max()
+    {
+        cuts.retain(|cut| !cut.contains(&node));
+        cover.push(node);
+    }
+    cover
+}
+
+/// The times at which at least one of these was in force. They come in the order of their installation.
+pub(super) fn union<'w, 'a: 'w>(windows: impl Iterator<Item = &'w Window<'a>>) -> Vec<Range<u64>> {
+    let mut spans: Vec<Range<u64>> = Vec::new();
+    for Window { span, .. } in windows {
+        match spans.last_mut() {
+            Some(last) if span.start <= last.end => last.end = last.end.max(span.end),
+            _ => spans.push(span.clone()),
+        }
+    }
+    spans
+}
+
+/// The lengths of the stretches in which the same faults were in force and touched only a minority, ns.
+pub(super) fn with_untouched_majority(windows: &[Window<'_>], nodes: &[&str]) -> Vec<u64> {
+    let touched: Vec<Vec<&str>> = windows.iter().map(|window| window.touched(nodes)).collect();
+    let moments: BTreeSet<u64> = windows.iter().flat_map(|w| [w.span.start, w.span.end, w.healed]).collect();
+    let is_tolerable = |time: &u64| {
+        let active = windows.iter().zip(&touched).filter(|(w, _)| (w.span.start..w.healed).contains(time));
+        let touched: BTreeSet<&&str> = active.flat_map(|(_, nodes)| nodes).collect();
+        2 * touched.len() < nodes.len() && windows.iter().any(|w| w.is_installed && w.span.contains(time))
+    };
+    let stretches = moments.iter().zip(moments.iter().skip(1));
+    stretches.filter(|(from, _)| is_tolerable(from)).map(|(from, to)| to - from).collect()
+}
