@@ -17,11 +17,11 @@
 //! Without a lease a lock may be held for ever, and nothing is found.
 
 use super::findings::{Findings, valid_unless};
-use super::lock_safety::{FUNCTIONS, lease_ns};
-use super::shape::{Pace, Undecided, judged, only, timed};
+use super::lock_safety::{FUNCTIONS, lease_ns, ms};
+use super::shape::{Pace, Undecided, field, judged, only, timed};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
-use crate::event::{EventRef, EventType};
+use crate::event::{EventRef, EventType, Process};
 use crate::history::History;
 use crate::model::DecodeError;
 use crate::tape::ValueRef;
@@ -40,6 +40,7 @@ pub struct LockProgress {
 
 /// The last time that the lock was given to somebody.
 struct Grant {
+    process: Process,
     call: usize,
     answered: usize,
     lease: u64,
@@ -84,10 +85,17 @@ impl LockProgress {
         let mut last: Option<Grant> = None;
         // When the last lease that may be running is over.
         let mut free_at = 0;
+        let mut longest = 0;
         let mut refused: Option<(usize, usize)> = None;
         for (position, event) in history.events().enumerate() {
             pace.did(1)?;
             let f = Some(event.f_number);
+            // A lock that renews itself does so until its holder is killed.
+            if event.event_type == EventType::Info
+                && let Some(grant) = last.as_ref().filter(|grant| grant.process == event.process)
+            {
+                free_at = event.time.saturating_add(grant.lease).max(free_at);
+            }
             if event.process.is_nemesis() || event.is_invoke() || f != acquire && f != renew {
                 continue;
             }
@@ -95,8 +103,16 @@ impl LockProgress {
             let invocation = history.event(call);
             if f == acquire && event.event_type == EventType::Ok {
                 grants += 1;
-                let lease = lease_ns(event.value, invocation.value, self.lease_ms).unwrap_or(u64::MAX);
-                last = Some(Grant { call, answered: position, lease });
+                // Some libraries report what is left of a lease, which may be nothing. The longest one so
+                // far is the best estimate of how long the system keeps the lock.
+                let stated = lease_ns(event.value, invocation.value, self.lease_ms);
+                longest = longest.max(stated.max(ms(field(event.value, "kept_ms"))).unwrap_or(0));
+                let lease = if stated.is_some() && longest > 0 { longest } else { u64::MAX };
+                last = Some(Grant { process: event.process, call, answered: position, lease });
+                // An earlier grant without a known end is over now.
+                if free_at == u64::MAX {
+                    free_at = 0;
+                }
                 refused = None;
             }
             let Some(Grant { lease, .. }) = last else { continue };

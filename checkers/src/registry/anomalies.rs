@@ -56,6 +56,7 @@ pub const ANOMALIES: &[Listed] = &[
     // Locks and leaders.
     listed("two-holders", "two clients held one lock"),
     listed("held-twice", "a lock was given to somebody who had it"),
+    listed("renewed-after-loss", "a client renewed a lock that another client had held in between"),
     listed("deadlock", "clients waited for each other for ever"),
     listed("stale-token-accepted", "somebody wrote who had lost the lock"),
     listed("token-not-increasing", "a fencing token was not higher than the one before"),

@@ -8,6 +8,7 @@ mod cases_beyond;
 mod cases_configured;
 mod cases_found;
 mod cases_kafka;
+mod cases_leases;
 mod corpus;
 mod differences;
 pub mod evidence;
