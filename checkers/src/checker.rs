@@ -4,6 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::answers::Mismatch;
 use crate::history::{History, Operation};
+use crate::initial::State;
 use crate::model::DecodeError;
 use crate::tape::ValueRef;
 use crate::verdict::Judgement;
@@ -31,6 +32,12 @@ pub trait Checker: Send + Sync {
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
         let _ = (f, request, answer);
         Ok(())
+    }
+
+    /// The kind of state that it assumes to be empty at the start; `None` if no [initial state](crate::initial) can
+    /// be given.
+    fn state(&self) -> Option<State> {
+        None
     }
 
     /// Whether what it finds wrong may yet come right, so that it can be judged only when all is over.

@@ -14,6 +14,7 @@
 //! | [`formats`] | other people's histories, read and written |
 //! | [`checker`] | the trait, and what bounds a check |
 //! | [`answers`] | whether an answer belongs to its request |
+//! | [`initial`] | systems that did not start empty |
 //! | [`verdict`], [`evidence`] | what a checker answers |
 //! | [`model`], [`models`] | what a register should do |
 //! | [`linearizability`] | whether there is an order that explains everything |
@@ -42,6 +43,7 @@ pub mod evidence;
 pub mod formats;
 mod hash;
 pub mod history;
+pub mod initial;
 #[cfg(feature = "jsonl")]
 pub mod jsonl;
 pub mod linearizability;

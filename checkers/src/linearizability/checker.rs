@@ -14,6 +14,7 @@ use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::hash::FastHash;
 use crate::history::{Fate, History, Operation};
+use crate::initial::State;
 use crate::model::{Call, Calls, DecodeError, Decoded, Model, Recorded};
 use crate::tape::ValueRef;
 use crate::value::Value;
@@ -135,6 +136,10 @@ impl<M: Model> Checker for Linearizability<M> {
     fn knows_processes(&self) -> bool {
         // A lock belongs to whoever took it.
         ["mutex", "lock"].iter().any(|word| self.model.name().contains(word))
+    }
+
+    fn state(&self) -> Option<State> {
+        State::of_model(self.model.name())
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {

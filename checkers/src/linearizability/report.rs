@@ -21,12 +21,15 @@ pub(super) fn report<M: Model>(
     let quoted: Vec<QuotedOperation> = window.iter().map(|call| quote(model, history, key, call)).collect();
     let texts = |states: &[M::State]| states.iter().map(|state| model.describe_state(state)).collect();
     let blocked = say(history, key, refutation.blocked);
-    let place = history.partner(refutation.blocked).map(|ret| format!(" to {ret}")).unwrap_or_default();
+    let place = history
+        .partner(refutation.blocked)
+        .map(|ret| format!(" to {}", history.origin(ret)))
+        .unwrap_or_default();
     let of = key.map(|key| format!("key {key}: ")).unwrap_or_default();
     LinearizabilityEvidence {
         key: key.cloned(),
         sentence: if refutation.located {
-            let events = refutation.blocked;
+            let events = history.origin(refutation.blocked);
             format!("{of}{blocked} (events {events}{place}) cannot be explained: {}", refutation.why)
         } else {
             format!("{of}{}", refutation.why)
@@ -47,8 +50,8 @@ pub(super) fn report<M: Model>(
 pub(super) fn report_contradiction(history: &History, key: Option<&Value>, found: &Contradiction) -> Finding {
     let name = |call: u32| {
         let call = call as usize;
-        let place = history.partner(call).map(|ret| format!("-{ret}")).unwrap_or_default();
-        format!("{} (events {call}{place})", say(history, key, call))
+        let place = history.partner(call).map(|ret| format!("-{}", history.origin(ret))).unwrap_or_default();
+        format!("{} (events {}{place})", say(history, key, call), history.origin(call))
     };
     let of = key.map(|key| format!("key {key}: ")).unwrap_or_default();
     let calls: Vec<usize> = found.operations.iter().map(|&call| call as usize).collect();

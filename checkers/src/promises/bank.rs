@@ -30,6 +30,7 @@ use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::hash::FastHash;
 use crate::history::{Fate, History};
+use crate::initial::{State, is_setup};
 use crate::model::DecodeError;
 use crate::tape::{ValueRef, ValueWriter};
 use crate::value::Value;
@@ -65,6 +66,10 @@ impl Checker for Bank {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         only(self, history, "a bank", &["read", "transfer"])
+    }
+
+    fn state(&self) -> Option<State> {
+        Some(State::Accounts)
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -131,10 +136,15 @@ impl Bank {
         // In the order of answers, in which the reads learn of transfers.
         reads.sort_unstable();
         let first = reads.first().map(|(ret, call, _)| take_read(history, *call, *ret)).transpose()?;
-        let total = self
-            .total
-            .map(i128::from)
-            .or_else(|| most_frequent_total(reads.iter().map(|(.., total)| *total)));
+        let setup = first.as_ref().filter(|read| is_setup(history, read.call));
+        let given_total = self.total.map(i128::from).or(setup.map(|read| read.total));
+        if setup.is_some_and(|read| Some(read.total) != given_total) {
+            return Ok(Judgement::unknown(
+                ALGORITHM,
+                "the initial balances do not add up to the given total",
+            ));
+        }
+        let total = given_total.or_else(|| most_frequent_total(reads.iter().map(|(.., total)| *total)));
         // As on a tape, so that they can be compared.
         let mut tapes = Vec::new();
         for account in self.accounts.iter().flatten() {
@@ -182,8 +192,8 @@ impl Bank {
             self.judge_read(history, read, &accounts, total, &mut findings);
         }
         let judgement = findings.conclude(ALGORITHM, || {
-            let reason =
-                reads.is_empty().then_some("no read was answered with ok; nobody looked at the balances");
+            let reason = (reads.len() == usize::from(setup.is_some()))
+                .then_some("no read was answered with ok; nobody looked at the balances");
             valid_unless(ALGORITHM, reason.map(str::to_owned))
         });
         let total = total.and_then(|total| i64::try_from(total).ok());
@@ -212,7 +222,7 @@ impl Bank {
             });
         } else if let Some(total) = total.filter(|total| *total != read.total) {
             findings.add("wrong-total", &calls, || {
-                let (sum, inferred) = (read.total, if self.total.is_none() { ", as in most reads" } else { "" });
+                let (sum, inferred) = (read.total, if self.total.is_none() && !is_setup(history, 0) { ", as in most reads" } else { "" });
                 format!("the balances in the read answered at event {at} make {sum}, but there are {total} in all{inferred}")
             });
         } else if let Some((key, balance)) = read

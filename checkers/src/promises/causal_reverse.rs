@@ -25,6 +25,7 @@ use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::hash::FastHash;
 use crate::history::{Fate, History};
+use crate::initial::State;
 use crate::model::DecodeError;
 use crate::tape::ValueRef;
 use crate::verdict::Judgement;
@@ -67,6 +68,10 @@ impl Checker for CausalReverse {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         only(self, history, "a table of comments", &["write", "read"])
+    }
+
+    fn state(&self) -> Option<State> {
+        Some(State::Elements("write"))
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {

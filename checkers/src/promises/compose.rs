@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker, check_guarded};
 use crate::history::History;
+use crate::initial::State;
 use crate::model::DecodeError;
 use crate::tape::ValueRef;
 use crate::value::to_value;
@@ -64,6 +65,11 @@ impl Checker for Composition {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         self.parts.iter().try_for_each(|(_, checker)| checker.understands(history))
+    }
+
+    fn state(&self) -> Option<State> {
+        let mut states = self.parts.iter().filter_map(|(_, checker)| checker.state());
+        states.next().filter(|first| states.all(|state| state == *first))
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {

@@ -19,6 +19,7 @@ use crate::checker::{Budget, Checker};
 use crate::event::EventType;
 use crate::hash::FastHash;
 use crate::history::{Fate, History};
+use crate::initial::State;
 use crate::model::DecodeError;
 use crate::tape::ValueRef;
 use crate::verdict::Judgement;
@@ -52,6 +53,10 @@ impl Checker for Counter {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         only(self, history, "a counter", &["add", "increment", "decrement", "read"])
+    }
+
+    fn state(&self) -> Option<State> {
+        Some(State::Counter)
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -115,6 +120,12 @@ impl Counter {
                             .or(untouched)
                             .ok_or_else(|| misshapen(history, position, "an integer as its answer"))?;
                         reads += 1;
+                        // After a correct read, the initial value is not the likely cause.
+                        let hint = if reads == 1 {
+                            "; if the counter started at another value, say so with --initial"
+                        } else {
+                            ""
+                        };
                         let initial = i128::from(self.initial);
                         let least = initial + known.up + possible.down;
                         let most = initial + possible.up + known.down;
@@ -124,12 +135,12 @@ impl Counter {
                         if i128::from(answer) < least {
                             findings.add("below-lower-bound", &calls, || {
                                 let (from, to) = (history.origin(call), history.origin(position));
-                                format!("the read from event {from} to {to} answers {answer}, but what was answered before it began, less all that may have been taken away, makes at least {least}")
+                                format!("the read from event {from} to {to} answers {answer}, but what was answered before it began, less all that may have been taken away, makes at least {least}{hint}")
                             });
                         } else if i128::from(answer) > most {
                             findings.add("above-upper-bound", &calls, || {
                                 let (from, to) = (history.origin(call), history.origin(position));
-                                format!("the read from event {from} to {to} answers {answer}, but all that was begun before its answer makes at most {most}")
+                                format!("the read from event {from} to {to} answers {answer}, but all that was begun before its answer makes at most {most}{hint}")
                             });
                         }
                     }

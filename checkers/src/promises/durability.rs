@@ -16,6 +16,7 @@ use super::shape::{Numbering, Pace, Undecided, judged, only, timed};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::history::{Fate, History};
+use crate::initial::{HINT, State};
 use crate::model::DecodeError;
 use crate::tape::ValueRef;
 use crate::verdict::Judgement;
@@ -40,6 +41,10 @@ impl Checker for Durability {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         only(self, history, "a durable register", &["write", "read", "final-read"])
+    }
+
+    fn state(&self) -> Option<State> {
+        Some(State::Register)
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -140,7 +145,7 @@ impl Durability {
                 });
             } else {
                 findings.add("never-written", &[last_call], || {
-                    format!("the final read at event {read} has {shown}, which nobody wrote")
+                    format!("the final read at event {read} has {shown}, which no client wrote{HINT}")
                 });
             }
         }

@@ -27,6 +27,7 @@ use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::hash::FastHash;
 use crate::history::{Fate, History, Operation};
+use crate::initial::{HINT, State};
 use crate::model::DecodeError;
 use crate::tape::ValueRef;
 use crate::verdict::Judgement;
@@ -56,6 +57,10 @@ impl Checker for LongFork {
         operations.try_for_each(|operation| {
             parse(history, &operation).and_then(|_| answered_as_asked(self, history, &operation))
         })
+    }
+
+    fn state(&self) -> Option<State> {
+        Some(State::TransactionRegisters)
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -176,9 +181,9 @@ impl LongFork {
                             format!("{}, whose write failed", what())
                         });
                     }
-                    _ if any_write => {
-                        strange.add("unwritten-value", &[*call], || format!("{}, which nobody wrote", what()))
-                    }
+                    _ if any_write => strange.add("unwritten-value", &[*call], || {
+                        format!("{}, which no client wrote{HINT}", what())
+                    }),
                     _ => {}
                 }
             }

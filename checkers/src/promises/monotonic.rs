@@ -26,6 +26,7 @@ use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::hash::FastHash;
 use crate::history::{Fate, History};
+use crate::initial::State;
 use crate::model::DecodeError;
 use crate::tape::ValueRef;
 use crate::verdict::Judgement;
@@ -52,6 +53,10 @@ impl Checker for Monotonic {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         only(self, history, "a table of rising values", &["add", "read"])
+    }
+
+    fn state(&self) -> Option<State> {
+        Some(State::Elements("add"))
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {

@@ -10,6 +10,7 @@ use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker, check_guarded};
 use crate::event::EventRef;
 use crate::history::{EventHead, Fate, History, HistoryBuilder, Rules};
+use crate::initial::State;
 use crate::model::DecodeError;
 use crate::tape::ValueRef;
 use crate::value::Value;
@@ -154,6 +155,10 @@ impl Checker for PerKey {
         (0..parts.keys.len()).try_for_each(|number| self.inner.understands(&part(history, &parts, number)?))
     }
 
+    fn state(&self) -> Option<State> {
+        self.inner.state().map(State::per_key)
+    }
+
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
         let Some((key, request)) = request.as_pair() else { return Ok(()) };
         self.inner.compare_answer(f, request, without_key(f, key, answer)?)
@@ -282,9 +287,12 @@ impl PerKey {
         self.inner.understands(&part)?;
         let mut judgement = check_guarded(self.inner.as_ref(), &part, budget);
         let key = split.keys.value(number).to_value();
+        let positions = &split.events[split.starts[number]..split.starts[number + 1]];
         let evidence = std::mem::take(&mut judgement.evidence);
-        judgement.evidence =
-            evidence.into_iter().map(|evidence| evidence.lifted(&key, |at| part.origin(at))).collect();
+        judgement.evidence = evidence
+            .into_iter()
+            .map(|evidence| evidence.lifted(&key, |at| positions.get(at).map_or(at, |at| *at as usize)))
+            .collect();
         Ok(judgement)
     }
 }

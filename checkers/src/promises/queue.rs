@@ -25,6 +25,7 @@ use super::shape::{NONE, Numbering, Pace, Undecided, elements, judged, only, tim
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::history::{Fate, History};
+use crate::initial::{HINT, State};
 use crate::model::DecodeError;
 use crate::tape::{Items, ValueRef};
 use crate::verdict::Judgement;
@@ -181,7 +182,7 @@ fn survey<'h>(
             let shown = shorten(&value);
             if begun[number] == 0 {
                 let (calls, why) = match (element.failed, element.attempt) {
-                    (NONE, NONE) => (vec![call], "which nobody enqueued".to_owned()),
+                    (NONE, NONE) => (vec![call], format!("which no client enqueued{HINT}")),
                     (NONE, later) => (
                         vec![call, later as usize],
                         format!("which nobody tried to enqueue before event {}", at(later)),
@@ -240,6 +241,10 @@ impl Checker for Queue {
         only(self, history, "a queue", FUNCTIONS)
     }
 
+    fn state(&self) -> Option<State> {
+        Some(State::Elements("enqueue"))
+    }
+
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
         super::answers::collection(f, request, answer)
     }
@@ -268,6 +273,10 @@ impl Checker for TotalQueue {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         only(self, history, "a queue", FUNCTIONS)
+    }
+
+    fn state(&self) -> Option<State> {
+        Some(State::Elements("enqueue"))
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {

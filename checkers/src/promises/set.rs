@@ -21,6 +21,7 @@ use super::shape::{NONE, Numbering, Pace, Undecided, elements, judged, only, tim
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::history::{Fate, History};
+use crate::initial::{HINT, State};
 use crate::model::DecodeError;
 use crate::tape::ValueRef;
 use crate::verdict::Judgement;
@@ -54,6 +55,10 @@ impl Checker for Set {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         only(self, history, "a set", &["add", "read"])
+    }
+
+    fn state(&self) -> Option<State> {
+        Some(State::Elements("add"))
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -136,7 +141,7 @@ impl Set {
                     let shown = shorten(&value);
                     let read = history.origin(*call);
                     let (calls, why) = match (element.failed, element.attempt) {
-                        (NONE, NONE) => (vec![*call], "which nobody added".to_owned()),
+                        (NONE, NONE) => (vec![*call], format!("which no client added{HINT}")),
                         (NONE, later) => (
                             vec![*call, later as usize],
                             format!("which nobody tried to add before event {}", at(later)),

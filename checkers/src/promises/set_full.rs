@@ -36,6 +36,7 @@ use crate::checker::{Budget, Checker};
 use crate::evidence::{Evidence, QuotedOperation, SetElementEvidence, time_between};
 use crate::hash::FastHash;
 use crate::history::{Fate, History, Operation};
+use crate::initial::{HINT, State};
 use crate::model::DecodeError;
 use crate::stats::Latency;
 use crate::tape::ValueRef;
@@ -229,6 +230,10 @@ impl Checker for SetFull {
                 ),
             }),
         }
+    }
+
+    fn state(&self) -> Option<State> {
+        Some(State::Elements("add"))
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -503,7 +508,10 @@ impl Problem {
             ),
             Problem::NeverAdded if element.attempt == NONE => (
                 "never-added",
-                format!("the read at event {} has {value}, which nobody added", at(element.first_present)),
+                format!(
+                    "the read at event {} has {value}, which no client added{HINT}",
+                    at(element.first_present)
+                ),
                 vec![element.first_present],
             ),
             Problem::NeverAdded => (

@@ -8,6 +8,7 @@ use super::shape::{Numbering, Pace, Undecided, judged, misshapen, only};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::history::{Fate, History};
+use crate::initial::State;
 use crate::model::DecodeError;
 use crate::tape::ValueRef;
 use crate::verdict::Judgement;
@@ -25,6 +26,10 @@ impl Checker for UniqueIds {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         only(self, history, "a source of ids", &["generate"])
+    }
+
+    fn state(&self) -> Option<State> {
+        Some(State::Ids)
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {

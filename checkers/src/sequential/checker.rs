@@ -12,6 +12,7 @@ use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::evidence::{Evidence, Finding};
 use crate::history::{Fate, History};
+use crate::initial::State;
 use crate::linearizability::special::{Special, register};
 use crate::linearizability::{Answer, check_operations};
 use crate::model::{Calls, DecodeError, Model};
@@ -101,6 +102,10 @@ impl<M: Model> Checker for Sequential<M> {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         Entries::new(&self.model, history).map(|_| ())
+    }
+
+    fn state(&self) -> Option<State> {
+        State::of_model(self.model.name())
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {

@@ -8,6 +8,7 @@ use super::saturate::Forced;
 use crate::event::Process;
 use crate::hash::FastHash;
 use crate::history::{Fate, History};
+use crate::initial::is_setup;
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::value::Value;
 
@@ -44,6 +45,8 @@ pub(super) struct May {
 #[derive(Clone, Debug)]
 pub(super) struct Program<I, O> {
     pub(super) ops: Vec<Op<I, O>>,
+    /// See [`Entries::setup`].
+    pub(super) setup: Vec<Op<I, O>>,
     /// The operations that certainly took effect, of each process in its order.
     pub(super) chains: Vec<Vec<u32>>,
     pub(super) mays: Vec<May>,
@@ -73,6 +76,8 @@ pub(super) struct Entry<I, O> {
 #[derive(Clone, Debug)]
 pub(super) struct Entries<I, O> {
     pub(super) entries: Vec<Entry<I, O>>,
+    /// The operations that make the initial state. They precede those of every process.
+    pub(super) setup: Vec<Op<I, O>>,
     pub(super) keys: Vec<Option<Value>>,
 }
 
@@ -84,7 +89,7 @@ impl<I: Clone + Eq + Hash, O: Clone> Entries<I, O> {
         model: &M,
         history: &History,
     ) -> Result<Self, DecodeError> {
-        let mut all = Entries { entries: Vec::new(), keys: Vec::new() };
+        let mut all = Entries { entries: Vec::new(), setup: Vec::new(), keys: Vec::new() };
         let mut object_of: HashMap<Option<Value>, u32, FastHash> = HashMap::default();
         for operation in history.operations() {
             let Some(Decoded { key, input, output }) = model.decode(&Recorded::new(&operation))? else {
@@ -101,18 +106,28 @@ impl<I: Clone + Eq + Hash, O: Clone> Entries<I, O> {
                 all.keys.len() as u32 - 1
             });
             let op = Op { call: operation.call, ret: operation.ret(), object, input, output, read_only };
-            all.entries.push(Entry { process: operation.process(), certain, op });
+            if is_setup(history, op.call) {
+                all.setup.push(op);
+            } else {
+                all.entries.push(Entry { process: operation.process(), certain, op });
+            }
         }
         Ok(all)
     }
 
     /// Each object's operations alone.
     pub(super) fn per_object(self) -> Vec<Self> {
-        let mut parts: Vec<Self> =
-            self.keys.into_iter().map(|key| Entries { entries: Vec::new(), keys: vec![key] }).collect();
+        let mut parts: Vec<Self> = self
+            .keys
+            .into_iter()
+            .map(|key| Entries { entries: Vec::new(), setup: Vec::new(), keys: vec![key] })
+            .collect();
         for mut entry in self.entries {
             let object = std::mem::take(&mut entry.op.object);
             parts[object as usize].entries.push(entry);
+        }
+        for op in self.setup {
+            parts[op.object as usize].setup.push(Op { object: 0, ..op });
         }
         parts
     }
@@ -120,7 +135,7 @@ impl<I: Clone + Eq + Hash, O: Clone> Entries<I, O> {
     /// The calls of each object, with their times.
     pub(super) fn calls(&self) -> Vec<Vec<Call<I, O>>> {
         let mut calls: Vec<Vec<Call<I, O>>> = vec![Vec::new(); self.keys.len()];
-        for Entry { op, .. } in &self.entries {
+        for op in self.setup.iter().chain(self.entries.iter().map(|entry| &entry.op)) {
             calls[op.object as usize].push(Call {
                 call: op.call,
                 ret: op.ret,
@@ -136,6 +151,7 @@ impl<I: Clone + Eq + Hash, O: Clone> Program<I, O> {
     pub(super) fn new(all: &Entries<I, O>) -> Self {
         let mut program = Program {
             ops: Vec::with_capacity(all.entries.len()),
+            setup: all.setup.clone(),
             chains: Vec::new(),
             mays: Vec::new(),
             objects: all.keys.len(),

@@ -100,6 +100,11 @@ impl Rows {
     pub(super) fn new<I, O>(part: &Entries<I, O>, look: Look<I, O>) -> Result<Self, Unfit> {
         let deeds: Vec<Deed> =
             part.entries.iter().map(|entry| look(&entry.op.input, entry.op.output.as_ref())).collect();
+        let mut first = vec![Value::Nil; part.keys.len()];
+        for op in &part.setup {
+            first[op.object as usize] =
+                look(&op.input, op.output.as_ref()).leaves().cloned().unwrap_or_default();
+        }
         let mut makers: HashMap<(u32, &Value), u32, FastHash> = HashMap::default();
         let mut processes: HashMap<Process, u32, FastHash> = HashMap::default();
         for (at, (entry, deed)) in part.entries.iter().zip(&deeds).enumerate() {
@@ -107,7 +112,8 @@ impl Rows {
                 return Err(Unfit::NotUnique);
             }
             if let Some(value) = deed.leaves()
-                && (value.is_nil() || makers.insert((entry.op.object, value), at as u32).is_some())
+                && (*value == first[entry.op.object as usize]
+                    || makers.insert((entry.op.object, value), at as u32).is_some())
             {
                 return Err(Unfit::NotUnique);
             }
@@ -120,7 +126,7 @@ impl Rows {
                 process: *processes.entry(entry.process).or_insert(new),
                 finds: match deed.finds() {
                     None => NOTHING,
-                    Some(Value::Nil) => FIRST,
+                    Some(value) if *value == first[op.object as usize] => FIRST,
                     Some(value) => makers.get(&(op.object, value)).copied().unwrap_or(NOBODY),
                 },
                 leaves: deed.leaves().is_some(),

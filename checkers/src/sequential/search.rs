@@ -131,7 +131,7 @@ impl<M: Model> Search<'_, M> {
         let mut next = Some(Configuration {
             done: vec![0; program.chains.len()].into(),
             used: vec![0; program.mays.len().div_ceil(64)].into(),
-            states: Shared::default(),
+            states: self.after_setup(),
             makers: Shared::default(),
         });
         loop {
@@ -167,6 +167,17 @@ impl<M: Model> Search<'_, M> {
                 }
             }
         }
+    }
+
+    /// The states of the objects that do not start empty. Setup operations are deterministic.
+    fn after_setup(&self) -> Shared<u32, M::State> {
+        self.program.setup.iter().fold(Shared::default(), |states, op| {
+            let before = states.get(&op.object).unwrap_or(&self.initial);
+            match self.model.step(before, &op.input, op.output.as_ref()).into_iter().next() {
+                Some(after) => states.with(op.object, after),
+                None => states,
+            }
+        })
     }
 
     /// The next operation of each chain that has one.

@@ -8,6 +8,7 @@ use super::search::{Found, Searched, search};
 use crate::checker::Budget;
 use crate::evidence::Finding;
 use crate::history::History;
+use crate::initial::HINT;
 use crate::model::Model;
 use crate::value::Value;
 
@@ -31,7 +32,11 @@ impl<M: Model> Text<'_, M> {
         let what = self.model.describe(&op.input, op.output.as_ref());
         let key = self.part.keys[op.object as usize].as_ref().map(|key| format!(" of key {key}"));
         let process = entry.process.number().unwrap_or(u32::MAX);
-        format!("process {process}'s {what}{} (event {})", key.unwrap_or_default(), op.call)
+        format!(
+            "process {process}'s {what}{} (event {})",
+            key.unwrap_or_default(),
+            self.history.origin(op.call)
+        )
     }
 
     fn op(&self, op: u32) -> String {
@@ -52,7 +57,7 @@ impl<M: Model> Text<'_, M> {
     }
 
     pub(super) fn made_up(&self, op: u32) -> Finding {
-        let sentence = format!("{} found a value that nobody wrote", self.op(op));
+        let sentence = format!("{} found a value that no client wrote{HINT}", self.op(op));
         let call = self.part.entries[op as usize].op.call;
         self.finding("made-up", sentence, Vec::new(), vec![call])
     }

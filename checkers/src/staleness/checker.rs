@@ -12,6 +12,7 @@ use crate::event::EventType;
 use crate::evidence::{Evidence, Finding};
 use crate::hash::FastHash;
 use crate::history::{Fate, History};
+use crate::initial::{HINT, State};
 use crate::model::{Call, Calls, DecodeError, Model, Recorded};
 use crate::models::{PerKey, Register as RegisterModel};
 use crate::tape::ValueRef;
@@ -66,6 +67,10 @@ impl Checker for Staleness {
         registers(history).map(|_| ())
     }
 
+    fn state(&self) -> Option<State> {
+        Some(State::Registers)
+    }
+
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
         match request.as_pair() {
             Some(_) => crate::answers::by_model(&PerKey::new(RegisterModel), f, request, answer),
@@ -100,7 +105,7 @@ impl Checker for Staleness {
                 unmeasured.push((key, reason));
                 continue;
             }
-            match Register::new(&calls) {
+            match Register::new(history, &calls) {
                 Ok(register) => {
                     let mut steps = left.min(STEPS_PER_KEY.max(calls.len() as u64 * 64));
                     let given = steps;
@@ -109,6 +114,7 @@ impl Checker for Staleness {
                 }
                 Err(Unmeasured::MadeUp(read)) => made_up.push((key, read)),
                 Err(Unmeasured::Twice(write, other)) => {
+                    let (write, other) = (history.origin(write), other.map(|at| history.origin(at)));
                     let other = other.map_or("what there is at first".to_owned(), |at| format!("event {at}"));
                     unmeasured.push((
                         key,
@@ -219,7 +225,7 @@ impl Staleness {
         let mut evidence: Vec<Evidence> = Vec::new();
         for (key, read) in made_up {
             let sentence =
-                format!("{} found what nobody had begun to write", say(history, *read, keyed, key));
+                format!("{} found what no client had begun to write{HINT}", say(history, *read, keyed, key));
             evidence.push(finding("made-up", key, sentence, &[*read]));
         }
         if let Some(limit) = self.max_k {
@@ -310,7 +316,7 @@ impl Stale {
 fn say(history: &History, call: usize, keyed: bool, key: &Option<Value>) -> String {
     let quoted = crate::evidence::QuotedOperation::at(history, call, keyed);
     let key = key.as_ref().map(|key| format!(" of key {key}")).unwrap_or_default();
-    format!("{}{key} (event {call})", quoted.text)
+    format!("{}{key} (event {})", quoted.text, history.origin(call))
 }
 
 /// To the microsecond.
@@ -358,9 +364,9 @@ impl Figures<'_> {
             let worst = all.max_by_key(|(_, stale)| rank(stale));
             worst.map(|(one, stale)| Worst {
                 key: one.key.clone(),
-                read: stale.read,
-                found_write: stale.found,
-                overwritten_by: stale.overwritten_by,
+                read: history.origin(stale.read),
+                found_write: stale.found.map(|at| history.origin(at)),
+                overwritten_by: stale.overwritten_by.map(|at| history.origin(at)),
                 writes_between: stale.writes,
                 stale_ms: milliseconds(stale.ns),
                 sentence: stale.sentence(history, keyed, &one.key),

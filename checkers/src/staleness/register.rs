@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use crate::hash::FastHash;
 use crate::history::History;
+use crate::initial::is_setup;
 use crate::model::Call;
 use crate::models::{RegisterInput, RegisterOutput};
 use crate::value::Value;
@@ -56,10 +57,21 @@ pub(super) fn position(place: usize) -> usize {
 }
 
 impl Register {
-    pub(super) fn new(calls: &[Call<RegisterInput, RegisterOutput>]) -> Result<Self, Unmeasured> {
+    pub(super) fn new(
+        history: &History,
+        calls: &[Call<RegisterInput, RegisterOutput>],
+    ) -> Result<Self, Unmeasured> {
+        let (first, calls) = match calls {
+            [Call { call, input: RegisterInput::Write(value), .. }, rest @ ..]
+                if is_setup(history, *call) =>
+            {
+                (value, rest)
+            }
+            _ => (&Value::Nil, calls),
+        };
         let mut writes = vec![Write { call: 0, ret: 0, reads: Vec::new() }];
         let mut by_value: HashMap<&Value, u32, FastHash> = HashMap::default();
-        by_value.insert(&Value::Nil, 0);
+        by_value.insert(first, 0);
         for call in calls {
             let RegisterInput::Write(value) = &call.input else { continue };
             if let Some(other) = by_value.insert(value, writes.len() as u32) {

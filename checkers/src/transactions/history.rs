@@ -276,7 +276,8 @@ fn walk<'h>(history: &'h History, holds: Holds, taker: &mut impl Taker<'h>) -> R
             taker.step(key, step(holds, fate, position, mop, f, value)?);
         }
         if fate == Fate::Ok && !answers::same_steps(invocation.value, value) {
-            return Err(answers::other_steps(history.event(call).f, invocation.value, value).at(position));
+            return Err(answers::other_steps(history.event(call).f, invocation.value, value)
+                .at(history.origin(position)));
         }
         let ret = completion.map_or(NONE, |(at, _)| at as u32);
         taker.end(call as u32, ret, invocation.process, fate);

@@ -1,11 +1,13 @@
 //! The one integration test binary of `checkers`.
 
+mod answers;
 mod cases;
 mod corpus;
 mod corpus_models;
 mod corpus_path;
 mod formats_corpus;
 mod formats_fuzz;
+mod initial;
 mod isolation;
 mod isolation_anomalies;
 mod isolation_crowds;

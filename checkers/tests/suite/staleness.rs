@@ -125,7 +125,10 @@ fn what_nobody_wrote_is_no_staleness() {
     let made_up = history("0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :read nil\n1 :ok :read 7\n");
     let judgement = Staleness::default().check(&made_up, &Budget::default());
     assert_eq!(judgement.verdict, Verdict::Invalid);
-    assert_eq!(judgement.reason, "process 1: read 7 (event 2) found what nobody had begun to write");
+    assert_eq!(
+        judgement.reason,
+        "process 1: read 7 (event 2) found what no client had begun to write; if it was there at the start, say so with --initial"
+    );
     let twice = history("0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :write 1\n0 :ok :write 1\n");
     let judgement = Staleness::default().check(&twice, &Budget::default());
     assert_eq!(judgement.verdict, Verdict::Unknown);

@@ -39,6 +39,7 @@ use super::shape::{Undecided, judged, only, timed};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::history::{Fate, History};
+use crate::initial::{HINT, State};
 use crate::model::DecodeError;
 use crate::tape::ValueRef;
 use crate::verdict::Judgement;
@@ -77,6 +78,10 @@ impl Checker for Kafka {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         only(self, history, "a log", FUNCTIONS)
+    }
+
+    fn state(&self) -> Option<State> {
+        Some(State::Partitions)
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -235,7 +240,7 @@ fn reads(history: &History, operations: &Operations<'_>, findings: &mut Findings
                 // An excerpt of polls only says nothing of who sent.
                 (None, None) if any_send => {
                     findings.add_about("never-sent", &[call], &[message.value], || {
-                        format!("{}, which nobody sent", what())
+                        format!("{}, which no client sent{HINT}", what())
                     });
                 }
                 (None, None) => {}

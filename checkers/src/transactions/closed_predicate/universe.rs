@@ -120,7 +120,7 @@ impl<'h> Universe<'h> {
             } else {
                 let mops = universe.transaction(position, fate, value)?;
                 answers::transaction(operation.invocation.f, operation.invocation.value, value)
-                    .map_err(|mismatch| mismatch.at(position))?;
+                    .map_err(|mismatch| mismatch.at(history.origin(position)))?;
                 mops
             };
             universe.mops.push(mops);

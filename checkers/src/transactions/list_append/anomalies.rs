@@ -140,7 +140,7 @@ impl<'s, 'h> Scene<'s, 'h> {
             Oddity::Garbage => notes.note(GARBAGE_READ, Some(key.to_value()), &[reader], |names| {
                 format!(
                     "{} read key {name} as {list}, with the element {value}, which nobody appended. Unless it was \
-                     there before the history began, no execution at any isolation level explains that",
+                     there before the history began (--initial), no execution at any isolation level explains that",
                     names[0]
                 )
             }),

@@ -105,7 +105,7 @@ impl<'h> Columns<'h> {
             }
             if fate == Fate::Ok {
                 answers::transaction(operation.invocation.f, operation.invocation.value, value)
-                    .map_err(|mismatch| mismatch.at(position))?;
+                    .map_err(|mismatch| mismatch.at(history.origin(position)))?;
             }
             let mops = first..columns.mops.len() as u32;
             let ret = operation.completion.map_or(NONE, |(at, _)| at as u32);

@@ -115,7 +115,7 @@ impl Scene<'_> {
         if known.writer == NONE {
             return self.note(notes, GARBAGE_READ, key, &[txn], |names| {
                 format!(
-                    "{} read key {} as {}, which nobody wrote. Unless it was there before the history began, no \
+                    "{} read key {} as {}, which nobody wrote. Unless it was there before the history began (--initial), no \
                      execution at any isolation level explains that",
                     names[0],
                     self.key(key),

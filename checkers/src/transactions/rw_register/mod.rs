@@ -12,6 +12,7 @@ use super::notes::Notes;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::history::History;
+use crate::initial::State;
 use crate::model::DecodeError;
 use crate::tape::ValueRef;
 use crate::verdict::Judgement;
@@ -50,6 +51,10 @@ impl Checker for RwRegister {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         TxnHistory::understands(history, Holds::Registers)
+    }
+
+    fn state(&self) -> Option<State> {
+        Some(State::TransactionRegisters)
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {

@@ -14,6 +14,7 @@ use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::evidence::Evidence;
 use crate::history::History;
+use crate::initial::State;
 use crate::model::DecodeError;
 use crate::tape::ValueRef;
 use crate::verdict::Judgement;
@@ -200,6 +201,13 @@ impl Checker for Isolation {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         TxnHistory::understands(history, self.holds)
+    }
+
+    fn state(&self) -> Option<State> {
+        Some(match self.holds {
+            Holds::Lists => State::TransactionLists,
+            Holds::Registers => State::TransactionRegisters,
+        })
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {

@@ -7,6 +7,7 @@
 use super::super::history::TxnHistory;
 use super::words::Words;
 use crate::evidence::Finding;
+use crate::initial::HINT;
 
 /// What is wrong with a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,7 +91,7 @@ pub(super) fn finding(words: &Words<'_>, fault: &Fault) -> Finding {
     }
     let writer = || words.txn(other);
     let sentence = match kind {
-        FaultKind::Garbage => format!("{reader} read {what}, which nobody wrote"),
+        FaultKind::Garbage => format!("{reader} read {what}, which no client wrote{HINT}"),
         FaultKind::Aborted => {
             format!("{reader} read {what}, which only {} wrote, and that one aborted", writer())
         }

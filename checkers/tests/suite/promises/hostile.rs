@@ -196,12 +196,13 @@ fn a_check_can_be_stopped() {
     for n in 0..300_000 {
         text.push_str(&format!("0 invoke add {n}\n0 ok add {n}\n"));
     }
-    text.push_str("0 invoke read\n0 ok read []");
-    let history = script(&text);
+    let of_counter = script(&format!("{text}0 invoke read\n0 ok read 0"));
+    let history = script(&format!("{text}0 invoke read\n0 ok read []"));
     let stop = || Some("time limit of 1 s".to_owned());
     let budget = Budget { stop: Some(&stop), ..Budget::default() };
     for name in ["set", "counter", "convergence", "monotonic"] {
-        let judgement = checker_by_name(name).unwrap().check(&history, &budget);
+        let history = if name == "counter" { &of_counter } else { &history };
+        let judgement = checker_by_name(name).unwrap().check(history, &budget);
         assert_eq!(judgement.verdict, Verdict::Unknown, "{name}");
         assert!(judgement.reason.starts_with("time limit of 1 s after "), "{name}: {}", judgement.reason);
     }

@@ -1,0 +1,154 @@
+//! Histories of systems that did not start empty.
+//!
+//! Every checker assumes an empty system. [`Initial::prepare`] makes an equivalent history that does start empty, so
+//! that all algorithms apply unchanged:
+//!
+//! - Objects get *setup operations* that end before the first event (`setup.rs`). Checkers that ignore real time
+//!   recognise them and apply them first.
+//! - Transactions have the initial state taken out of their reads (`reads.rs`), because most isolation levels would
+//!   allow a setup transaction to take effect late.
+//!
+//! [`Prepared::restore`] translates a judgement back to the recorded history.
+//!
+//! ```
+//! use checkers::initial::Initial;
+//! use checkers::{Budget, Event, EventType, History, Process, Value, Verdict, registry};
+//!
+//! let client = Process::client(0).unwrap();
+//! let history = History::new([
+//!     Event::new(1, client, EventType::Invoke, "read", Value::Nil),
+//!     Event::new(2, client, EventType::Ok, "read", Value::Int(7)),
+//! ])?;
+//! let checker = registry::linearizable_by_name("register").unwrap();
+//! let judgement = Initial::of(7).check(checker.as_ref(), &history, &Budget::default());
+//! assert_eq!(judgement.verdict, Verdict::Valid);
+//! # Ok::<(), checkers::HistoryError>(())
+//! ```
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::checker::{Budget, Checker};
+use crate::history::History;
+use crate::tape::ValueRef;
+use crate::value::Value;
+use crate::verdict::Judgement;
+
+mod prepared;
+mod reads;
+mod setup;
+mod state;
+
+pub use prepared::Prepared;
+pub use state::State;
+
+/// The [origin](History::origin) of the events of setup operations. No history is this long.
+const SETUP: u32 = u32::MAX;
+
+/// Whether the event belongs to a setup operation.
+pub(crate) fn is_setup(history: &History, position: usize) -> bool {
+    history.origin(position) == SETUP as usize
+}
+
+/// The end of a sentence about a value that no operation explains.
+pub(crate) const HINT: &str = "; if it was there at the start, say so with --initial";
+
+/// What a system held before the first event. The default is an empty system; [`State`] says what a value means.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Initial {
+    #[serde(default, skip_serializing_if = "Value::is_nil")]
+    value: Value,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    keys: BTreeMap<String, Value>,
+}
+
+/// Why an initial state does not fit a checker or a history.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct InitialError(String);
+
+impl fmt::Display for InitialError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+impl std::error::Error for InitialError {}
+
+impl Initial {
+    /// The object holds `value`. Where there are keys, every key does, unless `value` is a map from keys to values.
+    pub fn of(value: impl Into<Value>) -> Self {
+        Initial { value: value.into(), keys: BTreeMap::new() }
+    }
+
+    /// The same, except that `key` holds `value`. A key that is not text is written as JSON: `3`, `[1,2]`.
+    #[must_use]
+    pub fn with_key(mut self, key: &str, value: impl Into<Value>) -> Self {
+        self.keys.insert(key.to_owned(), value.into());
+        self
+    }
+
+    /// Whether it says nothing.
+    pub fn is_empty(&self) -> bool {
+        self.value.is_nil() && self.keys.is_empty()
+    }
+
+    /// Whether such a state can have these values, whatever the history is.
+    ///
+    /// # Errors
+    /// A value of the wrong kind, or keys for a single object.
+    pub fn fits(&self, state: &State) -> Result<(), InitialError> {
+        setup::operations(state, self, &[]).map(|_| ())
+    }
+
+    /// The history as `checker` must see it. It is unchanged for a checker without a [state](Checker::state).
+    ///
+    /// # Errors
+    /// The values do not fit the checker or the history.
+    pub fn prepare<'a>(
+        &self,
+        checker: &'a dyn Checker,
+        history: &'a History,
+    ) -> Result<Prepared<'a>, InitialError> {
+        Prepared::new(self, checker, history)
+    }
+
+    /// The judgement of a history that began in this state; `unknown` if the state does not fit.
+    pub fn check(&self, checker: &dyn Checker, history: &History, budget: &Budget<'_>) -> Judgement {
+        match self.prepare(checker, history) {
+            Ok(prepared) => prepared.restore(prepared.check(budget)),
+            Err(error) => Judgement::unknown("none", error.0),
+        }
+    }
+
+    /// The keys that were given a value and that no operation uses. They are probably misspelled.
+    pub fn unused_keys(&self, state: &State, history: &History) -> Vec<String> {
+        let exchanges = setup::exchanges(history);
+        let Some(used) = setup::keys(state, &exchanges) else { return Vec::new() };
+        let mut given = self.by_key().keys;
+        for key in used {
+            given.remove(&name(key));
+        }
+        given.into_keys().collect()
+    }
+
+    /// The same for a state that has keys, where a map names them.
+    fn by_key(&self) -> Initial {
+        let Value::Map(entries) = &self.value else { return self.clone() };
+        let text = |key: &Value| key.as_str().map_or_else(|| key.to_string(), str::to_owned);
+        let named = entries.iter().map(|(key, value)| (text(key), value.clone()));
+        Initial { value: Value::Nil, keys: named.chain(self.keys.clone()).collect() }
+    }
+
+    fn of_key(&self, key: ValueRef<'_>) -> &Value {
+        if self.keys.is_empty() { &self.value } else { self.keys.get(&name(key)).unwrap_or(&self.value) }
+    }
+
+    fn values(&self) -> impl Iterator<Item = &Value> {
+        self.keys.values().chain([&self.value]).filter(|value| !value.is_nil())
+    }
+}
+
+fn name(key: ValueRef<'_>) -> String {
+    key.as_str().map_or_else(|| key.to_string(), str::to_owned)
+}
