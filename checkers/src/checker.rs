@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use crate::answers::Mismatch;
 use crate::history::{History, Operation};
 use crate::initial::State;
-use crate::model::DecodeError;
+use crate::model::{DecodeError, Footprint};
 use crate::tape::ValueRef;
 use crate::verdict::Judgement;
 
@@ -49,6 +49,12 @@ pub trait Checker: Send + Sync {
     /// else. Never to know is always right.
     fn changes_nothing(&self, _operation: &Operation<'_>) -> bool {
         false
+    }
+
+    /// The values that the operation found and wrote, by which a counterexample leaves out unrelated
+    /// operations. `None` is always right.
+    fn footprint(&self, _operation: &Operation<'_>) -> Option<Footprint> {
+        None
     }
 
     /// Whether it matters which process an operation is of, beside the order in which things happened. To say yes is

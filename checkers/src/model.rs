@@ -3,16 +3,21 @@
 //! A model says which state follows a state when an operation takes effect there with the result
 //! that the client saw. Everything about concurrency, time and uncertainty is the checker's.
 
+pub(crate) mod footprint;
+
 use std::fmt::{self, Debug};
 use std::hash::Hash;
 use std::sync::Arc;
 
+use crate::checker::Budget;
 use crate::event::Process;
 use crate::history::{Fate, History, Operation};
 use crate::linearizability::special::Special;
 use crate::models::FailedCas;
 use crate::tape::ValueRef;
 use crate::value::Value;
+
+pub use footprint::{Footprint, Item};
 
 /// The sequential behaviour of one object.
 pub trait Model: Send + Sync {
@@ -110,6 +115,28 @@ pub trait Model: Send + Sync {
         _history: &History,
     ) -> Option<(&'static str, Special)> {
         None
+    }
+
+    /// [`special`](Self::special) for a checker that may have to search, and so needs a budget.
+    fn special_within(
+        &self,
+        calls: &[Call<Self::Input, Self::Output>],
+        history: &History,
+        _budget: &Budget<'_>,
+    ) -> Option<(&'static str, Special)> {
+        self.special(calls, history)
+    }
+
+    /// The values that the operation finds and writes, in a model that starts empty and only returns what
+    /// was written. `None`, the default, is always right.
+    fn footprint(&self, _input: &Self::Input, _output: Option<&Self::Output>) -> Option<Footprint> {
+        None
+    }
+
+    /// The index of an answered call that found a value which no call can have written by then. Asked
+    /// once a search proves hard. `None` is always right.
+    fn unwritten(&self, calls: &[Call<Self::Input, Self::Output>]) -> Option<usize> {
+        footprint::first_unwritten(self, calls)
     }
 
     /// For each of `calls` the only state in which it can take effect in any execution of all of

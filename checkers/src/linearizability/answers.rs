@@ -1,7 +1,8 @@
 //! What a read could have been told instead: the checker is asked, value by value.
 
+use super::smallest::is_of_key;
 use crate::checker::{Budget, Checker, check_guarded};
-use crate::history::{Fate, History, HistoryBuilder, Operation, Rules};
+use crate::history::{Fate, History, HistoryBuilder, Rules};
 use crate::value::Value;
 use crate::verdict::Verdict;
 
@@ -16,15 +17,10 @@ pub fn possible_answers(
     budget: &Budget<'_>,
 ) -> Vec<Value> {
     let Some(end) = history.partner(read) else { return Vec::new() };
-    let is_of_key = |operation: &Operation<'_>| {
-        key.is_none_or(|key| {
-            operation.invocation.value.as_pair().is_some_and(|(of, _)| of.to_value() == *key)
-        })
-    };
     let operations =
         history.operations().filter(|operation| operation.call < end && operation.fate() != Fate::Fail);
     let mut events: Vec<usize> = operations
-        .filter(is_of_key)
+        .filter(|operation| is_of_key(operation.invocation.value, key))
         .flat_map(|operation| [Some(operation.call), operation.completion.map(|(at, _)| at)])
         .flatten()
         .filter(|at| *at <= end)
@@ -45,5 +41,6 @@ pub fn possible_answers(
     let is_possible = |value: &&Value| {
         told(value).is_some_and(|part| check_guarded(checker, &part, budget).verdict == Verdict::Valid)
     };
-    values.iter().filter(is_possible).cloned().collect()
+    let has_time = |_: &&Value| budget.stop.is_none_or(|stop| stop().is_none());
+    values.iter().take_while(has_time).filter(is_possible).cloned().collect()
 }

@@ -1,12 +1,12 @@
 //! The checker, and the same for operations that never were events.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use super::explain::fails;
 use super::judge::{OneAnswer, Outcome, judge};
 use super::named_register::NamedRegister;
 use super::registers::{self, OneRegister, Registers};
-use super::rounds::{Searched, Stopping, map, solve_all};
+use super::rounds::{Searched, Stopping, WhenHard, map, solve_all};
 use super::search::Limits;
 use super::solve::{Answer, SEARCH};
 use super::special::{Special, register};
@@ -15,7 +15,7 @@ use crate::checker::{Budget, Checker};
 use crate::hash::FastHash;
 use crate::history::{Fate, History, Operation};
 use crate::initial::State;
-use crate::model::{Call, Calls, DecodeError, Decoded, Model, Recorded};
+use crate::model::{Call, Calls, DecodeError, Decoded, Footprint, Model, Recorded, footprint};
 use crate::tape::ValueRef;
 use crate::value::Value;
 use crate::verdict::Judgement;
@@ -97,7 +97,7 @@ impl<M: Model> Linearizability<M> {
 /// Calls may be in any order; two must not have the same `call` position. A call without `ret`
 /// is optional. Nothing else is checked: a `ret` before its `call` counts as one at its `call`.
 pub fn check_operations<M: Model>(model: &M, calls: Calls<M>, budget: &Budget<'_>) -> Answer<M> {
-    let mut searched = solve_all(model, vec![calls], budget);
+    let mut searched = solve_all(model, vec![calls], budget, WhenHard::KeepSearching);
     searched.answers.pop().unwrap_or(Answer::Linearizable)
 }
 
@@ -133,6 +133,10 @@ impl<M: Model> Checker for Linearizability<M> {
         })
     }
 
+    fn footprint(&self, operation: &Operation<'_>) -> Option<Footprint> {
+        footprint::of_operation(&self.model, operation)
+    }
+
     fn knows_processes(&self) -> bool {
         // A lock belongs to whoever took it.
         ["mutex", "lock"].iter().any(|word| self.model.name().contains(word))
@@ -159,6 +163,10 @@ impl<M: Model> Checker for Linearizability<M> {
 }
 
 impl<M: Model> Linearizability<M> {
+    fn when_hard(&self) -> WhenHard {
+        if self.general_only { WhenHard::KeepSearching } else { WhenHard::LookForUnwritten }
+    }
+
     fn check_registers(&self, history: &History, all: &Registers<'_>, budget: &Budget<'_>) -> Judgement {
         let first = if self.general_only { SEARCH } else { ZONES };
         if let Some(unknown) = nothing_to_judge(first, all.answered, all.observed) {
@@ -183,7 +191,7 @@ impl<M: Model> Linearizability<M> {
         let named =
             all.registers.iter().map(|one: &OneRegister<'_>| (one.key.map(|k| k.to_value()), one.operations));
         let model = NamedRegister { registers: all };
-        search_the_rest(&model, history, ZONES, named.collect(), answers, budget)
+        search_the_rest(&model, history, ZONES, named.collect(), answers, budget, self.when_hard())
             .with("model", self.model.name())
     }
 
@@ -201,11 +209,16 @@ impl<M: Model> Linearizability<M> {
         let threads = if operations < WORTH_A_THREAD { 1 } else { budget.threads };
         // What is not given to its special checker then, the search is given, which asks as well.
         let stopping = Stopping::new(budget.stop);
+        let share = Budget {
+            max_steps: budget.max_steps / objects.len() as u64,
+            max_bytes: budget.max_bytes / threads.clamp(1, objects.len()),
+            ..*budget
+        };
         let special = map(threads, objects.len(), |at| {
             let calls = &objects[at].calls;
             match self.general_only || stopping.before(calls.len()).is_some() {
                 true => None,
-                false => self.model.special(calls, history),
+                false => self.model.special_within(calls, history, &share),
             }
         });
         let mut name = SEARCH;
@@ -218,7 +231,8 @@ impl<M: Model> Linearizability<M> {
             name = if algorithm == SEARCH { name } else { algorithm };
             answers.push(Asked { special, left: object.calls });
         }
-        search_the_rest(&self.model, history, name, named, answers, budget).with("model", self.model.name())
+        search_the_rest(&self.model, history, name, named, answers, budget, self.when_hard())
+            .with("model", self.model.name())
     }
 }
 
@@ -236,6 +250,7 @@ fn search_the_rest<M: Model>(
     named: Vec<(Option<Value>, usize)>,
     asked: Vec<Asked<M>>,
     budget: &Budget<'_>,
+    when_hard: WhenHard,
 ) -> Judgement {
     let mut left: Vec<Calls<M>> = Vec::new();
     let mut answers: Vec<Option<OneAnswer<M>>> = Vec::with_capacity(asked.len());
@@ -251,8 +266,9 @@ fn search_the_rest<M: Model>(
     }
     let decided = answers.iter().any(|answer| matches!(answer, Some(OneAnswer::Contradiction(_))));
     let by_search = left.len();
-    let nothing = Searched { answers: Vec::new(), steps: 0, by: Vec::new() };
-    let searched = if decided || left.is_empty() { nothing } else { solve_all(model, left, budget) };
+    let nothing = Searched { answers: Vec::new(), steps: 0, by: Vec::new(), unwritten: BTreeMap::new() };
+    let searched =
+        if decided || left.is_empty() { nothing } else { solve_all(model, left, budget, when_hard) };
     let searches = if searched.by.is_empty() { SEARCH.to_owned() } else { searched.by.join(" + ") };
     let algorithm = match (by_search, answers.len() - by_search) {
         (0, _) => special.into(),
@@ -260,7 +276,11 @@ fn search_the_rest<M: Model>(
         _ => format!("{special} + {searches}").into(),
     };
     let steps = searched.steps;
-    let mut searched = searched.answers.into_iter();
+    let mut unwritten = searched.unwritten;
+    let mut searched =
+        searched.answers.into_iter().enumerate().map(|(at, answer)| {
+            unwritten.remove(&at).map_or_else(|| answer.into(), OneAnswer::Contradiction)
+        });
     let operations: usize = named.iter().map(|(_, operations)| operations).sum();
     let not_begun = || Answer::Unknown {
         reason: "not searched, because another object is not linearizable".to_owned(),
@@ -271,7 +291,7 @@ fn search_the_rest<M: Model>(
         .into_iter()
         .zip(answers)
         .map(|((key, operations), answer)| {
-            let answer = answer.unwrap_or_else(|| searched.next().unwrap_or_else(not_begun).into());
+            let answer = answer.or_else(|| searched.next()).unwrap_or_else(|| not_begun().into());
             Outcome { key, operations, answer }
         })
         .collect();

@@ -21,6 +21,7 @@
 //! | `judge.rs`, `report.rs` | from answers and evidence to a judgement |
 //! | `symptoms.rs`, `signs.rs` | what a violation of registers looks like, by name and in words |
 //! | `answers.rs` | what a read could have been told instead |
+//! | `unwritten.rs` | whether a blamed operation found a value that is never written |
 //! | `smallest.rs` | the smallest part of a history that is still a violation |
 //!
 //! # Two algorithms, one space
@@ -58,6 +59,7 @@ pub(crate) mod solve;
 pub mod special;
 mod sweep;
 mod symptoms;
+mod unwritten;
 
 pub use answers::possible_answers;
 pub use checker::{Linearizability, Object, check_operations, fails_from};
@@ -65,3 +67,4 @@ pub use explain::{Refutation, WayOn};
 pub use smallest::{Smallest, smallest};
 pub use solve::Answer;
 pub use symptoms::{Symptom, register_symptoms};
+pub use unwritten::never_written;

@@ -3,7 +3,8 @@
 
 use super::registers::Registers;
 use super::special::register::{Act, INITIAL, RegisterOp};
-use crate::model::{Blindness, Call, DecodeError, Decoded, Effect, Model, Recorded};
+use crate::model::{Blindness, Call, DecodeError, Decoded, Effect, Footprint, Model, Recorded};
+use crate::models::footprints;
 use crate::models::indefinite;
 use crate::models::register::{self, RegisterInput, RegisterOutput};
 use crate::value::Value;
@@ -123,6 +124,10 @@ impl Model for NamedRegister<'_, '_> {
 
     fn describe_state(&self, state: &u64) -> String {
         self.value(*state).to_string()
+    }
+
+    fn footprint(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<Footprint> {
+        Some(footprints::register(&self.input(input), output.map(|output| self.output(output)).as_ref()))
     }
 
     fn object(&self) -> &str {

@@ -7,13 +7,14 @@
 //! hard object has eaten the budget, whichever comes first, and since a round is always finished,
 //! the answer is the same on every run.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use super::problem::Problem;
 use super::search::{Limits, Stop};
 use super::solve::{Answer, Solved, not_begun, solve};
+use super::special::{Contradiction, Special, from_models};
 use crate::checker::Budget;
 use crate::model::{Calls, Model};
 
@@ -27,10 +28,33 @@ pub(super) struct Searched<M: Model> {
     pub(super) steps: u64,
     /// The algorithms that answered, in an order of their own.
     pub(super) by: Vec<&'static str>,
+    /// Objects that are refuted by a value that was never written, whatever their answers say.
+    pub(super) unwritten: BTreeMap<usize, Contradiction>,
+}
+
+/// What happens to an object that the first round leaves open or unexplained.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum WhenHard {
+    KeepSearching,
+    /// One more pass over its calls, which an easy history never pays for.
+    LookForUnwritten,
+}
+
+fn unwritten_in<M: Model>(problem: &Problem<'_, M>, answer: &Answer<M>) -> Option<(&'static str, Special)> {
+    match answer {
+        Answer::Linearizable => None,
+        Answer::NotLinearizable(refutation) if refutation.located => None,
+        _ => from_models::made_up(&problem.calls[problem.model.unwritten(&problem.calls)?]),
+    }
 }
 
 /// Answers for each of `objects`.
-pub(super) fn solve_all<M: Model>(model: &M, objects: Vec<Calls<M>>, budget: &Budget<'_>) -> Searched<M> {
+pub(super) fn solve_all<M: Model>(
+    model: &M,
+    objects: Vec<Calls<M>>,
+    budget: &Budget<'_>,
+    when_hard: WhenHard,
+) -> Searched<M> {
     let total: usize = objects.iter().map(Vec::len).sum();
     let all_threads = if total < WORTH_A_THREAD { 1 } else { budget.threads.max(1) };
     let threads = all_threads.min(objects.len().max(1));
@@ -53,6 +77,7 @@ pub(super) fn solve_all<M: Model>(model: &M, objects: Vec<Calls<M>>, budget: &Bu
     // The largest first: nobody waits for it at the end.
     open.sort_by_key(|&at| std::cmp::Reverse(problems[at].events.len()));
     let mut by = BTreeSet::new();
+    let mut unwritten = BTreeMap::new();
     let mut spent = 0_u64;
     let mut factor = 1_u64;
     while !open.is_empty() {
@@ -78,6 +103,15 @@ pub(super) fn solve_all<M: Model>(model: &M, objects: Vec<Calls<M>>, budget: &Bu
                 Answer::Unknown { .. } => stopped |= budget.stop.is_some_and(|stop| stop().is_some()),
                 _ => {}
             }
+            if factor == 1
+                && !stopped
+                && when_hard == WhenHard::LookForUnwritten
+                && let Some((name, Special::Invalid(found))) = unwritten_in(&problems[at], &solved.answer)
+            {
+                by.insert(name);
+                unwritten.insert(at, found);
+                refuted = true;
+            }
             answers[at] = Some(solved.answer);
         }
         open = still_open;
@@ -89,7 +123,7 @@ pub(super) fn solve_all<M: Model>(model: &M, objects: Vec<Calls<M>>, budget: &Bu
     }
     let never = || Answer::Unknown { reason: "not begun".to_owned(), longest_prefix: 0, out_of_steps: true };
     let answers = answers.into_iter().map(|answer| answer.unwrap_or_else(never)).collect();
-    Searched { answers, steps: spent, by: by.into_iter().collect() }
+    Searched { answers, steps: spent, by: by.into_iter().collect(), unwritten }
 }
 
 /// Asks between objects whether to stop, which none of them may be large enough to do.

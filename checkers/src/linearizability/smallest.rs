@@ -2,22 +2,30 @@
 //!
 //! A part is a history of its own: a prefix of the operations on one object, in which most answers are forgotten. An
 //! operation whose answer is forgotten may have taken effect or not, as one with `info`, so that every order that
-//! explains the whole explains the part: if the part has none, neither has the whole. No write is ever left out. That
-//! would take away what a read may have found, and prove nothing.
+//! explains the whole explains the part: if the part has none, neither has the whole. A write is left out only
+//! where no kept answer can depend on it: see `window.rs`.
 //!
 //! Which answers are needed is found by delta debugging (Zeller and Hildebrandt 2002, algorithm `ddmin`), beginning
 //! with those that the checker's evidence quotes. The order is fixed, so the answer is the same each time.
+
+mod window;
 
 use super::checker::{UNANSWERED, UNOBSERVED};
 use crate::checker::{Budget, Checker, check_guarded};
 use crate::event::{EventType, Process};
 use crate::evidence::{Evidence, QuotedOperation};
 use crate::hash::FastHash;
-use crate::history::{EventHead, History, HistoryBuilder, Operation, Rules};
+use crate::history::{EventHead, History, HistoryBuilder, Rules};
+use crate::tape::ValueRef;
 use crate::value::Value;
 use crate::verdict::Verdict;
 use std::collections::{HashMap, HashSet};
+use window::{Span, Window, overwrites};
 
+pub(super) use window::operation_at;
+
+/// So many window starts are tried one by one; then the distance doubles.
+const CLOSE_STARTS: usize = 8;
 /// How often the checker is asked.
 const MAX_CHECKS: usize = 400;
 
@@ -74,44 +82,106 @@ pub fn smallest(
         Evidence::Finding(found) => found.key.as_ref(),
         Evidence::SetElement(_) | Evidence::TransactionCycle(_) => return None,
     };
-    let is_of_key = |operation: &Operation<'_>| match key {
-        Some(key) => operation.invocation.value.as_pair().is_some_and(|(of, _)| of.to_value() == *key),
-        None => true,
+    let quoted = match evidence {
+        Evidence::Linearizability(found) => {
+            let certain =
+                evidence.positions().into_iter().filter(|call| !found.window_optional.contains(call));
+            certain.collect()
+        }
+        _ => evidence.positions(),
     };
-    let operations: Vec<Operation<'_>> = history.operations().filter(is_of_key).collect();
-    let mut search = Search { history, checker, budget, operations, checks: 0 };
-    let quoted: HashSet<usize, FastHash> = evidence.positions().into_iter().collect();
-    let answered: Vec<usize> =
-        (0..search.operations.len()).filter(|at| search.operations[*at].ret().is_some()).collect();
-    let told: Vec<usize> =
-        answered.iter().copied().filter(|at| quoted.contains(&search.operations[*at].call)).collect();
-    let begin = if search.fails(&told) {
-        told
-    } else {
-        let all = search.cut(answered)?;
-        search.halve(all)
-    };
-    let (needed, minimal) = search.one_by_one(begin);
-    let history = search.part(&needed)?;
-    let needed: Vec<usize> = needed.iter().map(|at| search.operations[*at].call).collect();
-    let end = needed.iter().filter_map(|call| search.history.partner(*call)).max().unwrap_or(0);
-    let open = search.operations.iter().filter(|operation| {
-        operation.call < end && !needed.contains(&operation.call) && !checker.changes_nothing(operation)
-    });
-    let open = open.map(|operation| operation.call).collect();
-    Some(Smallest { history, needed, open, minimal, checks: search.checks })
+    let of_key = history.operations().filter(|operation| is_of_key(operation.invocation.value, key));
+    let mut last_process = 0;
+    let spans: Vec<Span> = of_key
+        .inspect(|operation| last_process = last_process.max(operation.process().number().unwrap_or(0)))
+        .map(|operation| Span { call: operation.call, ret: operation.ret().unwrap_or(usize::MAX) })
+        .collect();
+    let window = Window::new(history, checker, &[], None, &[]);
+    let mut search = Search { history, checker, budget, window, last_process, checks: 0 };
+    if matches!(evidence, Evidence::Finding(_))
+        && let Some(found) = search.quoted_alone(&quoted)
+    {
+        return Some(found);
+    }
+    // Evidence normally quotes the answer at which the history breaks, so later operations are not needed.
+    let end = quoted.iter().filter_map(|call| history.partner(*call)).max().unwrap_or(0);
+    let prefix = &spans[..spans.partition_point(|span| span.call < end)];
+    search.in_growing_windows(prefix, end, &quoted).or_else(|| {
+        search.window = Window::new(history, checker, &spans, None, &quoted);
+        search.in_window(&[])
+    })
 }
 
+pub(super) fn is_of_key(value: ValueRef<'_>, key: Option<&Value>) -> bool {
+    key.is_none_or(|key| value.as_pair().is_some_and(|(of, _)| of == *key))
+}
+
+/// Operations are named by the positions of their invocations.
 struct Search<'h, 'b> {
     history: &'h History,
-    checker: &'b dyn Checker,
+    checker: &'h dyn Checker,
     budget: &'b Budget<'b>,
-    /// Those on the object.
-    operations: Vec<Operation<'h>>,
+    window: Window<'h>,
+    last_process: u32,
     checks: usize,
 }
 
 impl Search<'_, '_> {
+    /// Where values do not show which operations matter (locks, revisions), a special checker's argument
+    /// does. Its operations are the counterexample if the checker repeats the argument on them alone.
+    fn quoted_alone(&mut self, quoted: &[usize]) -> Option<Smallest> {
+        let operation = |call: &usize| operation_at(self.history, *call);
+        let applies = |call| {
+            self.checker.footprint(&operation(call)).map_or(quoted.len() > 1, |print| print.depends_on_all)
+        };
+        if !quoted.iter().all(applies) || self.is_over() {
+            return None;
+        }
+        let (needed, open): (Vec<usize>, Vec<usize>) =
+            quoted.iter().partition(|call| operation(call).ret().is_some());
+        let history = self.build(&needed, &open)?;
+        self.checks += 1;
+        let again = check_guarded(self.checker, &history, self.budget).evidence;
+        let same =
+            matches!(again.first()?, Evidence::Finding(found) if found.operations.len() == quoted.len());
+        same.then_some(Smallest { history, minimal: needed.len() == 1, needed, open, checks: self.checks })
+    }
+
+    /// Tries the answers up to the position `end` in windows that begin further and further back.
+    fn in_growing_windows(&mut self, spans: &[Span], end: usize, quoted: &[usize]) -> Option<Smallest> {
+        let (history, checker) = (self.history, self.checker);
+        let first = *quoted.iter().min()?;
+        let earlier = spans.iter().rev().filter(|span| span.ret < first);
+        let starts = earlier.filter(|span| overwrites(checker, &operation_at(history, span.call)));
+        let starts = (0_usize..).zip(starts).filter(|(n, _)| *n < CLOSE_STARTS || n.is_power_of_two());
+        let mut found: Option<Smallest> = None;
+        for start in starts.map(|(_, span)| Some(*span)).chain([None]) {
+            if self.is_over() {
+                break;
+            }
+            self.window = Window::new(history, checker, spans, start, quoted);
+            self.window.answered.retain(|call| history.partner(*call).is_some_and(|ret| ret <= end));
+            found = self.in_window(found.as_ref().map_or(quoted, |found| &found.needed)).or(found);
+            // A read that fails by itself may only lack its write, which a larger window shows.
+            if found.as_ref().is_some_and(|found| found.needed.len() > 1) {
+                break;
+            }
+        }
+        found
+    }
+
+    fn in_window(&mut self, suspects: &[usize]) -> Option<Smallest> {
+        let mut begin = suspects.to_vec();
+        begin.retain(|call| self.window.answered.binary_search(call).is_ok());
+        if !self.fails(&begin) {
+            let all = self.cut(self.window.answered.clone())?;
+            begin = self.halve(all);
+        }
+        let (needed, minimal) = self.one_by_one(begin);
+        let open = self.window.open_for(&needed);
+        Some(Smallest { history: self.build(&needed, &open)?, needed, open, minimal, checks: self.checks })
+    }
+
     /// Whether it is certain that the answers of these operations alone cannot be explained.
     fn fails(&mut self, answered: &[usize]) -> bool {
         self.judge(answered) == Verdict::Invalid
@@ -126,7 +196,9 @@ impl Search<'_, '_> {
             return Verdict::Unknown;
         }
         self.checks += 1;
-        let Some(part) = self.part(answered) else { return Verdict::Unknown };
+        let Some(part) = self.build(answered, &self.window.open_for(answered)) else {
+            return Verdict::Unknown;
+        };
         let judgement = check_guarded(self.checker, &part, self.budget);
         // Where nothing was seen, there is nothing to explain.
         let explained = [UNANSWERED, UNOBSERVED].contains(&judgement.reason.as_str());
@@ -142,7 +214,7 @@ impl Search<'_, '_> {
         if !self.fails(&answered) {
             return None;
         }
-        answered.sort_by_key(|at| self.operations[*at].ret());
+        answered.sort_by_key(|at| self.history.partner(*at));
         // What has no explanation has none when more is known.
         let (mut holds, mut fails) = (0, answered.len());
         while fails - holds > 1 && !self.is_over() {
@@ -170,7 +242,7 @@ impl Search<'_, '_> {
 
     /// Forgets single answers, those of reads first, and says whether each of those left was tried.
     fn one_by_one(&mut self, mut answered: Vec<usize>) -> (Vec<usize>, bool) {
-        answered.sort_by_key(|at| (!self.checker.changes_nothing(&self.operations[*at]), *at));
+        answered.sort_by_key(|at| (!self.checker.changes_nothing(&operation_at(self.history, *at)), *at));
         let mut at = 0;
         let mut minimal = true;
         while at < answered.len() && answered.len() > 1 {
@@ -187,30 +259,18 @@ impl Search<'_, '_> {
         (answered, minimal)
     }
 
-    /// The history of the object in which only these operations have answers.
-    fn part(&self, answered: &[usize]) -> Option<History> {
-        let kept: HashSet<usize, FastHash> = answered.iter().copied().collect();
-        let end = answered.iter().filter_map(|at| self.operations[*at].ret()).max()?;
-        let mut events: Vec<(usize, usize)> = Vec::new();
-        for (at, operation) in self.operations.iter().enumerate() {
-            let needed = kept.contains(&at);
-            if operation.call > end || !needed && self.checker.changes_nothing(operation) {
-                continue;
-            }
-            events.push((operation.call, at));
-            events.extend(operation.ret().filter(|_| needed).map(|ret| (ret, at)));
-        }
+    /// The history of these operations, of which the `open` ones have no answers.
+    fn build(&self, answered: &[usize], open: &[usize]) -> Option<History> {
+        let mut events: Vec<(usize, usize)> =
+            answered.iter().chain(open).map(|call| (*call, *call)).collect();
+        events.extend(answered.iter().filter_map(|call| Some((self.history.partner(*call)?, *call))));
         events.sort_unstable();
-        self.build(&events)
-    }
-
-    fn build(&self, events: &[(usize, usize)]) -> Option<History> {
         let mut builder = HistoryBuilder::new(Rules::LENIENT);
         // Whoever has an open operation begins nothing else; others go on in its place.
         let mut busy: HashSet<Process, FastHash> = HashSet::default();
         let mut stand_ins: HashMap<usize, Process, FastHash> = HashMap::default();
-        let mut next = self.operations.iter().filter_map(|operation| operation.process().number()).max()?;
-        for (position, at) in events {
+        let mut next = self.last_process;
+        for (position, at) in &events {
             let event = self.history.event(*position);
             let process = if event.event_type == EventType::Invoke {
                 let process = if busy.insert(event.process) {
@@ -293,9 +353,8 @@ mod tests {
                 "{told:?}"
             );
             assert!(found.minimal && found.needed.len() <= 3, "{:?}", found.needed);
-            // Nothing but the register's operations, and every write of it until then.
             let writes = found.history.operations().filter(|o| o.invocation.f.as_str() == "write").count();
-            assert_eq!(writes, 299);
+            assert_eq!(writes, 2);
             let again = Linearizability::new(PerKey::new(CasRegister::default()));
             assert_eq!(again.check(&found.history, &Budget::default()).verdict, Verdict::Invalid);
         }

@@ -9,10 +9,12 @@ use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
+use crate::checker::Budget;
 use crate::history::History;
 use crate::linearizability::special::Special;
 use crate::model::{
-    Call, Calls, DecodeError, Decoded, Effect, Foresight, Hopeless, Model, Recorded, RegisterFamily,
+    Call, Calls, DecodeError, Decoded, Effect, Footprint, Foresight, Hopeless, Model, Recorded,
+    RegisterFamily,
 };
 
 /// Any model.
@@ -121,6 +123,14 @@ trait Erased: Send + Sync {
     fn special(&self, calls: &[AnyCall], history: &History) -> Option<(&'static str, Special)>;
     fn describe(&self, input: &Thing, output: Option<&Thing>) -> String;
     fn describe_state(&self, state: &Thing) -> String;
+    fn special_within(
+        &self,
+        calls: &[AnyCall],
+        history: &History,
+        budget: &Budget<'_>,
+    ) -> Option<(&'static str, Special)>;
+    fn footprint(&self, input: &Thing, output: Option<&Thing>) -> Option<Footprint>;
+    fn unwritten(&self, calls: &[AnyCall]) -> Option<usize>;
     fn object(&self) -> &str;
     fn requirement(&self, input: &Thing, output: Option<&Thing>) -> Option<String>;
 }
@@ -266,6 +276,24 @@ impl<M: Model + 'static> Erased for Behind<M> {
         state.get::<M::State>().map_or_else(String::new, |state| self.0.describe_state(state))
     }
 
+    fn special_within(
+        &self,
+        calls: &[AnyCall],
+        history: &History,
+        budget: &Budget<'_>,
+    ) -> Option<(&'static str, Special)> {
+        self.0.special_within(&Self::typed(calls), history, budget)
+    }
+
+    fn footprint(&self, input: &Thing, output: Option<&Thing>) -> Option<Footprint> {
+        with_types!(input, output, None);
+        self.0.footprint(input, output)
+    }
+
+    fn unwritten(&self, calls: &[AnyCall]) -> Option<usize> {
+        self.0.unwritten(&Self::typed(calls))
+    }
+
     fn object(&self) -> &str {
         self.0.object()
     }
@@ -346,6 +374,20 @@ impl Model for AnyModel {
     }
     fn describe_state(&self, state: &Thing) -> String {
         self.0.describe_state(state)
+    }
+    fn special_within(
+        &self,
+        calls: &[AnyCall],
+        history: &History,
+        budget: &Budget<'_>,
+    ) -> Option<(&'static str, Special)> {
+        self.0.special_within(calls, history, budget)
+    }
+    fn footprint(&self, input: &Thing, output: Option<&Thing>) -> Option<Footprint> {
+        self.0.footprint(input, output)
+    }
+    fn unwritten(&self, calls: &[AnyCall]) -> Option<usize> {
+        self.0.unwritten(calls)
     }
     fn object(&self) -> &str {
         self.0.object()

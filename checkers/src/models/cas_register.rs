@@ -1,7 +1,8 @@
 //! A register with compare-and-set.
 
 use crate::history::Fate;
-use crate::model::{Blindness, Call, DecodeError, Decoded, Model, Recorded, RegisterFamily};
+use crate::model::{Blindness, Call, DecodeError, Decoded, Footprint, Model, Recorded, RegisterFamily};
+use crate::models::footprints;
 use crate::models::indefinite;
 use crate::models::register::{self, RegisterInput, RegisterOutput};
 use crate::value::Value;
@@ -109,6 +110,10 @@ impl Model for CasRegister {
 
     fn describe_state(&self, state: &Value) -> String {
         state.to_string()
+    }
+
+    fn footprint(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<Footprint> {
+        Some(footprints::register(input, output))
     }
 
     fn object(&self) -> &str {

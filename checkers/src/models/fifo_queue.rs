@@ -5,7 +5,8 @@ use std::hash::{BuildHasher, Hash, Hasher};
 use crate::hash::FastHash;
 use crate::history::History;
 use crate::linearizability::special::{Special, from_models};
-use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
+use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded};
+use crate::models::footprints;
 use crate::models::queue::{self, QueueInput, QueueOutput};
 use crate::models::shape;
 use crate::models::sharing::Shared;
@@ -137,6 +138,10 @@ impl Model for FifoQueue {
 
     fn describe_state(&self, state: &FifoState) -> String {
         shape::brackets(state.iter().map(Value::to_string))
+    }
+
+    fn footprint(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<Footprint> {
+        Some(footprints::queue(input, output))
     }
 
     fn object(&self) -> &str {

@@ -1,11 +1,13 @@
 //! A key-value store, one key at a time.
 
 mod order;
+mod pieces;
 
 use crate::history::{Fate, History};
 use crate::linearizability::special::{Special, from_models};
-use crate::model::{Call, DecodeError, Decoded, Effect, Foresight, Model, Recorded};
+use crate::model::{Call, DecodeError, Decoded, Effect, Footprint, Foresight, Model, Recorded, footprint};
 use crate::models::PerKey;
+use crate::models::footprints;
 use crate::models::register::repeats_argument;
 use crate::models::shape::{self, decoded};
 use crate::models::text::Text;
@@ -394,6 +396,14 @@ impl Model for KvEntry {
 
     fn describe_state(&self, state: &KvValue) -> String {
         state.to_string()
+    }
+
+    fn footprint(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<Footprint> {
+        footprints::kv(input, output)
+    }
+
+    fn unwritten(&self, calls: &[Call<Self::Input, Self::Output>]) -> Option<usize> {
+        footprint::first_unwritten(self, calls).or_else(|| pieces::first_unwritten(calls))
     }
 
     fn object(&self) -> &str {

@@ -1,7 +1,8 @@
 //! A log: entries get offsets, from 0 on without gaps, and stay.
 
 use crate::history::Fate;
-use crate::model::{DecodeError, Decoded, Model, Recorded};
+use crate::model::{DecodeError, Decoded, Footprint, Model, Recorded};
+use crate::models::footprints;
 use crate::models::shape::{self, brackets, decoded};
 use crate::models::sharing::Shared;
 use crate::tape::ValueRef;
@@ -187,6 +188,10 @@ impl Model for Log {
 
     fn describe_state(&self, state: &Self::State) -> String {
         brackets(state.iter().map(|(_, value)| value.to_string()))
+    }
+
+    fn footprint(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<Footprint> {
+        Some(footprints::log(input, output))
     }
 
     fn object(&self) -> &str {

@@ -28,6 +28,7 @@ mod cas_register;
 mod counter;
 mod fenced_lock;
 mod fifo_queue;
+pub(crate) mod footprints;
 pub(crate) mod indefinite;
 mod kv;
 mod log;

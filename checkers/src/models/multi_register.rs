@@ -1,7 +1,8 @@
 //! Several registers that are read and written together.
 
 use crate::history::Fate;
-use crate::model::{DecodeError, Decoded, Model, Recorded};
+use crate::model::{DecodeError, Decoded, Footprint, Model, Recorded};
+use crate::models::footprints;
 use crate::models::shape::{self, decoded};
 use crate::models::sharing::Shared;
 use crate::tape::ValueRef;
@@ -118,6 +119,10 @@ impl Model for MultiRegister {
 
     fn describe_state(&self, state: &Self::State) -> String {
         shape::braces(state.iter().map(|(name, value)| format!("{name}={value}")))
+    }
+
+    fn footprint(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<Footprint> {
+        Some(footprints::multi_register(input, output))
     }
 
     fn object(&self) -> &str {

@@ -3,7 +3,8 @@
 use std::hash::Hash;
 
 use crate::history::Fate;
-use crate::model::{DecodeError, Decoded, Model, Recorded};
+use crate::model::{DecodeError, Decoded, Footprint, Model, Recorded};
+use crate::models::footprints;
 use crate::models::set::yes_or_no;
 use crate::models::shape::{self, decoded};
 use crate::models::sharing::Shared;
@@ -171,6 +172,10 @@ impl Model for Multiset {
 
     fn describe_state(&self, state: &Self::State) -> String {
         listed(state)
+    }
+
+    fn footprint(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<Footprint> {
+        Some(footprints::multiset(input, output))
     }
 
     fn object(&self) -> &str {

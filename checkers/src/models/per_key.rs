@@ -1,8 +1,11 @@
 //! Several independent objects of one model, told apart by a key.
 
+use crate::checker::Budget;
 use crate::history::History;
 use crate::linearizability::special::Special;
-use crate::model::{Call, DecodeError, Decoded, Effect, Foresight, Model, Recorded, RegisterFamily};
+use crate::model::{
+    Call, DecodeError, Decoded, Effect, Footprint, Foresight, Model, Recorded, RegisterFamily,
+};
 use crate::tape::ValueRef;
 use crate::value::Value;
 
@@ -153,6 +156,23 @@ impl<M: Model> Model for PerKey<M> {
 
     fn describe_state(&self, state: &M::State) -> String {
         self.inner.describe_state(state)
+    }
+
+    fn special_within(
+        &self,
+        calls: &[Call<Self::Input, Self::Output>],
+        history: &History,
+        budget: &Budget<'_>,
+    ) -> Option<(&'static str, Special)> {
+        self.inner.special_within(calls, history, budget)
+    }
+
+    fn footprint(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<Footprint> {
+        self.inner.footprint(input, output)
+    }
+
+    fn unwritten(&self, calls: &[Call<Self::Input, Self::Output>]) -> Option<usize> {
+        self.inner.unwritten(calls)
     }
 
     fn object(&self) -> &str {

@@ -1,6 +1,7 @@
 //! A priority queue: the smallest comes out first, or the largest.
 
-use crate::model::{DecodeError, Decoded, Model, Recorded};
+use crate::model::{DecodeError, Decoded, Footprint, Model, Recorded};
+use crate::models::footprints;
 use crate::models::multiset::{less, listed, more};
 use crate::models::queue::{self, QueueInput, QueueOutput};
 use crate::models::sharing::Shared;
@@ -99,6 +100,10 @@ impl Model for PriorityQueue {
         listed(
             &state.iter().fold(Shared::default(), |bag, ((_, value), times)| bag.with(value.clone(), *times)),
         )
+    }
+
+    fn footprint(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<Footprint> {
+        Some(footprints::queue(input, output))
     }
 
     fn object(&self) -> &str {

@@ -1,7 +1,8 @@
 //! A register: `read` answers what the last `write` wrote.
 
 use crate::history::Fate;
-use crate::model::{Blindness, Call, DecodeError, Decoded, Model, Recorded, RegisterFamily};
+use crate::model::{Blindness, Call, DecodeError, Decoded, Footprint, Model, Recorded, RegisterFamily};
+use crate::models::footprints;
 use crate::models::indefinite;
 use crate::tape::ValueRef;
 use crate::value::Value;
@@ -96,6 +97,10 @@ impl Model for Register {
 
     fn describe_state(&self, state: &Value) -> String {
         state.to_string()
+    }
+
+    fn footprint(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<Footprint> {
+        Some(footprints::register(input, output))
     }
 
     fn object(&self) -> &str {

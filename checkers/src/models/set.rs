@@ -2,7 +2,8 @@
 
 use crate::history::{Fate, History};
 use crate::linearizability::special::{Special, from_models};
-use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
+use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded};
+use crate::models::footprints;
 use crate::models::shape::{self, decoded};
 use crate::models::sharing::Shared;
 use crate::value::Value;
@@ -150,6 +151,10 @@ impl Model for Set {
 
     fn describe_state(&self, state: &Self::State) -> String {
         listed(state)
+    }
+
+    fn footprint(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<Footprint> {
+        Some(footprints::set(input, output))
     }
 
     fn object(&self) -> &str {

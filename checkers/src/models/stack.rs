@@ -3,7 +3,8 @@
 use std::collections::HashMap;
 
 use crate::hash::FastHash;
-use crate::model::{Call, DecodeError, Decoded, Foresight, Hopeless, Model, Recorded};
+use crate::model::{Call, DecodeError, Decoded, Footprint, Foresight, Hopeless, Model, Recorded};
+use crate::models::footprints;
 use crate::models::queue::{self, QueueInput, QueueOutput};
 use crate::models::shape;
 use crate::models::sharing::Shared;
@@ -128,6 +129,10 @@ impl Model for Stack {
     /// From the bottom to the top.
     fn describe_state(&self, state: &Self::State) -> String {
         shape::brackets(state.iter().map(|(_, value)| value.to_string()))
+    }
+
+    fn footprint(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<Footprint> {
+        Some(footprints::queue(input, output))
     }
 
     fn object(&self) -> &str {

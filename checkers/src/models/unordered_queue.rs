@@ -2,7 +2,8 @@
 
 use crate::history::History;
 use crate::linearizability::special::{Special, from_models};
-use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
+use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded};
+use crate::models::footprints;
 use crate::models::multiset::{less, listed, more};
 use crate::models::queue::{self, QueueInput, QueueOutput};
 use crate::models::sharing::Shared;
@@ -75,6 +76,10 @@ impl Model for UnorderedQueue {
 
     fn describe_state(&self, state: &Self::State) -> String {
         listed(state)
+    }
+
+    fn footprint(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<Footprint> {
+        Some(footprints::queue(input, output))
     }
 
     fn object(&self) -> &str {

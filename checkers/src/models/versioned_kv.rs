@@ -1,10 +1,16 @@
 //! A key-value store with revisions, as etcd's: every change of the store has a number, and keys
 //! remember theirs.
 
+mod claims;
 mod decode;
+mod observed;
+mod replay;
 mod revision;
 
-use crate::model::{DecodeError, Decoded, Model, Recorded};
+use crate::checker::Budget;
+use crate::history::History;
+use crate::linearizability::special::Special;
+use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::shape;
 use crate::models::sharing::Shared;
 use crate::value::Value;
@@ -96,6 +102,31 @@ pub struct Transaction {
     otherwise: Vec<Act>,
 }
 
+type StoreCall = Call<Transaction, Answered>;
+
+impl Transaction {
+    /// Whether the comparisons held, if that is known.
+    fn held(&self, output: Option<&Answered>) -> Option<bool> {
+        output?.succeeded.or(self.compare.is_empty().then_some(true))
+    }
+
+    /// The acts that may have run.
+    fn possible_acts(&self, output: Option<&Answered>) -> impl Iterator<Item = &Act> + use<'_> {
+        let held = self.held(output);
+        let then = self.then.iter().filter(move |_| held != Some(false));
+        then.chain(self.otherwise.iter().filter(move |_| held != Some(true)))
+    }
+
+    /// The acts that certainly ran, with their results.
+    fn results<'c>(&'c self, output: Option<&'c Answered>) -> impl Iterator<Item = (&'c Act, &'c Told)> {
+        let certain = self.held(output).is_some();
+        let results = output.into_iter().flat_map(|output| &output.results);
+        self.possible_acts(output)
+            .filter(move |_| certain)
+            .zip(results.chain(std::iter::repeat(&Told::Nothing)))
+    }
+}
+
 /// What is answered; what nobody saw is `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Answered {
@@ -149,6 +180,11 @@ pub struct StoreState {
 }
 
 impl StoreState {
+    /// The store's revision, once answers have determined it.
+    fn revision(&self) -> Option<i64> {
+        Some(self.base.exact()? + self.changes)
+    }
+
     /// The ways in which a transaction's conditions can hold, or not hold, with what each says of
     /// the base.
     fn branches(&self, compare: &[Compare]) -> Vec<(bool, Base)> {
@@ -342,6 +378,33 @@ impl Model for VersionedKv {
             format!("{key}={} (version {}, modified at {modified})", entry.value, entry.version)
         });
         format!("{} at revision {}", shape::braces(keys), state.base.describe(state.changes))
+    }
+
+    fn special_within(
+        &self,
+        calls: &[Call<Self::Input, Self::Output>],
+        _history: &History,
+        budget: &Budget<'_>,
+    ) -> Option<(&'static str, Special)> {
+        replay::decide(calls, budget)
+    }
+
+    fn footprint(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<Footprint> {
+        let written = input.possible_acts(output).filter_map(|act| match act {
+            Act::Put(key, value) => Some((key.clone(), value.clone())),
+            _ => None,
+        });
+        let read = input.results(output).filter_map(|result| match result {
+            (Act::Get(key), Told::Holds(seen)) => Some((key.clone(), seen.value.clone()?)),
+            _ => None,
+        });
+        let held = output.is_some_and(|output| output.succeeded == Some(true));
+        let equal =
+            |compare: &&Compare| held && (compare.target, compare.relation) == (Target::Value, Relation::Is);
+        let compared =
+            input.compare.iter().filter(equal).map(|compare| (compare.key.clone(), compare.with.clone()));
+        let (found, written) = (read.chain(compared).collect(), written.collect());
+        Some(Footprint { found, written, depends_on_all: true, ..Footprint::default() })
     }
 
     fn object(&self) -> &str {

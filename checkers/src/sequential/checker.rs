@@ -312,6 +312,7 @@ impl<M: Model> Sequential<M> {
         let program = Program::new(part);
         let (each, more) = FIRST_TURN;
         let mut turn = part.entries.len() as u64 * each + more;
+        let mut first_turn = true;
         loop {
             turn = turn.min(budget.max_steps.saturating_sub(meter.steps()));
             if may_be_linearizable {
@@ -324,6 +325,12 @@ impl<M: Model> Sequential<M> {
             let mut its = Meter::new(budget, turn.min(rest));
             let searched = search(&self.model, &program, budget.max_bytes, &mut its);
             let spent = meter.step(its.steps());
+            if std::mem::take(&mut first_turn)
+                && !matches!(searched.found, Found::Order)
+                && let Some(op) = self.unwritten(part)
+            {
+                return Known::Invalid(SEARCH, Box::new(text.made_up(op)));
+            }
             match searched.found {
                 Found::Order => return Known::Valid(SEARCH),
                 Found::None => return Known::Invalid(SEARCH, Box::new(text.searched(&searched, budget))),
@@ -337,6 +344,16 @@ impl<M: Model> Sequential<M> {
             }
             turn = turn.saturating_mul(NEXT_TURN);
         }
+    }
+
+    /// An entry that found a value which is never written.
+    fn unwritten(&self, part: &EntriesOf<M>) -> Option<u32> {
+        let call = part.calls().into_iter().find_map(|mut calls| {
+            // Real time does not count here: a later write may explain a read.
+            calls.iter_mut().for_each(|call| call.ret = call.ret.map(|_| usize::MAX));
+            Some(calls[self.model.unwritten(&calls)?].call)
+        })?;
+        part.entries.iter().position(|entry| entry.op.call == call).map(|at| at as u32)
     }
 
     /// Drops the objects that are linearizable, as far as that can be known in so many steps; whether all

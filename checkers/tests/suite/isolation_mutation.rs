@@ -135,3 +135,16 @@ fn a_refutation_that_needs_cases_tells_them() {
         assert!(finding.steps.len() <= 12, "{finding:#?}");
     }
 }
+
+/// Blind writes leave the order of versions to the search; writes after reads fix it.
+#[test]
+fn a_refutation_by_search_shows_the_write_skew() {
+    for text in
+        ["w x 1, w y 1\nr x 1, w y 2\nr y 1, w x 2", "w x 1, w y 1\nr x 1, r y 1, w y 2\nr x 1, r y 1, w x 2"]
+    {
+        let history = history(&by_hand(text), Holds::Registers);
+        let reason =
+            Isolation::new(Level::Serializable, Holds::Registers).check(&history, &Budget::default()).reason;
+        assert!(reason.contains("(write skew)") && reason.matches("-rw->").count() == 2, "{reason}");
+    }
+}

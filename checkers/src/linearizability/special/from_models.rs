@@ -55,7 +55,7 @@ fn process<I, O>(history: &History, call: &Call<I, O>) -> Option<u32> {
 
 /// An operation that found what nobody wrote.
 pub(crate) fn made_up<I, O>(call: &Call<I, O>) -> Named {
-    let finding = Sentence::new("{} found what nobody had written", &[span(call)?.call]);
+    let finding = Sentence::new("{} found a value that nothing had written", &[span(call)?.call]);
     Some(("values that nobody wrote", Special::Invalid(Contradiction::new(finding, Vec::new()))))
 }
 

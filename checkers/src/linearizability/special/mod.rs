@@ -83,7 +83,7 @@ pub struct Contradiction {
 
 impl Contradiction {
     /// The operations are those that the sentences name.
-    pub(super) fn new(finding: Sentence, steps: Vec<Sentence>) -> Self {
+    pub(crate) fn new(finding: Sentence, steps: Vec<Sentence>) -> Self {
         let sentences = std::iter::once(&finding).chain(&steps);
         let mut operations: Vec<u32> = sentences.flat_map(Sentence::operations).collect();
         operations.sort_unstable();
@@ -105,7 +105,7 @@ enum Part {
 
 impl Sentence {
     /// The text with each `{}` replaced by the next of the operations.
-    pub(super) fn new(template: &str, operations: &[u32]) -> Self {
+    pub(crate) fn new(template: &str, operations: &[u32]) -> Self {
         let mut parts = Vec::new();
         let mut next = operations.iter();
         for (index, text) in template.split("{}").enumerate() {

@@ -34,6 +34,10 @@ impl Base {
         (least <= most).then_some(Base { least, most, without })
     }
 
+    pub(super) fn exact(&self) -> Option<i64> {
+        (self.least == self.most).then_some(self.least)
+    }
+
     pub(super) fn is(&self, n: i64) -> Option<Base> {
         self.narrowed(n, n, None)
     }

@@ -6,6 +6,7 @@ mod groups;
 mod polygraph;
 mod refute;
 mod search;
+mod shape;
 mod solve;
 
 pub(crate) use dag::Dag;

@@ -8,6 +8,7 @@ use super::super::meter::Meter;
 use super::super::words::Words;
 use super::cases::{Case, End, Proof, Step, prove};
 use super::polygraph::{Aux, Chain, Clash, Keeps, Kind, Polygraph};
+use super::shape::Shape;
 use super::solve::{Attempt, Established, Forced, Refuted, attempt, needed};
 use crate::checker::Budget;
 use crate::evidence::Finding;
@@ -168,13 +169,14 @@ fn say(
         Refuted::Clash(clash) => say.clash(clash),
         Refuted::Known { graph, cycle } => {
             let mut way = cycle.clone();
-            way.extend(cycle.first());
+            // Starting at a helping node would lose the edge that leads through it.
+            way.rotate_left(cycle.iter().position(|at| graph.meaning(*at).is_ok()).unwrap_or(0));
+            way.extend(way.first().copied());
             let steps = say.way(graph, &way);
             let about = say.nodes(graph, cycle);
-            let names: Vec<String> = about.iter().take(6).map(|node| explain.name(*node)).collect();
             let sentence = format!(
-                "not {level}: {} would each have to be before the next, and the last before the first",
-                names.join(", ")
+                "not {level}: the dependencies form the cycle {}",
+                Shape::of(&explain, keeps, graph, cycle)
             );
             explain.finding("cycle", sentence, &about, None, steps)
         }
@@ -185,8 +187,8 @@ fn say(
             let mut steps = Vec::new();
             say.case(&graph, &proof, &proof.all, "", &mut steps);
             let (key, pair) = first_pair(&proof);
-            let what = match proof.all.end {
-                End::Neither(..) => "neither can be first".to_owned(),
+            let what = match &proof.all.end {
+                End::Neither(one, other) => say.neither(&graph, [one, other]),
                 End::Cases(_) => {
                     format!("neither can be first, as {} cases show", cases(&proof.all))
                 }
@@ -207,10 +209,11 @@ fn say(
             steps.extend(forced.last().map(|opposite| say.forced(graph, opposite)));
             steps.push(format!("but just as well {}: a contradiction", say.forced(graph, last)));
             let sentence = format!(
-                "not {level}: of {} and {}, which both wrote key {}, neither can be first",
+                "not {level}: of {} and {}, which both wrote key {}, {}",
                 explain.name(last.before.last),
                 explain.name(last.after.first),
-                words.key(last.key)
+                words.key(last.key),
+                say.neither(graph, [forced.last().unwrap_or(last), last])
             );
             explain.finding("no-order-of-writes", sentence, &all, Some(last.key), shortened(steps, SAID))
         }
@@ -269,6 +272,10 @@ struct Say<'e, 'a> {
 }
 
 impl Say<'_, '_> {
+    fn neither(&self, graph: &Polygraph, both: [&Forced; 2]) -> String {
+        format!("neither can be first: {}", Shape::of_both(self.explain, self.keeps, graph, both))
+    }
+
     /// A proof by cases, if one is found.
     fn proof(&self) -> Option<(Polygraph, Proof)> {
         let graph = Polygraph::new(self.explain.committed, self.kind, self.keeps).ok()?;
@@ -374,7 +381,7 @@ impl Say<'_, '_> {
         let missed = way.last() == Some(&after.readers) && after.readers != NONE;
         let consequence = if missed {
             format!(
-                "whoever read {} would be before {}",
+                "the readers of {} would be before {}",
                 self.chain(after, *key, true),
                 self.explain.name(before.first)
             )
@@ -383,7 +390,10 @@ impl Say<'_, '_> {
         };
         let why = self.way(graph, way);
         let why = if why.is_empty() { "that is one and the same".to_owned() } else { why.join(", and ") };
-        format!("{first} is before {second}: the other way round {consequence}; but {why}")
+        let cycle = Shape::of(self.explain, self.keeps, graph, way);
+        format!(
+            "{first} is before {second}: the other way round {consequence}; but {why}, which closes the cycle {cycle}"
+        )
     }
 
     /// A sentence for each edge of a way that says something.

@@ -1,0 +1,128 @@
+//! The operations that a counterexample is chosen from, and which of them a set of answers depends on.
+//!
+//! Two rules leave operations out. Both keep a linearizable history linearizable, so a part that fails
+//! proves that the whole fails.
+//!
+//! - A window may begin at a completed write that replaces the whole state. Operations that ended before
+//!   it are left out, and answers that overlap it are forgotten. An execution from that write on is unchanged.
+//! - An operation is left out if no kept operation found or touched one of its values. Every kept read still
+//!   has the write that it saw, and a collection only loses elements together with all operations on them.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use crate::checker::Checker;
+use crate::hash::FastHash;
+use crate::history::{Fate, History, Operation};
+use crate::model::{Footprint, Item};
+
+/// Operations are named by the positions of their invocations.
+pub(super) struct Window<'h> {
+    history: &'h History,
+    checker: &'h dyn Checker,
+    /// The operations whose answers may be used, sorted.
+    pub(super) answered: Vec<usize>,
+    /// The operations that may change the object.
+    changes: Vec<usize>,
+    /// Those changes by the items that they affect; `None` if some operation has no footprint.
+    by_item: Option<HashMap<Item, Vec<usize>, FastHash>>,
+    /// The changes whose items are unknown, such as an unanswered dequeue.
+    untargeted: Vec<usize>,
+}
+
+pub(in crate::linearizability) fn operation_at(history: &History, call: usize) -> Operation<'_> {
+    let completion = history.partner(call).map(|at| (at, history.event(at)));
+    Operation { call, invocation: history.event(call), completion }
+}
+
+pub(super) fn overwrites(checker: &dyn Checker, operation: &Operation<'_>) -> bool {
+    operation.fate() == Fate::Ok && checker.footprint(operation).is_some_and(|print| print.overwrites)
+}
+
+impl<'h> Window<'h> {
+    /// The window of `calls` that begins at the write `start`, or at the beginning. A failed operation
+    /// counts as a change only if it is `quoted`, so that a read of its value needs the failure.
+    pub(super) fn new(
+        history: &'h History,
+        checker: &'h dyn Checker,
+        calls: &[Span],
+        start: Option<Span>,
+        quoted: &[usize],
+    ) -> Self {
+        let (begins, settled) = start.map_or((0, 0), |start| (start.call, start.ret));
+        let (answered, changes, untargeted) = Default::default();
+        let mut window =
+            Window { history, checker, answered, changes, by_item: Some(HashMap::default()), untargeted };
+        for &Span { call, .. } in calls.iter().filter(|span| span.ret >= begins) {
+            let operation = operation_at(history, call);
+            if operation.ret().is_some() && (call >= settled || overwrites(checker, &operation)) {
+                window.answered.push(call);
+            }
+            if (operation.fate() != Fate::Fail || quoted.contains(&call))
+                && !checker.changes_nothing(&operation)
+            {
+                window.add_change(call);
+            }
+        }
+        window
+    }
+
+    fn add_change(&mut self, call: usize) {
+        self.changes.push(call);
+        match (self.footprint(call), &mut self.by_item) {
+            (Some(print), _) if print.written.is_empty() && print.touched.is_empty() => {
+                self.untargeted.push(call)
+            }
+            (Some(print), Some(by_item)) => {
+                for item in print.written.into_iter().chain(print.touched) {
+                    by_item.entry(item).or_default().push(call);
+                }
+            }
+            _ => self.by_item = None,
+        }
+    }
+
+    fn footprint(&self, call: usize) -> Option<Footprint> {
+        self.checker.footprint(&operation_at(self.history, call))
+    }
+
+    /// The operations that must stay, without their answers, beside the answers of `needed`.
+    pub(super) fn open_for(&self, needed: &[usize]) -> Vec<usize> {
+        let end = needed.iter().filter_map(|call| self.history.partner(*call)).max().unwrap_or(0);
+        let mut open = self.related(needed, end).unwrap_or_else(|| self.changes.clone());
+        let needed: HashSet<&usize, FastHash> = needed.iter().collect();
+        open.retain(|call| *call < end && !needed.contains(call));
+        open
+    }
+
+    /// `None` if every change may matter.
+    fn related(&self, needed: &[usize], end: usize) -> Option<Vec<usize>> {
+        let by_item = self.by_item.as_ref()?;
+        let mut wanted: Vec<Item> = Vec::new();
+        for call in needed {
+            let print = self.footprint(*call).filter(|print| !print.depends_on_all)?;
+            wanted.extend(print.found.into_iter().chain(print.touched));
+        }
+        let mut related: BTreeSet<usize> = self.untargeted.iter().copied().collect();
+        let mut done: HashSet<&Item, FastHash> = HashSet::default();
+        while let Some(item) = wanted.pop() {
+            let Some((_, calls)) = by_item.get_key_value(&item).filter(|(item, _)| done.insert(item)) else {
+                continue;
+            };
+            for call in calls.iter().filter(|call| **call < end && related.insert(**call)) {
+                let print = self.footprint(*call)?;
+                wanted.extend(print.touched);
+                if print.conditional {
+                    wanted.extend(print.found);
+                }
+            }
+        }
+        Some(related.into_iter().collect())
+    }
+}
+
+/// The positions of an invocation and of its answer; `usize::MAX` without one.
+#[derive(Clone, Copy)]
+pub(super) struct Span {
+    pub(super) call: usize,
+    pub(super) ret: usize,
+}

@@ -1,0 +1,30 @@
+//! Whether a blamed operation found a value that the history never writes.
+
+use super::smallest::{is_of_key, operation_at};
+use crate::checker::Checker;
+use crate::history::History;
+use crate::value::Value;
+
+/// A value that the operation invoked at `call` found and that no operation on the object `key` can have written.
+pub fn never_written(
+    history: &History,
+    checker: &dyn Checker,
+    call: usize,
+    key: Option<&Value>,
+) -> Option<Value> {
+    let operation = history.get(call).map(|_| operation_at(history, call))?;
+    let found = checker.footprint(&operation)?.found;
+    let mut found: std::collections::BTreeSet<_> =
+        found.into_iter().filter(|(_, value)| !value.is_nil()).collect();
+    // The write is usually just before the read.
+    for at in (0..call).rev().chain(call..history.len()) {
+        found.first()?;
+        let event = history.event(at);
+        if event.is_invoke() && !event.process.is_nemesis() && is_of_key(event.value, key) {
+            for item in checker.footprint(&operation_at(history, at))?.written {
+                found.remove(&item);
+            }
+        }
+    }
+    found.pop_first().map(|(_, value)| value)
+}

@@ -1,0 +1,40 @@
+//! Finds a text that no sequence of puts and appends produces, also where arguments repeat.
+
+use std::collections::{BTreeSet, HashSet};
+
+use super::{KvInput, KvOutput, KvValue};
+use crate::hash::FastHash;
+use crate::model::Call;
+
+/// The search takes over after this many look-ups.
+const MAX_LOOKUPS: usize = 20_000_000;
+
+/// The index of the first answered call that found a text which cannot be cut into written texts.
+pub(super) fn first_unwritten(calls: &[Call<KvInput, KvOutput>]) -> Option<usize> {
+    let mut pieces: HashSet<&str, FastHash> = HashSet::default();
+    for call in calls {
+        if let KvInput::Append(text)
+        | KvInput::Put(KvValue::Text(text))
+        | KvInput::Cas { to: KvValue::Text(text), .. } = &call.input
+        {
+            pieces.insert(text.as_str()?);
+        }
+    }
+    let lengths: BTreeSet<usize> = pieces.iter().map(|piece| piece.len()).collect();
+    let mut lookups = MAX_LOOKUPS;
+    for (index, call) in calls.iter().enumerate().filter(|(_, call)| call.ret.is_some()) {
+        let text = match (&call.input, &call.output) {
+            (_, Some(KvOutput::Holds(KvValue::Text(text))))
+            | (KvInput::Cas { from: KvValue::Text(text), .. }, Some(_)) => text.as_str()?,
+            _ => continue,
+        };
+        let mut cuts = BTreeSet::from([0]);
+        while !cuts.contains(&text.len()) {
+            let Some(cut) = cuts.pop_first() else { return Some(index) };
+            lookups = lookups.checked_sub(lengths.len())?;
+            let ends = lengths.range(1..).map(|length| cut + length);
+            cuts.extend(ends.filter(|end| text.get(cut..*end).is_some_and(|piece| pieces.contains(piece))));
+        }
+    }
+    None
+}

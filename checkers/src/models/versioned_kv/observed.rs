@@ -1,0 +1,72 @@
+//! What the calls of a history can distinguish. Erasing the rest lets a search merge states.
+
+use std::collections::HashSet;
+
+use super::{Act, Entry, Relation, StoreCall, StoreState, Target, Told, Transaction};
+use crate::hash::FastHash;
+use crate::value::Value;
+
+#[derive(Default)]
+pub(super) struct Observed<'c> {
+    /// Keys with the values that are read or compared with.
+    values: HashSet<(&'c Value, &'c Value), FastHash>,
+    /// Keys with the fields that must stay exact.
+    fields: HashSet<(&'c Value, Target), FastHash>,
+}
+
+impl<'c> Observed<'c> {
+    pub(super) fn of(calls: &'c [StoreCall]) -> Self {
+        let mut observed = Observed::default();
+        for call in calls {
+            for compare in &call.input.compare {
+                let by_equality = matches!(compare.relation, Relation::Is | Relation::IsNot);
+                match compare.target {
+                    Target::Value if by_equality && !compare.with.is_nil() => {
+                        observed.values.insert((&compare.key, &compare.with));
+                    }
+                    // These numbers are positive, so a comparison with 0 only asks whether the key exists.
+                    Target::Version | Target::Created if compare.with == Value::Int(0) => {}
+                    target => _ = observed.fields.insert((&compare.key, target)),
+                }
+            }
+            for result in call.input.results(call.output.as_ref()) {
+                let (Act::Get(key), Told::Holds(seen)) = result else { continue };
+                observed.values.extend(seen.value.as_ref().map(|value| (key, value)));
+                observed.fields.extend(seen.version.map(|_| (key, Target::Version)));
+                observed.fields.extend(seen.created.map(|_| (key, Target::Created)));
+            }
+        }
+        observed
+    }
+
+    /// An unanswered transaction without its gets, and with nil for each value that is never observed.
+    pub(super) fn effect_of(&self, input: &Transaction) -> Transaction {
+        let matters = |key: &Value, value: &Value| {
+            self.values.contains(&(key, value)) || self.fields.contains(&(key, Target::Value))
+        };
+        let effect = |act: &Act| match act {
+            Act::Get(_) => None,
+            Act::Put(key, value) if !matters(key, value) => Some(Act::Put(key.clone(), Value::Nil)),
+            _ => Some(act.clone()),
+        };
+        Transaction {
+            compare: input.compare.clone(),
+            then: input.then.iter().filter_map(effect).collect(),
+            otherwise: input.otherwise.iter().filter_map(effect).collect(),
+        }
+    }
+
+    /// Resets the unobserved counters of the keys that `input` may have put.
+    pub(super) fn erase(&self, state: &mut StoreState, input: &Transaction) {
+        for act in input.possible_acts(None) {
+            let Act::Put(key, _) = act else { continue };
+            let Some(entry) = state.keys.get(key) else { continue };
+            let kept = |target, number| if self.fields.contains(&(key, target)) { number } else { 1 };
+            let (version, created) =
+                (kept(Target::Version, entry.version), kept(Target::Created, entry.created));
+            if (version, created) != (entry.version, entry.created) {
+                state.keys = state.keys.with(key.clone(), Entry { version, created, ..entry.clone() });
+            }
+        }
+    }
+}

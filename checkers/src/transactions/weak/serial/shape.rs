@@ -1,0 +1,66 @@
+//! A cycle of transactions in one line, in Adya's notation: `T1 -rw-> T2 -rw-> T1 (write skew)`.
+
+use super::super::explain::Explain;
+use super::polygraph::{Aux, Keeps, Polygraph};
+use super::solve::Forced;
+
+/// A longer cycle is shortened in the middle.
+const MAX_SHOWN: usize = 8;
+
+/// Each transaction's name with the kind of its edge to the next.
+pub(super) struct Shape(Vec<(String, &'static str)>);
+
+impl Shape {
+    /// `cycle` holds nodes of the graph; the last one leads to the first.
+    pub(super) fn of(explain: &Explain<'_, '_>, keeps: Keeps, graph: &Polygraph, cycle: &[u32]) -> Self {
+        let committed = explain.committed;
+        let mut edges = Vec::new();
+        for (at, node) in cycle.iter().enumerate() {
+            let Ok(from) = graph.meaning(*node) else { continue };
+            let onward = || cycle[at + 1..].iter().chain(cycle).map(|node| graph.meaning(*node));
+            let Some(to) = onward().find_map(Result::ok).filter(|to| *to != from) else { continue };
+            let kind = match onward().next() {
+                Some(Err(Aux::Readers { .. })) => "rw",
+                Some(Err(Aux::Moment)) => "realtime",
+                _ if committed.reads_of(to).iter().any(|read| read.from == from) => "wr",
+                _ if keeps != Keeps::Nothing && committed.in_session_before(from, to) => "process",
+                _ if committed.writes_of(from).iter().any(|write| committed.writes_key(to, write.key)) => {
+                    "ww"
+                }
+                // An earlier element of a list that was read.
+                _ => "wr",
+            };
+            edges.push((explain.name(from), kind));
+        }
+        Shape(edges)
+    }
+
+    /// Both orders of two writes, each with the cycle that it closes; a write skew comes first.
+    pub(super) fn of_both(
+        explain: &Explain<'_, '_>,
+        keeps: Keeps,
+        graph: &Polygraph,
+        both: [&Forced; 2],
+    ) -> String {
+        let mut cases = both.map(|forced| (Shape::of(explain, keeps, graph, &forced.way), forced.after.last));
+        cases.sort_by_key(|(shape, _)| !shape.is_write_skew());
+        cases.map(|(shape, first)| format!("{shape} if {} is first", explain.name(first))).join("; ")
+    }
+
+    fn is_write_skew(&self) -> bool {
+        matches!(self.0[..], [(_, "rw"), (_, "rw")])
+    }
+}
+
+impl std::fmt::Display for Shape {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Some((first, _)) = self.0.first() else { return f.write_str("a transaction before itself") };
+        for (name, kind) in self.0.iter().take(MAX_SHOWN) {
+            write!(f, "{name} -{kind}-> ")?;
+        }
+        if self.0.len() > MAX_SHOWN {
+            write!(f, "({} more) -> ", self.0.len() - MAX_SHOWN)?;
+        }
+        write!(f, "{first}{}", if self.is_write_skew() { " (write skew)" } else { "" })
+    }
+}

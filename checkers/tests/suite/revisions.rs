@@ -1,0 +1,90 @@
+//! The replay by revisions: against brute force, against the general search, and on long histories.
+
+use checkers::linearizability::smallest;
+use checkers::models::VersionedKv;
+use checkers::{Budget, Checker, Event, EventType, History, Linearizability, Process, Value, Verdict};
+
+use crate::etcd_store::{Bug, Traffic, simulate_etcd};
+use crate::models::{cases, linearizable, small};
+use crate::plain_stores::VERSIONED_KV;
+use crate::simulate::Random;
+use crate::text::{history, lines};
+
+const REPLAY: &str = "order of revisions";
+
+/// Short histories go to the general search, so reads of an unused key lengthen this one.
+fn padded(history: &History) -> History {
+    let get =
+        |kind| Event::new(0, Process::client(999).unwrap(), kind, "get", Value::pair("unused", Value::Nil));
+    let padding = (0..16).flat_map(|_| [get(EventType::Invoke), get(EventType::Ok)]);
+    History::new(padding.chain(history.events().map(|event| event.to_event()))).unwrap()
+}
+
+#[test]
+fn the_replay_agrees_with_brute_force() {
+    let mut replayed = [0; 3];
+    for seed in 0..cases(3_000) {
+        let history = small(&mut Random(seed), &VERSIONED_KV, 7);
+        let judgement = Linearizability::new(VersionedKv).check(&padded(&history), &Budget::default());
+        let expected = if linearizable(&VERSIONED_KV, &history) { Verdict::Valid } else { Verdict::Invalid };
+        assert_eq!(judgement.verdict, expected, "{seed}: {}\n{}", judgement.reason, lines(&history));
+        replayed[expected as usize] += usize::from(judgement.algorithm == REPLAY);
+    }
+    assert!(replayed[0] > 1_000 && replayed[2] > 50, "{replayed:?}");
+}
+
+#[test]
+fn the_replay_agrees_with_the_search_where_many_answers_are_missing() {
+    let mut replayed = [0; 3];
+    for seed in 0..cases(1_000) {
+        let mut random = Random(seed);
+        let traffic = Traffic { clients: 3, keys: 2, unanswered: 35, applied: 80, seed, ..Traffic::of(20) };
+        let whole = if seed % 3 == 0 {
+            padded(&small(&mut random, &VERSIONED_KV, 16))
+        } else {
+            simulate_etcd(traffic)
+        };
+        // An operation that is reported as failed can no longer fill its gap.
+        let events = whole.events().map(|event| {
+            let fails = event.event_type == EventType::Info && random.percent(20);
+            Event { event_type: if fails { EventType::Fail } else { event.event_type }, ..event.to_event() }
+        });
+        let history = History::new(events).unwrap();
+        let judgement = Linearizability::new(VersionedKv).check(&history, &Budget::default());
+        let expected = Linearizability::new(VersionedKv).general_only().check(&history, &Budget::default());
+        assert_eq!(judgement.verdict, expected.verdict, "{seed}: {}\n{}", judgement.reason, lines(&history));
+        replayed[judgement.verdict as usize] += usize::from(judgement.algorithm == REPLAY);
+    }
+    assert!(replayed[0] > 300 && replayed[2] > 50, "{replayed:?}");
+}
+
+#[test]
+fn one_unanswered_put_fills_one_gap() {
+    for (other_key, expected) in [(1, Verdict::Valid), (2, Verdict::Invalid)] {
+        let put =
+            |revision| format!("0 :invoke :put [0 {revision}]\n0 :ok :put {{\"revision\":{revision}}}\n");
+        let text = format!("1 :invoke :put [1 7]\n2 :invoke :put [{other_key} 8]\n")
+            + &[2, 4, 6].map(put).concat()
+            + "0 :invoke :get 2\n0 :ok :get [2 nil]";
+        let judgement = Linearizability::new(VersionedKv).check(&padded(&history(&text)), &Budget::default());
+        assert_eq!((judgement.verdict, &*judgement.algorithm), (expected, REPLAY));
+    }
+}
+
+#[test]
+fn long_histories_are_decided_in_few_steps() {
+    let checker = Linearizability::new(VersionedKv);
+    let budget = Budget { max_steps: 200_000, max_bytes: 100 << 20, ..Budget::default() };
+    let local = [Bug::StaleRead, Bug::IgnoredComparison, Bug::RepeatedRevision].map(Some);
+    let others = [None, None, Some(Bug::RefusedComparison), Some(Bug::SkippedRevisions)];
+    for (seed, bug) in (1..).zip(local.into_iter().chain(others)) {
+        let history = simulate_etcd(Traffic { bug, seed, applied: 50 + seed % 2 * 50, ..Traffic::of(5_000) });
+        let judgement = checker.check(&history, &budget);
+        let expected = if bug.is_some() { Verdict::Invalid } else { Verdict::Valid };
+        assert_eq!((judgement.verdict, &*judgement.algorithm), (expected, REPLAY), "{bug:?}");
+        if local.contains(&bug) {
+            let part = smallest(&history, &checker, &judgement.evidence[0], &budget).unwrap().history;
+            assert!(part.len() <= 8, "{bug:?}: {}", part.len());
+        }
+    }
+}
