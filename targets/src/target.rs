@@ -295,6 +295,11 @@ pub trait Target: Send + Sync {
         true
     }
 
+    /// Whether its servers keep data on disk. If not, disk faults cannot affect it.
+    fn uses_disk(&self) -> bool {
+        true
+    }
+
     /// Whether its servers never talk to each other, as with Redlock, where each client asks all of them.
     /// Partitions then separate clients from servers.
     fn has_independent_servers(&self) -> bool {
