@@ -13,6 +13,7 @@
 //! | `pacing` | when faults begin, and which of them count |
 //! | `deaths` | SIGKILL and Ctrl-C in mid-run |
 //! | `servers` | servers that die by themselves |
+//! | `verdicts` | consistent runs that must not be `valid` |
 //! | `endpoints` | servers that are there already |
 //! | `suites`, `campaign` | many runs, with what is expected of each |
 //! | `serve` | all runs on a page |
@@ -38,3 +39,4 @@ mod servers;
 mod suite;
 mod suites;
 mod surroundings;
+mod verdicts;

@@ -1,0 +1,1 @@
+//! Runs whose history is consistent and that still must not be `valid`.
