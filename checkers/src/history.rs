@@ -7,9 +7,11 @@ use crate::event::{Event, EventRef, EventType, Extra, Name, Process};
 use crate::tape::ValueRef;
 
 mod builder;
+mod file;
 mod rules;
 
 pub use builder::{EventHead, HistoryBuilder, NameId};
+pub(crate) use file::Lines;
 pub use rules::{HistoryError, HistoryProblem, Rules};
 
 /// Marks a position without a partner in [`History::partners`].
@@ -42,6 +44,7 @@ pub struct History {
     completions_only: bool,
     /// Of a part of a history: where each event stands in the whole. Empty for a whole.
     origins: Vec<u32>,
+    pub(crate) file: file::FileFacts,
 }
 
 /// All of an event that has a fixed size.

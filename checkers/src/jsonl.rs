@@ -11,7 +11,7 @@ use std::io::{self, BufRead, Read};
 
 use crate::event::{Event, EventType, Extra, Name, Process};
 use crate::formats::json::line::{self as plain, RecentNames};
-use crate::history::{History, HistoryBuilder, Rules};
+use crate::history::{History, HistoryBuilder, Lines, Rules};
 use crate::value::Value;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, Serializer};
@@ -97,14 +97,36 @@ pub struct Reading {
 ///
 /// # Errors
 /// The first line that is not an event or breaks a rule of histories.
-pub fn read(mut input: impl BufRead, torn_tail: TornTail) -> Result<Reading, ReadError> {
+pub fn read(input: impl BufRead, torn_tail: TornTail) -> Result<Reading, ReadError> {
+    read_from(input, Writer::Recorder(torn_tail))
+}
+
+/// As [`read`], for a file that may have blank lines or lack its last line end.
+pub(crate) fn read_edited(input: impl BufRead) -> Result<History, ReadError> {
+    Ok(read_from(input, Writer::Editor)?.history)
+}
+
+/// What wrote the file last.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Writer {
+    Recorder(TornTail),
+    Editor,
+}
+
+fn read_from(mut input: impl BufRead, writer: Writer) -> Result<Reading, ReadError> {
+    let mut lines = Lines::default();
+    let mut blank_lines = 0;
     let mut builder = HistoryBuilder::new(Rules::STRICT);
     let mut names = RecentNames::default();
     let mut buffer = Vec::new();
     let mut torn_bytes = 0;
     loop {
-        read_plain_lines(&mut input, &mut builder, &mut names)?;
-        let line = builder.len() + 1;
+        let before = builder.len();
+        read_plain_lines(&mut input, &mut builder, &mut names, blank_lines)?;
+        if builder.len() > before {
+            lines.push(before + blank_lines + 1, builder.len() - before);
+        }
+        let (index, line) = (builder.len() as u64, builder.len() + blank_lines + 1);
         buffer.clear();
         let limit = MAX_LINE_BYTES as u64 + 1;
         let read = (&mut input)
@@ -114,25 +136,35 @@ pub fn read(mut input: impl BufRead, torn_tail: TornTail) -> Result<Reading, Rea
         if read == 0 {
             break;
         }
+        if writer == Writer::Editor && (read as u64) < limit && buffer.trim_ascii().is_empty() {
+            blank_lines += 1;
+            continue;
+        }
         if buffer.last() != Some(&b'\n') {
             if read as u64 == limit {
                 return Err(ReadError::LineTooLong { line });
             }
-            match torn_tail {
-                TornTail::Refuse => return Err(ReadError::Truncated { line, bytes: read }),
-                TornTail::Drop => {
+            match writer {
+                Writer::Editor if serde_json::from_slice::<IgnoredAny>(&buffer).is_ok() => {}
+                Writer::Editor | Writer::Recorder(TornTail::Refuse) => {
+                    return Err(ReadError::Truncated { line, bytes: read });
+                }
+                Writer::Recorder(TornTail::Drop) => {
                     torn_bytes = read;
                     break;
                 }
             }
         }
-        let pushed = match plain::read(&buffer, line as u64 - 1, &mut builder, &mut names) {
+        let pushed = match plain::read(&buffer, index, &mut builder, &mut names) {
             Some((head, _)) => builder.push(head),
-            None => builder.push_event(&parse_line(&buffer, line)?),
+            None => builder.push_event(&parse_line(&buffer, line, index)?),
         };
         pushed.map_err(|error| ReadError::History { line, error })?;
+        lines.push(line, 1);
     }
-    Ok(Reading { history: builder.finish(), torn_bytes })
+    let mut history = builder.finish();
+    history.file.lines = lines;
+    Ok(Reading { history, torn_bytes })
 }
 
 /// Reads the plain lines that lie whole in the reader's buffer, up to the first one that is not.
@@ -140,18 +172,19 @@ fn read_plain_lines(
     input: &mut impl BufRead,
     builder: &mut HistoryBuilder,
     names: &mut RecentNames,
+    blank_lines: usize,
 ) -> Result<(), ReadError> {
     let bytes = match input.fill_buf() {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(()),
-        Err(source) => return Err(ReadError::Io { line: builder.len() + 1, source }),
+        Err(source) => return Err(ReadError::Io { line: builder.len() + blank_lines + 1, source }),
     };
     let mut done = 0;
     while let Some((head, length)) = plain::read(&bytes[done..], builder.len() as u64, builder, names) {
         if length > MAX_LINE_BYTES {
             break;
         }
-        let line = builder.len() + 1;
+        let line = builder.len() + blank_lines + 1;
         builder.push(head).map_err(|error| ReadError::History { line, error })?;
         done += length;
     }
@@ -159,7 +192,7 @@ fn read_plain_lines(
     Ok(())
 }
 
-fn parse_line(text: &[u8], line: usize) -> Result<Event, ReadError> {
+fn parse_line(text: &[u8], line: usize, expected: u64) -> Result<Event, ReadError> {
     let mut json = serde_json::Deserializer::from_slice(text);
     let syntax = |error: serde_json::Error| {
         let reason = error.to_string();
@@ -170,7 +203,6 @@ fn parse_line(text: &[u8], line: usize) -> Result<Event, ReadError> {
     };
     let (index, event) = EventSeed.deserialize(&mut json).map_err(syntax)?;
     json.end().map_err(syntax)?;
-    let expected = line as u64 - 1;
     match index {
         Some(index) if index != expected => Err(ReadError::Index { line, index, expected }),
         _ => Ok(event),
@@ -423,7 +455,7 @@ mod tests {
             if line.last() != Some(&b'\n') {
                 return Err(());
             }
-            builder.push_event(&parse_line(line, number + 1).map_err(drop)?).map_err(drop)?;
+            builder.push_event(&parse_line(line, number + 1, number as u64).map_err(drop)?).map_err(drop)?;
         }
         Ok(builder.finish().events().map(|event| event.to_event()).collect())
     }

@@ -72,7 +72,8 @@ fn parse(line: &[u8]) -> Result<Line, String> {
         _ => {}
     }
     let expected = "expected `w KEY VALUE`, `r KEY VALUE`, a line of dashes or a line of equals signs";
-    let text = std::str::from_utf8(line).map_err(|_| "this is not UTF-8 text".to_owned())?;
+    let text =
+        std::str::from_utf8(line).map_err(|_| "this is not UTF-8 text; save the file as UTF-8".to_owned())?;
     let mut words = text.split_ascii_whitespace();
     let (Some(kind @ ("r" | "w")), Some(key), Some(value), None) =
         (words.next(), words.next(), words.next(), words.next())

@@ -23,31 +23,39 @@
 //! | `value` | a number, `nil`, `[1 2]` or other EDN; all else is text. Empty is nil |
 //! | `key` | optional: the value is then the pair `[key, value]` |
 //! | `type` | `invoke`, `ok`, `fail` or `info`; in operations optional, and `ok` if it is empty |
-//! | `time` | nanoseconds; optional |
+//! | `time` | nanoseconds or an RFC 3339 date; optional |
 //! | `start`, `end` | nanoseconds, or seconds if any of them has a fraction. An operation without an end was never answered. Where a start and an end are equal, the start comes first. An operation that begins when another one of its process begins or ends, or behind one that was never answered, is a process of its own |
 //! | `index` | must rise |
 //! | `node`, `error`, others | kept |
 //!
 //! A value that holds a comma, a quote or a space at its ends stands in quotes, and a quote in it is
-//! doubled. A row is one line. An operation `read` or `get` has its result as the value, and asked for
+//! doubled. An operation `read` or `get` has its result as the value, and asked for
 //! nothing; all others have their argument.
+//!
+//! The separator is that of the header: a comma, a semicolon, a tab or `|`. Titles above the header,
+//! `#` comments, empty rows and repetitions of the header are skipped.
 
 use std::collections::{HashMap, HashSet};
 use std::io::BufRead;
 
 use super::FormatError;
 use super::edn::text::Cursor;
+use super::encoding::BYTE_ORDER_MARK;
 use super::events::{Events, Fields, Who};
 use super::operation::Syntax;
-use super::source::{Source, shortened, too_large};
+use super::source::{MAX_EVENT_BYTES, Source, shortened, too_large};
+use super::stamp::{Stamp, Unit};
 use crate::event::{EventType, Process};
 use crate::hash::FastHash;
-use crate::history::History;
+use crate::history::{History, Lines};
 use crate::tape::{ValueRef, ValueWriter};
 
-mod stamp;
+mod cells;
 
-use stamp::{Stamp, Unit};
+use cells::{Cell, OPEN_QUOTE, Wrong, cells};
+
+/// How many lines of titles and comments may precede the header.
+const MAX_TITLE_LINES: usize = 100;
 
 /// Reads a history.
 ///
@@ -55,74 +63,106 @@ use stamp::{Stamp, Unit};
 /// The first row that is none, or breaks a rule of histories.
 pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     let mut source = Source::new(input);
-    let mut table = None;
     let mut line_number = 0;
+    let Some(mut table) = find_header(&mut source, &mut line_number)? else { return Ok(History::default()) };
     while let Some((line, length)) = source.line()? {
         line_number += 1;
-        let at =
-            |(column, reason): Wrong| FormatError::Syntax { line: line_number, column: column + 1, reason };
-        if !line.trim_ascii().is_empty() {
-            let cells = cells(line).map_err(at)?;
-            match &mut table {
-                None => table = Some(Table::new(&cells).map_err(|reason| at((0, reason)))?),
-                Some(table) => table.row(&cells, line_number)?,
+        let first_line = line_number;
+        let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line);
+        let mut row = cells(line, table.separator);
+        let is_comment = table.is_comment(line, row.as_ref().map_or(0, Vec::len));
+        let unfinished = matches!(&row, Err((_, reason)) if reason == OPEN_QUOTE).then(|| line.to_vec());
+        source.consume(length);
+        if is_comment {
+            continue;
+        }
+        if let Some(mut text) = unfinished {
+            read_to_closing_quote(&mut source, &mut text, &mut line_number)?;
+            row = cells(&text, table.separator);
+        }
+        table.row(&row.map_err(|wrong| syntax(first_line, wrong))?, first_line)?;
+    }
+    table.finish()
+}
+
+fn syntax(line: usize, (column, reason): Wrong) -> FormatError {
+    FormatError::Syntax { line, column: column + 1, reason }
+}
+
+/// Reads up to and including the header; `None` if the file is blank.
+fn find_header(
+    source: &mut Source<impl BufRead>,
+    line_number: &mut usize,
+) -> Result<Option<Table>, FormatError> {
+    let mut first_error = None;
+    while let Some((line, length)) = source.line()? {
+        *line_number += 1;
+        match header(line) {
+            Ok(table) => {
+                source.consume(length);
+                return Ok(Some(table));
             }
+            Err(_) if line.trim_ascii().is_empty() => {}
+            Err(wrong) if *line_number <= MAX_TITLE_LINES && is_title(line) => {
+                first_error.get_or_insert(syntax(*line_number, wrong));
+            }
+            Err(wrong) => return Err(syntax(*line_number, wrong)),
         }
         source.consume(length);
     }
-    table.map_or_else(|| Ok(History::default()), Table::finish)
+    first_error.map_or(Ok(None), Err)
 }
 
-/// Whether a line is a header of this format.
-pub(super) fn looks_like(line: &[u8]) -> bool {
-    cells(line).is_ok_and(|cells| cells.len() > 1 && Table::new(&cells).is_ok())
+/// The separator that occurs most often in a line.
+fn separator_of(line: &[u8]) -> char {
+    let count = |separator: &u8| line.iter().filter(|byte| *byte == separator).count();
+    // The last one wins a tie, so that tabs may pad the other separators.
+    b"\t|;,".iter().copied().max_by_key(count).map_or(',', char::from)
 }
 
-/// Column and reason.
-type Wrong = (usize, String);
-
-/// Where a cell begins, and what is in it.
-type Cell = (usize, String);
-
-fn cells(line: &[u8]) -> Result<Vec<Cell>, Wrong> {
-    let text = std::str::from_utf8(line)
-        .map_err(|error| (error.valid_up_to(), "this is not UTF-8 text".to_owned()))?;
-    let mut cells = Vec::new();
-    let mut at = 0;
-    loop {
-        let start = at + (text[at..].len() - text[at..].trim_start().len());
-        if !text[start..].starts_with('"') {
-            let end = text[at..].find(',').map_or(text.len(), |length| at + length);
-            cells.push((start.min(end), text[at..end].trim().to_owned()));
-            at = end;
-        } else {
-            let (cell, end) = quoted(text, start)?;
-            cells.push((start, cell));
-            at = end + (text[end..].len() - text[end..].trim_start().len());
-        }
-        match text.as_bytes().get(at) {
-            None => return Ok(cells),
-            Some(b',') => at += 1,
-            Some(_) => return Err((at, "expected `,` behind the quote".into())),
-        }
+fn header(line: &[u8]) -> Result<Table, Wrong> {
+    let with = |separator| Table::new(&cells(line, separator)?, separator).map_err(|reason| (0, reason));
+    let table = with(',').or_else(|_| with(separator_of(line)))?;
+    // A comment that lists the columns is not the header.
+    match table.names[0].starts_with("# ") || line.starts_with(b"; ") || line.starts_with(b";; ") {
+        true => Err((0, "the header is in a comment; remove the comment sign".into())),
+        false => Ok(table),
     }
 }
 
-fn quoted(text: &str, start: usize) -> Result<(String, usize), Wrong> {
-    let mut cell = String::new();
-    let mut at = start + 1;
-    loop {
-        let Some(length) = text[at..].find('"') else {
-            return Err((start, "this quote is not closed in its line".into()));
-        };
-        cell.push_str(&text[at..at + length]);
-        at += length + 1;
-        if !text[at..].starts_with('"') {
-            return Ok((cell, at));
+/// Whether a line above the header can be skipped. A line with enough cells for an event cannot.
+fn is_title(line: &[u8]) -> bool {
+    let filled = |cells: Vec<Cell>| cells.iter().filter(|(_, text)| !text.is_empty()).count();
+    line.starts_with(b"#") || cells(line, separator_of(line)).map_or(0, filled) < 3
+}
+
+/// Appends lines to `text`, which ends inside quotes, until the quotes are balanced or the file ends.
+fn read_to_closing_quote(
+    source: &mut Source<impl BufRead>,
+    text: &mut Vec<u8>,
+    line_number: &mut usize,
+) -> Result<(), FormatError> {
+    let first_line = *line_number;
+    while let Some((line, length)) = source.line()? {
+        if text.len() + length > MAX_EVENT_BYTES {
+            return Err(FormatError::TooLong { line: first_line });
         }
-        cell.push('"');
-        at += 1;
+        *line_number += 1;
+        text.push(b'\n');
+        text.extend_from_slice(line);
+        let closes = line.iter().filter(|byte| **byte == b'"').count() % 2 == 1;
+        source.consume(length);
+        if closes {
+            break;
+        }
     }
+    Ok(())
+}
+
+/// Whether the first bytes of a file have a header of this format.
+pub(super) fn looks_like(bytes: &[u8]) -> bool {
+    let mut lines = bytes.trim_ascii_start().split(|byte| *byte == b'\n').take(MAX_TITLE_LINES + 1);
+    lines.find(|line| header(line).is_ok() || !is_title(line)).is_some_and(|line| header(line).is_ok())
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,6 +182,12 @@ enum Column {
 }
 
 struct Table {
+    separator: char,
+    lines: Lines,
+    /// The key of the latest invocation of each process.
+    keys: HashMap<Process, Option<Vec<u8>>, FastHash>,
+    /// The first line with a value that other programs write for null.
+    null_word: Option<(usize, String)>,
     names: Vec<String>,
     columns: Vec<Column>,
     /// Whether a row is an operation.
@@ -170,11 +216,11 @@ struct Row {
 }
 
 impl Table {
-    fn new(header: &[Cell]) -> Result<Self, String> {
+    fn new(header: &[Cell], separator: char) -> Result<Self, String> {
         let names: Vec<String> = header.iter().map(|(_, name)| name.clone()).collect();
         let columns: Vec<Column> = names
             .iter()
-            .map(|name| match &*name.trim_start_matches('\u{feff}').to_ascii_lowercase() {
+            .map(|name| match &*name.trim_start_matches(['\u{feff}', ':', '#']).trim().to_ascii_lowercase() {
                 "process" | "client" => Column::Process,
                 "f" | "op" => Column::F,
                 "value" => Column::Value,
@@ -202,11 +248,17 @@ impl Table {
                     .into(),
             );
         }
+        let mut events = Events::new();
+        events.key_field = has(Column::Key);
         Ok(Table {
+            separator,
+            lines: Lines::default(),
+            keys: HashMap::default(),
+            null_word: None,
             names,
             columns,
             operations,
-            events: Events::new(),
+            events,
             rows: Vec::new(),
             unit: Unit::Nanoseconds,
             made_up: 0,
@@ -214,15 +266,43 @@ impl Table {
         })
     }
 
+    /// Whether a line with this many cells is a comment. A key or a value may start with `#` too.
+    fn is_comment(&self, line: &[u8], cells: usize) -> bool {
+        let free_text = matches!(
+            self.columns[0],
+            Column::Key | Column::Value | Column::Node | Column::Error | Column::Other
+        );
+        let spaced = line.starts_with(b"# ");
+        match cells == self.columns.len() {
+            true => spaced && !free_text,
+            false => spaced || (line.starts_with(b"#") && (cells == 1 || !free_text)),
+        }
+    }
+
     fn row(&mut self, cells: &[Cell], line: usize) -> Result<(), FormatError> {
-        let at = |(column, reason): Wrong| FormatError::Syntax { line, column: column + 1, reason };
+        let at = |wrong| syntax(line, wrong);
+        let texts = || cells.iter().map(|(_, text)| text);
+        // Concatenated files repeat the header.
+        if texts().all(String::is_empty) || texts().eq(&self.names) {
+            return Ok(());
+        }
         if cells.len() != self.columns.len() {
-            let reason = format!("{} cells, but the header has {}", cells.len(), self.columns.len());
+            let reason = format!(
+                "{} cells, but the header has {}; give each row a cell for every column, \
+                 and quote values that contain the separator",
+                cells.len(),
+                self.columns.len()
+            );
             return Err(at((0, reason)));
         }
         let mut row = Cells::default();
         for (position, cell) in cells.iter().enumerate() {
             self.cell(position, cell, &mut row).map_err(|reason| at((cell.0, reason)))?;
+            if self.columns[position] == Column::Value
+                && matches!(&*cell.1, "null" | "NULL" | "None" | "<nil>" | "NaN" | "NA" | "N/A")
+            {
+                self.null_word.get_or_insert_with(|| (line, cell.1.clone()));
+            }
         }
         if row.f.is_empty() {
             return Err(at((0, "this row has no function".into())));
@@ -235,6 +315,7 @@ impl Table {
         if self.operations {
             return self.operation(row, f, node, line);
         }
+        self.complete_key(&mut row);
         let value = self.pair(&row.key, &row.value).map_err(|reason| at((0, reason)))?;
         self.events.value().copy(ValueRef::new(&value));
         let fields = Fields {
@@ -250,6 +331,18 @@ impl Table {
         self.push(fields, line)
     }
 
+    /// Gives a completion with an empty key the key of its invocation.
+    fn complete_key(&mut self, row: &mut Cells) {
+        let (Who::Known(process), Some(key)) = (row.who, &row.key) else { return };
+        if row.event_type == Some(EventType::Invoke) {
+            self.keys.entry(process).or_default().clone_from(&row.key);
+        } else if ValueRef::new(key).as_str() == Some("")
+            && let Some(invoked) = self.keys.get(&process)
+        {
+            row.key.clone_from(invoked);
+        }
+    }
+
     fn cell(&mut self, position: usize, cell: &Cell, row: &mut Cells) -> Result<(), String> {
         let text = &cell.1;
         let column = self.columns[position];
@@ -262,7 +355,11 @@ impl Table {
             Column::Value => row.value = self.value(text)?,
             Column::Key => row.key = Some(self.value(text)?),
             Column::Type => row.event_type = Some(event_type(text)?),
-            Column::Time => row.time = Some(u64::try_from(whole(text)?).unwrap_or(0)),
+            Column::Time => {
+                let (stamp, _) = self.parse_time(text)?;
+                // `start` and `end` order a table of operations.
+                row.time = (!self.operations).then(|| self.events.time(stamp));
+            }
             Column::Index => row.index = Some(whole(text)?),
             Column::Start => row.start = Some(self.stamp(text)?),
             Column::End => row.end = Some(self.stamp(text)?),
@@ -282,8 +379,8 @@ impl Table {
         let mut cursor = Cursor::new(text.as_bytes(), true);
         let whole = cursor
             .value(&mut ValueWriter::new(&mut self.bytes), 1)
-            .and_then(|()| cursor.skip_space())
-            .is_ok_and(|()| cursor.is_at_end());
+            // What EDN would skip as a comment, as in `a;b`, is part of a cell's text.
+            .is_ok_and(|()| text.as_bytes()[cursor.at()..].trim_ascii().is_empty());
         if !whole {
             // A number that is too large is not text: it would hide that nobody can read it.
             let digits = text.strip_prefix('-').unwrap_or(text);
@@ -297,8 +394,19 @@ impl Table {
         Ok(self.bytes.clone())
     }
 
+    fn parse_time(&self, text: &str) -> Result<(Stamp, bool), String> {
+        // Spreadsheets separate by semicolons where the comma is the decimal mark.
+        if self.separator == ';'
+            && text.contains(',')
+            && let Ok(time) = Stamp::parse(&text.replace(',', "."))
+        {
+            return Ok(time);
+        }
+        Stamp::parse(text)
+    }
+
     fn stamp(&mut self, text: &str) -> Result<Stamp, String> {
-        let (stamp, fraction) = Stamp::parse(text)?;
+        let (stamp, fraction) = self.parse_time(text)?;
         if fraction {
             self.unit = Unit::Seconds;
         }
@@ -361,6 +469,7 @@ impl Table {
     }
 
     fn push(&mut self, fields: Fields, line: usize) -> Result<(), FormatError> {
+        self.lines.push(line, 1);
         self.events.push(fields, || line).map_err(|refused| refused.in_line(line, 1))
     }
 
@@ -400,7 +509,11 @@ impl Table {
             let line = row.line;
             self.push(fields, line)?;
         }
-        self.events.finish()
+        let mut history = self.events.finish(self.lines)?;
+        history.file.warnings.extend(self.null_word.map(|(line, word)| {
+            format!("line {line}: the value `{word}` is read as text; for no value, leave the cell empty or write nil")
+        }));
+        Ok(history)
     }
 }
 
@@ -483,6 +596,7 @@ fn event_type(text: &str) -> Result<EventType, String> {
         "ok" => Ok(EventType::Ok),
         "fail" => Ok(EventType::Fail),
         "info" => Ok(EventType::Info),
+        word if word.bytes().any(|byte| byte.is_ascii_uppercase()) => event_type(&text.to_ascii_lowercase()),
         _ => Err(format!("the type is invoke, ok, fail or info, not `{}`", shortened(text))),
     }
 }
@@ -492,97 +606,4 @@ fn whole(text: &str) -> Result<i64, String> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn events(text: &str) -> Vec<String> {
-        let history = read(text.as_bytes()).unwrap_or_else(|error| panic!("{text}: {error}"));
-        history
-            .events()
-            .map(|event| {
-                format!(
-                    "{} {} {} {} {}",
-                    event.time,
-                    event.process,
-                    event.event_type.as_str(),
-                    event.f,
-                    event.value
-                )
-            })
-            .collect()
-    }
-
-    #[test]
-    fn a_row_is_an_event_or_an_operation() {
-        assert_eq!(
-            events(
-                "process,type,f,value,time\n0,invoke,write,1,10\nnemesis,info,kill,\"n1, n2\",15\n0,ok,write,1,20\n"
-            ),
-            ["10 0 invoke write 1", "15 nemesis info kill \"n1, n2\"", "20 0 ok write 1"]
-        );
-        assert_eq!(
-            events(
-                "process, op, value, start, end\r\n1,read,1,20,25\r\n0,write,1,10,20\r\n\r\n0,cas,\"[1 2]\",30,\r\n"
-            ),
-            [
-                "10 0 invoke write 1",
-                "20 1 invoke read null",
-                "20 0 ok write 1",
-                "25 1 ok read 1",
-                "30 0 invoke cas [1,2]"
-            ]
-        );
-        assert_eq!(
-            events("op,key,value,start,end,type\nput,k,\"a\"\"b c\",0.5,1,\nget,k,,1,2,info\n"),
-            [
-                "500000000 0 invoke put [\"k\",\"a\\\"b c\"]",
-                "1000000000 1 invoke get [\"k\",null]",
-                "1000000000 0 ok put [\"k\",\"a\\\"b c\"]",
-                "2000000000 1 info get [\"k\",null]"
-            ]
-        );
-        assert!(read(&b"\n"[..]).unwrap().is_empty());
-        // What touches overlaps; what was never answered keeps nobody waiting; no digit is lost.
-        let process = Process::MAX_CLIENT / 2 - 1;
-        assert_eq!(
-            events(
-                "process,op,value,start,end\n0,w,007,1700000000.123456791,\n0,w,8,1700000000.1234567912,1700000001\n"
-            ),
-            [
-                "1700000000123456791 0 invoke w \"007\"".to_owned(),
-                format!("1700000000123456791 {process} invoke w 8"),
-                format!("1700000001000000000 {process} ok w 8")
-            ]
-        );
-        assert_eq!(events("process,op,value,start,end\n0,w,1,1,2\n0,w,1,2,3\n").len(), 4);
-    }
-
-    #[test]
-    fn what_is_wrong_is_named_with_its_place() {
-        let header = "process,type,f,value\n";
-        for (text, expected) in [
-            ("a,b\n".into(), "line 1, column 1: expected a header with the columns process,type,f,value"),
-            ("op,f,type\n".into(), "two columns mean the same as `f`"),
-            (format!("{header}0,invoke,w\n"), "line 2, column 1: 3 cells, but the header has 4"),
-            (format!("{header}x,invoke,w,1\n"), "line 2, column 1: a process is a number"),
-            (format!("{header}0,begin,w,1\n"), "line 2, column 3: the type is invoke"),
-            (format!("{header}0,invoke,,1\n"), "this row has no function"),
-            (
-                format!("{header}0,invoke,w,99999999999999999999\n"),
-                "column 12: the number 99999999999999999999 does not fit",
-            ),
-            (format!("{header}0,invoke,w,\"1\n"), "column 12: this quote is not closed"),
-            (format!("{header}0,invoke,w,\"1\"2\n"), "column 15: expected `,` behind the quote"),
-            (format!("{header}0,ok,w,1\n0,invoke,w,1"), "line 3: process 0 invokes, but"),
-            (
-                "process,op,value,start,end\n0,w,1,2,1\n".into(),
-                "line 2, column 1: this operation ends before it starts",
-            ),
-            ("process,op,value,start,end\n0,w,1,x,1\n".into(), "line 2, column 7: expected a time"),
-            ("process,op,value,start,end\n0,w,1,1,5\n0,w,2,2,\n".into(), "line 3: process 0 invokes again"),
-        ] {
-            let error = read(text.as_bytes()).map(|history| history.len()).unwrap_err().to_string();
-            assert!(error.contains(expected), "{error}\nshould contain\n{expected}");
-        }
-    }
-}
+mod tests;

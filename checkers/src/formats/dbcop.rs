@@ -259,8 +259,9 @@ struct TextReader {
 
 impl TextReader {
     fn line(&mut self, line: &[u8], number: usize) -> Result<(), (usize, String)> {
-        let text = std::str::from_utf8(line)
-            .map_err(|error| (error.valid_up_to(), "this is not UTF-8 text".to_owned()))?;
+        let text = std::str::from_utf8(line).map_err(|error| {
+            (error.valid_up_to(), "this is not UTF-8 text; save the file as UTF-8".to_owned())
+        })?;
         let text = text.trim_end();
         if !text.is_empty() && text.bytes().all(|byte| byte == b'-') {
             self.session = self.session.saturating_add(1);

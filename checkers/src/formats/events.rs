@@ -4,10 +4,14 @@ use std::collections::HashMap;
 use std::io::Read;
 
 use super::FormatError;
+use super::order::Times;
 use super::source::Source;
+use super::stamp::Stamp;
 use crate::event::{EventType, Extra, Process};
 use crate::hash::FastHash;
-use crate::history::{EventHead, History, HistoryBuilder, HistoryError, HistoryProblem, NameId, Rules};
+use crate::history::{
+    EventHead, History, HistoryBuilder, HistoryError, HistoryProblem, Lines, NameId, Rules,
+};
 use crate::tape::{ValueRef, ValueWriter};
 
 /// Function of an operation that names none and whose value is a list: a transaction. Elle's
@@ -72,6 +76,11 @@ impl From<HistoryError> for Refused {
 pub(crate) struct Events {
     builder: HistoryBuilder,
     txn: Option<NameId>,
+    /// Whether the reader has combined a `key` field with a value.
+    pub(super) key_field: bool,
+    /// Each with the position of the first event that caused it.
+    warnings: Vec<(usize, &'static str)>,
+    times: Times,
     last_time: u64,
     last_index: i64,
     /// Whether events so far said who; `None` before the first.
@@ -96,6 +105,9 @@ impl Events {
         Events {
             builder: HistoryBuilder::new(Rules::LENIENT),
             txn: None,
+            key_field: false,
+            warnings: Vec::new(),
+            times: Times::default(),
             last_time: 0,
             last_index: -1,
             said_who: None,
@@ -124,12 +136,36 @@ impl Events {
         self.builder.is_empty()
     }
 
-    /// The history.
-    pub(crate) fn finish(mut self) -> Result<History, FormatError> {
-        match self.overlapping.drain().map(|(_, overlap)| overlap).min_by_key(|overlap| overlap.line) {
-            Some(Overlap { line, error, .. }) => Err(FormatError::History { line, error }),
-            None => Ok(self.builder.finish()),
+    /// The time to store in the next event, of which `stamp` is the exact time.
+    pub(super) fn time(&mut self, stamp: Stamp) -> u64 {
+        self.times.record(self.builder.len(), stamp)
+    }
+
+    /// Warns about the next event, unless an earlier one had the same warning.
+    #[cold]
+    pub(super) fn warn(&mut self, warning: &'static str) {
+        if self.warnings.iter().all(|(_, known)| *known != warning) {
+            self.warnings.push((self.builder.len(), warning));
         }
+    }
+
+    /// The history, whose events start in these `lines`.
+    pub(crate) fn finish(self, lines: Lines) -> Result<History, FormatError> {
+        if let Some(Overlap { line, error, .. }) =
+            self.overlapping.into_values().min_by_key(|overlap| overlap.line)
+        {
+            return Err(FormatError::History { line, error });
+        }
+        let mut history = self.builder.finish();
+        history.file.lines = lines;
+        history.file.key_field = self.key_field;
+        for (position, warning) in self.warnings {
+            let line = history.line(position).unwrap_or(position + 1);
+            history.file.warnings.push(format!("line {line}: {warning}"));
+        }
+        super::fields::interpret(&mut history)?;
+        self.times.apply(&mut history)?;
+        Ok(history)
     }
 
     /// Ends an event, which stands in the line that `line` says.
@@ -177,7 +213,11 @@ impl Events {
             true => process,
             false => self.overlapped(process, event_type, f)?,
         };
+        if time.is_none() && !process.is_nemesis() && event_type != EventType::Info {
+            self.times.first_missing.get_or_insert(self.builder.len());
+        }
         let time = time.unwrap_or(self.last_time);
+        self.times.go_back |= time < self.last_time;
         self.last_time = time;
         let mut head = EventHead { time, process, event_type, f, node, extra };
         match self.builder.push_head(&mut head) {

@@ -33,13 +33,14 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
             Ok(Some(fields)) => {
                 let pushed = events.push(fields, || source.place(0).0);
                 pushed.map_err(|refused| refused.at(&source, 0))?;
+                source.mark_event(0);
             }
             Ok(None) => {}
             Err(stop) => return Err(source.error(stop)),
         }
         source.consume(length);
     }
-    events.finish()
+    events.finish(source.into_lines())
 }
 
 /// Whether a line is the one that describes the whole.

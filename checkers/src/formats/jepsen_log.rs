@@ -38,6 +38,7 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
             Some(logged) => {
                 let fields = logged.read(&mut events).map_err(at)?;
                 events.push(fields, || number).map_err(|refused| refused.at(&source, 0))?;
+                source.mark_event(0);
                 nothing_but_chatter = false;
             }
             None => nothing_but_chatter |= events.is_empty() && !line.trim_ascii().is_empty(),
@@ -49,7 +50,7 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
             "no line is an operation, such as `0\t:invoke\t:read\tnil`; is this a log of Jepsen?".into();
         return Err(FormatError::Syntax { line: 1, column: 1, reason });
     }
-    events.finish()
+    events.finish(source.into_lines())
 }
 
 /// Whether a line is an operation.

@@ -16,7 +16,8 @@
 //!
 //! [`detect`] tells them apart by the first bytes. A reader takes any [`BufRead`], holds no more of it
 //! than [`MAX_EVENT_BYTES`], and says of a bad file the line, the column, what was expected and what to
-//! do. Nothing is guessed: what a history does not say, the verdict does not rest on.
+//! do. Nothing is guessed: what a history does not say, the verdict does not rest on. [`History::warnings`]
+//! lists what a reader ignored or reordered. Pass UTF-16 text through [`encoding::decode`] first.
 //!
 //! ```
 //! use checkers::formats;
@@ -32,15 +33,19 @@ pub mod awdit;
 pub mod csv;
 pub mod dbcop;
 pub mod edn;
+pub mod encoding;
 pub(crate) mod events;
+mod fields;
 pub mod histgen;
 pub mod jepsen_log;
 pub mod json;
 pub mod kv;
 mod operation;
+mod order;
 pub mod plume;
 mod sessions;
 mod source;
+mod stamp;
 
 use std::fmt;
 use std::io::{self, BufRead};
@@ -145,15 +150,16 @@ pub const DETECT_BYTES: usize = 64 << 10;
 /// The name of the file, which may be empty, decides only where the bytes do not. `None` if nothing
 /// fits.
 pub fn detect(first_bytes: &[u8], file_name: &str) -> Option<Format> {
-    let bytes = first_bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(first_bytes);
+    let bytes = first_bytes.strip_prefix(encoding::BYTE_ORDER_MARK).unwrap_or(first_bytes);
     let bytes = &bytes[..bytes.len().min(DETECT_BYTES)];
     let first_line = || bytes.split(|byte| *byte == b'\n').find(|line| !line.trim_ascii().is_empty());
     let Some(line) = first_line().map(<[u8]>::trim_ascii) else { return by_name(file_name) };
     match line[0] {
-        b'{' | b'[' | b'(' | b';' | b'#' => detect_nested(bytes, line),
+        b'{' | b'[' | b'(' => detect_nested(bytes, line),
+        _ if csv::looks_like(bytes) => Some(Format::Csv),
+        b';' | b'#' => detect_nested(bytes, line),
         _ if awdit::looks_like(line) => Some(Format::Awdit),
         _ if plume::looks_like(line) => Some(Format::Plume),
-        _ if csv::looks_like(line) => Some(Format::Csv),
         _ if line.starts_with(b"//") => Some(Format::DbcopText),
         // A log begins with chatter.
         _ if bytes.split(|byte| *byte == b'\n').any(jepsen_log::looks_like) => Some(Format::JepsenLog),
@@ -239,13 +245,13 @@ fn contains(bytes: &[u8], text: &[u8]) -> bool {
 
 fn by_name(file_name: &str) -> Option<Format> {
     let (_, extension) = file_name.rsplit_once('.')?;
-    match extension {
-        "jsonl" => Some(Format::Jsonl),
+    match extension.to_ascii_lowercase().as_str() {
+        "jsonl" | "ndjson" => Some(Format::Jsonl),
         "edn" => Some(Format::Edn),
         "json" => Some(Format::Json),
         "log" => Some(Format::JepsenLog),
         "hist" => Some(Format::DbcopText),
-        "csv" => Some(Format::Csv),
+        "csv" | "tsv" => Some(Format::Csv),
         _ => None,
     }
 }
@@ -257,7 +263,7 @@ fn by_name(file_name: &str) -> Option<Format> {
 pub fn read(format: Format, input: impl BufRead) -> Result<History, FormatError> {
     match format {
         #[cfg(feature = "jsonl")]
-        Format::Jsonl => Ok(jsonl::read(input, jsonl::TornTail::Refuse)?.history),
+        Format::Jsonl => json::read_lines(input),
         // Lines of JSON are JSON, told with less care for what our recorder promises.
         #[cfg(not(feature = "jsonl"))]
         Format::Jsonl => json::read(input),
@@ -314,6 +320,13 @@ pub enum FormatError {
     /// What the reader of our own lines says.
     #[cfg(feature = "jsonl")]
     Jsonl(jsonl::ReadError),
+}
+
+impl FormatError {
+    /// An error about an event that has already been read.
+    fn at_event(history: &History, position: usize, reason: String) -> Self {
+        FormatError::Syntax { line: history.line(position).unwrap_or(position + 1), column: 1, reason }
+    }
 }
 
 impl fmt::Display for FormatError {

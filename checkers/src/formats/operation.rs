@@ -4,9 +4,11 @@ use std::borrow::Cow;
 use std::io::Read;
 
 use super::FormatError;
+use super::encoding::BYTE_ORDER_MARK;
 use super::events::{Events, Fields, Who};
 use super::json::text::utf8;
 use super::source::{Parse, Source, Stop, shortened, wrong};
+use super::stamp::Stamp;
 use crate::event::{EventType, Extra, Process};
 use crate::history::{History, NameId};
 use crate::tape::{EncodeError, ValueRef, ValueWriter, View};
@@ -68,11 +70,12 @@ where
             step.map(|step| (step, cursor.at()))
         };
         match step {
-            Ok((Step::Done, _)) => return events.finish(),
+            Ok((Step::Done, _)) => return events.finish(source.into_lines()),
             Ok((Step::Bracket, at)) => source.consume(at),
             Ok((Step::Event(start), at)) => {
                 let pushed = events.push(std::mem::take(&mut operations.fields), || source.place(start).0);
                 pushed.map_err(|refused| refused.at(&source, start))?;
+                source.mark_event(start);
                 source.consume(at);
             }
             Err(Stop::More) if !source.ended() => source.more()?,
@@ -92,7 +95,7 @@ pub(crate) trait SyntaxOf<'a> {
 
 /// What stands next in a stream of operations.
 pub(crate) enum Step {
-    /// A bracket around the operations.
+    /// A bracket around the operations, or a byte order mark between them.
     Bracket,
     /// An operation, which begins here.
     Event(usize),
@@ -134,6 +137,16 @@ pub(crate) fn next<'a>(
             }
             Ok(Step::Event(start))
         }
+        // Each of several concatenated files may start with a byte order mark.
+        0xef if list.is_none() => {
+            for byte in BYTE_ORDER_MARK {
+                if cursor.peek()? != *byte {
+                    return wrong(start, "expected an operation");
+                }
+                cursor.pass();
+            }
+            Ok(Step::Bracket)
+        }
         byte => match closing(cursor, byte) {
             Some(end) if list.is_none() => {
                 cursor.pass();
@@ -155,7 +168,7 @@ fn closing<'a, S: Syntax<'a>>(_: &S, open: u8) -> Option<u8> {
 /// Whether operations name their key beside their value, as Porcupine's key-value histories do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Keyed {
-    /// `:value ["k" 1]`, or no keys; a field `:key` means nothing.
+    /// `:value ["k" 1]`, or no keys; a field `:key` is left to [`fields`](super::fields).
     No,
     /// `:key "k" :value 1` is read as `:value ["k" 1]`.
     Yes,
@@ -263,6 +276,10 @@ impl Operations {
         }
         if self.keyed == Keyed::Yes && !self.key.is_empty() {
             self.put_key_before_value(cursor, events)?;
+            events.key_field = true;
+        }
+        if !seen.again(Key::Value) && self.fields.event_type == Some(EventType::Ok) && self.is_read() {
+            events.warn("a successful read without a `value` field counts as a read of null");
         }
         Ok(())
     }
@@ -277,7 +294,7 @@ impl Operations {
                 self.fields.value_is_list = matches!(cursor.peek()?, b'[' | b'(');
                 cursor.value(&mut events.value(), 1)?;
             }
-            Key::Time => self.fields.time = self.time(cursor)?,
+            Key::Time => self.fields.time = self.time(cursor, events)?,
             Key::Index => {
                 self.fields.index = match cursor.integer() {
                     Some(index) => Some(index),
@@ -317,6 +334,10 @@ impl Operations {
             }
         }
         Ok(())
+    }
+
+    fn is_read(&self) -> bool {
+        self.recent.iter().any(|(name, id)| self.fields.f == Some(*id) && matches!(&**name, b"read" | b"get"))
     }
 
     fn extra(&mut self) -> &mut Extra {
@@ -413,7 +434,7 @@ impl Operations {
     }
 
     /// Nanoseconds; what is before the run began is its beginning.
-    fn time<'a>(&mut self, cursor: &mut impl Syntax<'a>) -> Parse<Option<u64>> {
+    fn time<'a>(&mut self, cursor: &mut impl Syntax<'a>, events: &mut Events) -> Parse<Option<u64>> {
         let at = cursor.at();
         if let Some(time) = cursor.integer() {
             return Ok(Some(time as u64));
@@ -421,11 +442,16 @@ impl Operations {
         self.scratch(cursor)?;
         let value = ValueRef::new(&self.scratch);
         match value.view() {
-            View::Int(time) => Ok(Some(u64::try_from(time).unwrap_or(0))),
-            View::Float(time) => Ok(Some((time as u64).min(i64::MAX as u64))),
+            View::Int(time) => Ok(Some(events.time(Stamp::whole(time.into())))),
+            View::Float(time) => Ok(Some(events.time(Stamp::float(time)))),
             View::Nil => Ok(None),
-            // `#inst "2014-…"`: a date, of which only the order counts, and that is the file's.
-            View::Str(_) => Ok(None),
+            View::Str(text) => {
+                let time = Stamp::parse(text.trim()).ok().map(|(stamp, _)| events.time(stamp));
+                if time.is_none() {
+                    events.warn("a `time` that is neither a number nor a date such as 2024-05-31T12:00:00.123Z is ignored");
+                }
+                Ok(time)
+            }
             _ => wrong(at, "expected the time, a number of nanoseconds"),
         }
     }

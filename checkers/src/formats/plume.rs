@@ -73,7 +73,8 @@ fn parse(line: &[u8]) -> Result<Option<Line>, String> {
     if line.is_empty() {
         return Ok(None);
     }
-    let text = std::str::from_utf8(line).map_err(|_| "this is not UTF-8 text".to_owned())?;
+    let text =
+        std::str::from_utf8(line).map_err(|_| "this is not UTF-8 text; save the file as UTF-8".to_owned())?;
     let bad = || {
         format!("expected `w(KEY,VALUE,SESSION,TRANSACTION)` or the same with `r`, not `{}`", shortened(text))
     };

@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use super::FormatError;
 use crate::event::{EventType, Process};
 use crate::hash::FastHash;
-use crate::history::{EventHead, History, HistoryBuilder, Rules};
+use crate::history::{EventHead, History, HistoryBuilder, Lines, Rules};
 use crate::tape::ValueWriter;
 
 /// Whether reading 0 is reading what nobody wrote.
@@ -92,6 +92,7 @@ impl Sessions {
         // Most files have the accesses of a transaction together, and then this only looks.
         self.accesses.sort_by_key(|(transaction, _)| *transaction);
         let mut builder = HistoryBuilder::new(Rules::LENIENT);
+        let mut lines = Lines::default();
         let mut rest = &self.accesses[..];
         for (position, transaction) in self.transactions.iter().enumerate() {
             let count = rest.iter().take_while(|(of, _)| *of as usize == position).count();
@@ -116,8 +117,11 @@ impl Sessions {
             let process = process.ok_or_else(|| syntax(transaction, "too many sessions".into()))?;
             let head = EventHead { time: 0, process, event_type, f, node: None, extra: None };
             builder.push(head).map_err(history)?;
+            lines.push(transaction.line, 1);
         }
-        Ok(builder.finish())
+        let mut history = builder.finish();
+        history.file.lines = lines;
+        Ok(history)
     }
 
     fn write(&self, writer: &mut ValueWriter<'_>, access: &Access, value: Option<i64>) -> Result<(), String> {

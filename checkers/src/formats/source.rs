@@ -4,6 +4,8 @@ use std::cell::Cell;
 use std::io::Read;
 
 use super::FormatError;
+use super::encoding::BYTE_ORDER_MARK;
+use crate::history::Lines;
 
 /// Longest piece of text, an event or a line, that is read: what is longer is refused before more of
 /// it is held in memory.
@@ -25,6 +27,11 @@ pub(crate) struct Source<R> {
     ended: bool,
     /// Up to where lines are counted, which is never beyond what is consumed.
     counted: Cell<Place>,
+    /// The number of the line in which the window starts.
+    first_line: usize,
+    /// Where in the window the events start that are not in `lines` yet.
+    marks: Vec<usize>,
+    lines: Lines,
 }
 
 /// A place in the window, and where in the text it is.
@@ -39,7 +46,17 @@ struct Place {
 
 impl<R: Read> Source<R> {
     pub(crate) fn new(input: R) -> Self {
-        Source { input, window: Vec::new(), at: 0, filled: 0, ended: false, counted: Cell::default() }
+        Source {
+            input,
+            window: Vec::new(),
+            at: 0,
+            filled: 0,
+            ended: false,
+            counted: Cell::default(),
+            first_line: 1,
+            marks: Vec::new(),
+            lines: Lines::default(),
+        }
     }
 
     /// What is there and not consumed.
@@ -59,8 +76,8 @@ impl<R: Read> Source<R> {
 
     /// Passes the mark with which some editors begin a file.
     fn skip_byte_order_mark(&mut self) {
-        if self.rest().starts_with(b"\xef\xbb\xbf") {
-            self.consume(3);
+        if self.rest().starts_with(BYTE_ORDER_MARK) {
+            self.consume(BYTE_ORDER_MARK.len());
         }
     }
 
@@ -125,7 +142,40 @@ impl<R: Read> Source<R> {
         }
     }
 
+    /// Notes that an event starts at `offset` in the rest. The caller then consumes the event.
+    pub(crate) fn mark_event(&mut self, offset: usize) {
+        self.marks.push(self.at + offset);
+    }
+
+    /// The lines of all marked events.
+    pub(crate) fn into_lines(mut self) -> Lines {
+        self.resolve_marks();
+        self.lines
+    }
+
+    /// Counting lines for each event would slow reading down, so a window with one event per line is one step.
+    fn resolve_marks(&mut self) {
+        let (Some(&first), Some(&last)) = (self.marks.first(), self.marks.last()) else { return };
+        let mut line = self.first_line + line_ends(&self.window[..first]);
+        let last_line = self.here().lines + 1 - line_ends(&self.window[last..self.at]);
+        let starts_line =
+            |mark: &usize| self.window[..*mark].iter().rfind(|byte| **byte != b' ') == Some(&b'\n');
+        if last_line - line + 1 == self.marks.len() && self.marks[1..].iter().all(starts_line) {
+            self.lines.push(line, self.marks.len());
+        } else {
+            let mut previous = first;
+            for &mark in &self.marks {
+                line += line_ends(&self.window[previous..mark]);
+                self.lines.push(line, 1);
+                previous = mark;
+            }
+        }
+        self.marks.clear();
+    }
+
     fn forget_consumed(&mut self) {
+        self.resolve_marks();
+        self.first_line = self.here().lines + 1;
         self.counted.set(Place { at: 0, ..self.here() });
         self.window.copy_within(self.at..self.filled, 0);
         self.filled -= self.at;
@@ -137,15 +187,19 @@ impl Place {
     /// The place at the end of `window`, which begins where the place's window does.
     fn advanced(self, window: &[u8]) -> Place {
         let bytes = window.get(self.at..).unwrap_or_default();
-        // Sums of bytes are what a compiler makes fast.
-        let ends = |chunk: &[u8]| usize::from(chunk.iter().map(|byte| u8::from(*byte == b'\n')).sum::<u8>());
-        let lines = bytes.chunks(usize::from(u8::MAX)).map(ends).sum::<usize>();
+        let lines = line_ends(bytes);
         let column = match bytes.iter().rposition(|byte| *byte == b'\n') {
             Some(end) => bytes.len() - end - 1,
             None => self.column + bytes.len(),
         };
         Place { at: self.at + bytes.len(), lines: self.lines + lines, column }
     }
+}
+
+fn line_ends(bytes: &[u8]) -> usize {
+    // The compiler vectorises sums of bytes, and a chunk of whole vectors leaves no slow remainder.
+    let ends = |chunk: &[u8]| usize::from(chunk.iter().map(|byte| u8::from(*byte == b'\n')).sum::<u8>());
+    bytes.chunks(192).map(ends).sum()
 }
 
 fn trim_return(line: &[u8]) -> &[u8] {

@@ -20,6 +20,8 @@
 //! | no `:f` | `txn`, if the value is a list |
 //! | no `:index`, a gap, a negative one | nothing; the order is that of the file. An index that goes back is an error |
 //! | no `:time` | that of the event before |
+//! | times that go back | a [warning](crate::History::warnings); client logs that follow one another are sorted by time |
+//! | `:key k, :value v` | the value `[k v]` |
 //! | a process that goes on after `:info` | accepted, as a new one would |
 //! | completions without any invocation | [`History::completions_only`](crate::History::completions_only) |
 //! | `:error`, other keys | [`Extra`](crate::Extra) |

@@ -156,7 +156,7 @@ fn what_is_wrong_is_named_with_its_place() {
         assert!(error.contains(expected), "{text}: {error}\nshould contain\n{expected}");
     }
     let error = read(&b"{:type :invoke, :process 0, :f :w, :value \"\xff\"}"[..]).unwrap_err().to_string();
-    assert_eq!(error, "line 1, column 44: this is not UTF-8 text");
+    assert_eq!(error, "line 1, column 44: this is not UTF-8 text; save the file as UTF-8");
 }
 
 #[test]

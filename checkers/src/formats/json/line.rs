@@ -32,6 +32,19 @@ impl RecentNames {
     }
 }
 
+/// How many bytes [`has_recorder_layout`] needs.
+pub(super) const LAYOUT_BYTES: u64 = 128;
+
+/// Whether `bytes` start with the fields that the recorder writes first, spelled as it spells them.
+pub(super) fn has_recorder_layout(bytes: &[u8]) -> bool {
+    let mut line = Cursor::new(bytes, false, Dialect::Ours);
+    line.passes(b"{\"index\":")
+        && line.short_integer().is_some()
+        && line.passes(b",\"time\":")
+        && line.short_integer().is_some()
+        && line.passes(b",\"process\":")
+}
+
 /// Reads the line with which `bytes` begins, with its line end: its value is written, and its head
 /// and its length are returned. `None` if it is not plain, or does not end in `bytes`.
 #[inline]

@@ -32,6 +32,37 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     read_stream::<Json>(input, Keyed::No)
 }
 
+/// JSON lines that another program wrote.
+#[cfg(feature = "jsonl")]
+struct JsonLines;
+
+#[cfg(feature = "jsonl")]
+impl<'a> SyntaxOf<'a> for JsonLines {
+    type Cursor = JsonOperations<'a>;
+
+    fn cursor(bytes: &'a [u8], ended: bool) -> JsonOperations<'a> {
+        JsonOperations(Cursor::new(bytes, ended, Dialect::Lines))
+    }
+}
+
+/// Reads JSON lines. The recorder's own are held to its stricter rules, so that a lost line is noticed.
+#[cfg(feature = "jsonl")]
+pub(super) fn read_lines(mut input: impl BufRead) -> Result<History, FormatError> {
+    use std::io::Read;
+
+    let mut head = Vec::new();
+    let read = input.by_ref().take(line::LAYOUT_BYTES).read_to_end(&mut head);
+    read.map_err(|source| FormatError::Io { line: 1, source })?;
+    let head = head.strip_prefix(super::encoding::BYTE_ORDER_MARK).unwrap_or(&head);
+    let start = head.trim_ascii_start();
+    if matches!(start, [] | [b'{' | b'[', ..]) && !line::has_recorder_layout(start) {
+        return read_stream::<JsonLines>(head.chain(input), Keyed::No);
+    }
+    let mut history = crate::jsonl::read_edited(head.chain(input))?;
+    super::fields::interpret(&mut history)?;
+    Ok(history)
+}
+
 struct JsonOperations<'a>(Cursor<'a>);
 
 impl<'a> Syntax<'a> for JsonOperations<'a> {

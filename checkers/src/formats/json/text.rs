@@ -16,6 +16,9 @@ pub(crate) enum Dialect {
     Ours,
     /// What was EDN before it was JSON: a key of a map that is written as an integer was one.
     FromEdn,
+    /// JSON lines of other programs: keys of maps stay text, as in the recorder's lines.
+    #[cfg(feature = "jsonl")]
+    Lines,
 }
 
 /// Bytes being parsed.
@@ -396,7 +399,7 @@ fn written_as_integer(text: &str) -> bool {
 pub(crate) fn utf8(at: usize, bytes: &[u8]) -> Parse<&str> {
     match std::str::from_utf8(bytes) {
         Ok(text) => Ok(text),
-        Err(error) => wrong(at + error.valid_up_to(), "this is not UTF-8 text"),
+        Err(error) => wrong(at + error.valid_up_to(), "this is not UTF-8 text; save the file as UTF-8"),
     }
 }
 

@@ -10,6 +10,7 @@ use crate::simulate::Random;
 mod edn;
 mod json;
 mod lines;
+mod saved;
 mod sessions;
 
 /// How much a reader holds of a file at first.

@@ -1,4 +1,4 @@
-//! Points in time as tables have them: whole numbers, or decimals, which are never rounded.
+//! Points in time as files have them: whole numbers, dates, or decimals, which are never rounded.
 
 use crate::formats::source::shortened;
 
@@ -7,6 +7,9 @@ const DIGITS: u32 = 18;
 const ONE: i128 = 10_i128.pow(DIGITS);
 /// Nanoseconds in a second.
 const NS: i128 = 1_000_000_000;
+
+/// The day count that [`date`] computes for 1970-01-01.
+const DAYS_BEFORE_1970: i128 = 719_469;
 
 /// A point in time, in 10⁻¹⁸ of its unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,11 +23,33 @@ pub(super) enum Unit {
 }
 
 impl Stamp {
+    /// A whole number of units, within 64 bits.
+    pub(super) fn whole(units: i128) -> Stamp {
+        Stamp(units * ONE)
+    }
+
+    /// A number of units; what exceeds 64 bits is cut to that range.
+    pub(super) fn float(units: f64) -> Stamp {
+        Stamp(i128::from(units as i64) * ONE + (units.fract() * ONE as f64) as i128)
+    }
+
+    pub(super) fn has_fraction(self) -> bool {
+        self.0 % ONE != 0
+    }
+
     /// The time that `text` is, and whether it has a fraction or an exponent.
     pub(super) fn parse(text: &str) -> Result<(Stamp, bool), String> {
-        let expected = || format!("expected a time, a number, not `{}`", shortened(text));
+        let expected = || {
+            format!(
+                "expected a time, a number or a date such as 2024-05-31T12:00:00.123Z, not `{}`",
+                shortened(text)
+            )
+        };
         if let Ok(whole) = text.parse::<i64>() {
             return Ok((Stamp(i128::from(whole) * ONE), false));
+        }
+        if let Some(nanoseconds) = date(text) {
+            return Ok((Stamp::whole(nanoseconds.into()), false));
         }
         match decimal(text) {
             Some(units) => Ok((Stamp(units), true)),
@@ -44,6 +69,30 @@ impl Stamp {
         };
         u64::try_from(self.0.div_euclid(one).max(0)).unwrap_or(u64::MAX)
     }
+}
+
+/// Nanoseconds since 1970 of an RFC 3339 date and time. Without an offset it is UTC.
+fn date(text: &str) -> Option<i64> {
+    let number =
+        |text: &str, range: std::ops::RangeInclusive<i128>| text.parse().ok().filter(|n| range.contains(n));
+    let (day, clock) = text.split_once(['T', 't', ' '])?;
+    let (clock, zone) = clock.split_at(clock.find(['Z', 'z', '+', '-']).unwrap_or(clock.len()));
+    let (mut day, mut clock) = (day.splitn(3, '-'), clock.trim_end().splitn(3, ':'));
+    let (year, month) = (number(day.next()?, 1970..=2261)?, number(day.next()?, 1..=12)?);
+    // Counting years from March puts the leap day last.
+    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
+    let days = year * 365 + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5;
+    let days = days + number(day.next()?, 1..=31)? - DAYS_BEFORE_1970;
+    let mut minutes = (days * 24 + number(clock.next()?, 0..=23)?) * 60 + number(clock.next()?, 0..=59)?;
+    if !matches!(zone, "" | "Z" | "z") {
+        let (hours, rest) = zone.strip_prefix(['+', '-'])?.split_at_checked(2)?;
+        let rest = if rest.is_empty() { 0 } else { number(rest.trim_start_matches(':'), 0..=59)? };
+        let offset = number(hours, 0..=23)? * 60 + rest;
+        minutes += if zone.starts_with('-') { offset } else { -offset };
+    }
+    let seconds = clock.next()?;
+    let seconds = decimal(seconds).or_else(|| Some(number(seconds, 0..=60)? * ONE))?;
+    i64::try_from(minutes * 60 * NS + seconds / (ONE / NS)).ok()
 }
 
 /// A sign, digits, a point, digits, exactly.
@@ -69,6 +118,19 @@ fn decimal(text: &str) -> Option<i128> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn dates_are_nanoseconds_since_1970() {
+        assert_eq!(date("1970-01-01T00:00:00Z"), Some(0));
+        assert_eq!(date("2024-02-29 00:00:00"), Some(1_709_164_800_000_000_000));
+        for text in ["2023-11-14T22:13:20.5Z", "2023-11-15T03:43:20.5+05:30", "2023-11-14 14:13:20.500 -0800"]
+        {
+            assert_eq!(date(text), Some(1_700_000_000_500_000_000), "{text}");
+        }
+        for text in ["01/02/2024 10:00:00", "2024-13-01T00:00:00", "2024-01-01", "2024-01-01T00:00:00+1é"] {
+            assert_eq!(date(text), None, "{text}");
+        }
+    }
 
     #[test]
     fn no_digit_is_lost() {

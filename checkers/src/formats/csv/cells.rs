@@ -1,0 +1,59 @@
+//! Splits a row into its cells.
+
+/// The reason for a row that ends inside quotes. It may continue on the next line.
+pub(super) const OPEN_QUOTE: &str = "this quote is not closed";
+
+/// As many as a spreadsheet has. A cell takes far more memory than its separator.
+const MAX_COLUMNS: usize = 16_384;
+
+/// Column and reason.
+pub(super) type Wrong = (usize, String);
+
+/// Where a cell begins, and what is in it.
+pub(super) type Cell = (usize, String);
+
+pub(super) fn cells(line: &[u8], separator: char) -> Result<Vec<Cell>, Wrong> {
+    let text = std::str::from_utf8(line).map_err(|error| {
+        (error.valid_up_to(), "this is not UTF-8 text; save the file as UTF-8".to_owned())
+    })?;
+    let padding = |c: char| c != separator && c.is_whitespace();
+    let mut cells = Vec::new();
+    let mut at = 0;
+    loop {
+        if cells.len() == MAX_COLUMNS {
+            return Err((at, format!("a row has more than {MAX_COLUMNS} cells; remove the unused columns")));
+        }
+        let start = at + (text[at..].len() - text[at..].trim_start_matches(padding).len());
+        if !text[start..].starts_with('"') {
+            let end = text[at..].find(separator).map_or(text.len(), |length| at + length);
+            cells.push((start.min(end), text[at..end].trim().to_owned()));
+            at = end;
+        } else {
+            let (cell, end) = quoted(text, start)?;
+            cells.push((start, cell));
+            at = end + (text[end..].len() - text[end..].trim_start_matches(padding).len());
+        }
+        match text.as_bytes().get(at) {
+            None => return Ok(cells),
+            Some(byte) if char::from(*byte) == separator => at += 1,
+            Some(_) => return Err((at, format!("expected `{}` behind the quote", separator.escape_debug()))),
+        }
+    }
+}
+
+fn quoted(text: &str, start: usize) -> Result<(String, usize), Wrong> {
+    let mut cell = String::new();
+    let mut at = start + 1;
+    loop {
+        let Some(length) = text[at..].find('"') else {
+            return Err((start, OPEN_QUOTE.into()));
+        };
+        cell.push_str(&text[at..at + length]);
+        at += length + 1;
+        if !text[at..].starts_with('"') {
+            return Ok((cell, at));
+        }
+        cell.push('"');
+        at += 1;
+    }
+}

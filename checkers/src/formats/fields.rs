@@ -1,0 +1,112 @@
+//! Fields beyond Jepsen's standard ones: `key` becomes part of the value, the others cause a warning.
+
+use super::FormatError;
+use super::source::shortened;
+use crate::event::EventType;
+use crate::history::History;
+use crate::value::Value;
+
+const KEY: &str = "key";
+
+/// Fields that a checker reads, or that Jepsen adds for diagnosis.
+const EXPECTED: &[&str] = &["link", "position", "seek-to-beginning?", "rebalance-log", "exception", "final?"];
+
+/// Standard fields, each with other names that files use for it.
+const SYNONYMS: &[(&str, &[&str])] = &[
+    ("process", &["p", "pid", "proc", "client", "client_id", "clientid", "thread", "worker", "session"]),
+    ("time", &["t", "ts", "timestamp", "time_ns", "time_us", "time_ms"]),
+    ("key", &["k", "register", "object"]),
+    ("value", &["v", "val", "result", "input", "output"]),
+    ("type", &["status", "outcome", "ok", "success"]),
+];
+
+/// How many ignored fields a warning names.
+const MAX_NAMED: usize = 12;
+
+/// Moves keys into the values and warns of the fields that remain.
+pub(super) fn interpret(history: &mut History) -> Result<(), FormatError> {
+    if has_separate_keys(history) {
+        move_keys_into_values(history)?;
+    }
+    let warning = ignored_fields(history);
+    history.file.warnings.extend(warning);
+    Ok(())
+}
+
+fn key_at(history: &History, position: usize) -> Option<&Value> {
+    let event = history.event(position);
+    event.extra?.other.get(KEY).filter(|key| !key.is_nil() && !event.process.is_nemesis())
+}
+
+/// Whether a `key` field says something that the value of the request does not say already.
+fn has_separate_keys(history: &History) -> bool {
+    history.client_extras().any(|(position, extra)| {
+        let Some(key) = extra.other.get(KEY).filter(|key| !key.is_nil()) else { return false };
+        let request = history.event(history.partner(position).map_or(position, |other| other.min(position)));
+        // The pair of a `cas` is [from, to], and `from` may equal the key by chance.
+        let repeats_key = request.value.as_pair().is_some_and(|(first, second)| {
+            first == *key && (request.f != "cas" || second.as_list().is_some())
+        });
+        // The steps of a transaction name their own keys.
+        !repeats_key && request.f != "txn"
+    })
+}
+
+fn move_keys_into_values(history: &mut History) -> Result<(), FormatError> {
+    for (position, _) in history.client_extras() {
+        if history.brief(position).event_type != EventType::Invoke
+            && let Some(answered) = key_at(history, position)
+            && let Some(asked) = history.partner(position).and_then(|call| key_at(history, call))
+            && asked != answered
+        {
+            let reason = format!(
+                "this completion has the key {}, but its invocation has the key {}; correct the history",
+                shortened(&answered.to_string()),
+                shortened(&asked.to_string())
+            );
+            return Err(FormatError::at_event(history, position, reason));
+        }
+    }
+    let rewritten = history.rewrite_values(|history, position, writer| {
+        let value = history.brief(position).value;
+        // Many logs name the key only once per operation.
+        let Some(key) = key_at(history, position).or_else(|| key_at(history, history.partner(position)?))
+        else {
+            writer.copy(value);
+            return Ok(());
+        };
+        let pair = writer.begin();
+        writer.value(key)?;
+        writer.copy(value);
+        writer.end_list(pair, 2)
+    });
+    rewritten.map_err(|error| FormatError::at_event(history, 0, error.to_string()))?;
+    history.remove_client_field(KEY);
+    history.file.key_field = true;
+    Ok(())
+}
+
+fn ignored_fields(history: &History) -> Option<String> {
+    let mut names: Vec<&str> = Vec::new();
+    for (name, value) in history.client_extras().flat_map(|(_, extra)| &extra.other) {
+        if !names.contains(&name.as_str()) && !EXPECTED.contains(&name.as_str()) && !value.is_nil() {
+            names.push(name);
+            if names.len() > MAX_NAMED {
+                break;
+            }
+        }
+    }
+    let more = if names.len() > MAX_NAMED { " and more" } else { "" };
+    let described: Vec<String> = names.into_iter().take(MAX_NAMED).map(describe).collect();
+    (!described.is_empty())
+        .then(|| format!("the checkers ignore these fields: {}{more}", described.join(", ")))
+}
+
+fn describe(name: &str) -> String {
+    let shown = format!("`{}`", shortened(name).escape_debug());
+    let plain = name.trim().trim_start_matches(':').to_ascii_lowercase();
+    match SYNONYMS.iter().find(|(standard, others)| *standard == plain || others.contains(&plain.as_str())) {
+        Some((standard, _)) if *standard != name => format!("{shown} (if it means `{standard}`, rename it)"),
+        _ => shown,
+    }
+}
