@@ -22,6 +22,7 @@ use crate::locks::{LockClient, StoreAndLock};
 use crate::target::{
     Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption, TargetOptions,
 };
+use crate::user_file::{self, CONFIG_MIB};
 
 /// How long a server may take to say how it is.
 const STATUS_LIMIT: Duration = Duration::from_secs(2);
@@ -80,7 +81,7 @@ fn secret(text: &str) -> Result<String, OptionError> {
             .or_else(|_| refuse(format!("--opt password=env:{name}: there is no {name}")));
     }
     let Some(path) = text.strip_prefix("file:") else { return Ok(text.to_owned()) };
-    let read = std::fs::read_to_string(path);
+    let read = user_file::read_text(path.as_ref(), CONFIG_MIB);
     let read = read.or_else(|error| refuse(format!("--opt password=file:{path}: {error}")));
     Ok(read?.trim_end_matches(['\r', '\n']).to_owned())
 }

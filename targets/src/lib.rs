@@ -12,6 +12,7 @@
 //! | [`endpoints`] | servers that are there already, and not ours |
 //! | [`election`] | clients that ask who leads |
 //! | [`clients`] | how to speak to Redis, etcd, PostgreSQL, and through programs of the user's |
+//! | [`user_file`] | reads files that users name, within size limits |
 
 pub mod clients;
 pub mod election;
@@ -27,6 +28,7 @@ pub mod redis;
 pub mod redis_lock;
 mod subprocess;
 pub mod target;
+pub mod user_file;
 
 use std::sync::Arc;
 

@@ -35,7 +35,7 @@
 //! The separator is that of the header: a comma, a semicolon, a tab or `|`. Titles above the header,
 //! `#` comments, empty rows and repetitions of the header are skipped.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::io::BufRead;
 
 use super::FormatError;
@@ -51,8 +51,10 @@ use crate::history::{History, Lines};
 use crate::tape::{ValueRef, ValueWriter};
 
 mod cells;
+mod processes;
 
 use cells::{Cell, OPEN_QUOTE, Wrong, cells};
+use processes::Processes;
 
 /// How many lines of titles and comments may precede the header.
 const MAX_TITLE_LINES: usize = 100;
@@ -514,50 +516,6 @@ impl Table {
             format!("line {line}: the value `{word}` is read as text; for no value, leave the cell empty or write nil")
         }));
         Ok(history)
-    }
-}
-
-/// Who is in the middle of an operation, walking through time.
-struct Processes {
-    /// The row that each is at.
-    busy: HashMap<Process, usize, FastHash>,
-    named: HashSet<Process, FastHash>,
-    /// The next one that is made up, counted down.
-    made_up: u32,
-}
-
-impl Processes {
-    fn of(rows: &[Row]) -> Self {
-        let named = |row: &Row| match row.who {
-            Who::Known(process) => Some(process),
-            Who::Unsaid => None,
-        };
-        Processes {
-            busy: HashMap::default(),
-            named: rows.iter().filter_map(named).collect(),
-            made_up: Process::MAX_CLIENT / 2,
-        }
-    }
-
-    /// The row begins, or ends. A process that is at an operation without an end, or at one that begins or
-    /// ends at this very time, is not asked to wait: the row is a process of its own, of which nothing
-    /// is claimed but its times.
-    fn place(&mut self, rows: &mut [Row], at: usize, ends: bool) {
-        let Who::Known(mut process) = rows[at].who else { return };
-        if ends {
-            self.busy.remove(&process);
-            return;
-        }
-        let before = self.busy.get(&process).map(|before| &rows[*before]);
-        let start = rows[at].start;
-        if before.is_some_and(|before| before.end.is_none_or(|end| end == start) || before.start == start) {
-            let fresh = |number: u32| Process::client(number.into()).filter(|new| !self.named.contains(new));
-            let found = (0..self.made_up).rev().find_map(fresh);
-            process = found.unwrap_or(process);
-            self.made_up = process.number().unwrap_or(0);
-            rows[at].who = Who::Known(process);
-        }
-        self.busy.insert(process, at);
     }
 }
 

@@ -89,8 +89,10 @@ impl<R: Read> Source<R> {
             let (line, _) = self.place(0);
             return Err(FormatError::TooLong { line });
         }
-        if self.filled * 2 >= self.window.len() {
-            self.window.resize((self.window.len() * 2).max(WINDOW), 0);
+        if begins {
+            self.window = vec![0; WINDOW];
+        } else if self.filled * 2 >= self.window.len() {
+            self.window.resize(self.window.len() * 2, 0);
         }
         while self.filled < self.window.len() {
             match self.input.read(&mut self.window[self.filled..]) {

@@ -24,6 +24,8 @@ pub fn convert(args: &ConvertArgs) -> Exit {
     };
     match written {
         Ok(()) => Exit::Valid,
+        // The reader, such as `head`, has all that it wants.
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Exit::Valid,
         Err(error) => {
             let place = args.out.as_ref().map_or("standard output".into(), |path| path.display().to_string());
             complain(Exit::HarnessFailure, &format_args!("cannot write {place}: {error}"))

@@ -12,6 +12,7 @@ use crate::cli::args::{MergeArgs, SuiteArgs};
 use crate::commands::{complain, print_json};
 use crate::exit::Exit;
 use crate::say;
+use crate::suite::limits::Size;
 use crate::suite::order::keep_shard;
 use crate::suite::progress::SuiteProgress;
 use crate::suite::stored::{self, StoredError, folder};
@@ -32,14 +33,19 @@ pub fn suite(args: &SuiteArgs) -> ExitCode {
             return complain(Exit::BadInput, &"--only: no case has such a name").into();
         }
     }
+    let mut size = Size::default();
     for case in &mut suite.cases {
+        case.controls = args.controls.filter(|_| !case.control.is_empty()).unwrap_or(case.controls);
+        let runs = args.runs.unwrap_or(case.seeds.len()).saturating_mul(args.repeat.unwrap_or(case.repeat));
+        if let Err(reason) = size.add(1, runs, case.controls) {
+            return complain(Exit::BadInput, &format_args!("--runs, --repeat, --controls: {reason}")).into();
+        }
         if let Some(runs) = args.runs {
             case.with_runs(runs);
         }
         if let Some(times) = args.repeat {
             case.repeated(times);
         }
-        case.controls = args.controls.filter(|_| !case.control.is_empty()).unwrap_or(case.controls);
     }
     if let Some(shard) = args.shard {
         keep_shard(&mut suite, shard);

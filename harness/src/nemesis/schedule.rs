@@ -23,6 +23,8 @@ use super::spec::{FaultSpec, Pattern};
 pub const FORMAT: u32 = 1;
 /// More steps than this are a mistake, not a schedule.
 const MAX_STEPS: usize = 100_000;
+/// Enough for that many steps as a run stores them.
+const MAX_FILE_MIB: u64 = 64;
 
 /// How often a fault is drawn again that aims at what the system does not have.
 const REDRAWS: usize = 100;
@@ -264,7 +266,7 @@ impl Schedule {
     /// # Errors
     /// File, line and reason.
     pub fn read(path: &Path, nodes: &[String]) -> Result<Self, ScheduleError> {
-        let text = std::fs::read_to_string(path)
+        let text = targets::user_file::read_text(path, MAX_FILE_MIB)
             .map_err(|source| ScheduleError::Read { path: path.to_owned(), source })?;
         let schedule: Schedule = serde_json::from_str(&text)
             .map_err(|source| ScheduleError::Parse { path: path.to_owned(), source })?;

@@ -9,9 +9,11 @@ use glob::Pattern;
 use results::suite::{Expectation, KnownIssue};
 use serde::Deserialize;
 use targets::Bug;
+use targets::user_file::{self, CONFIG_MIB};
 use thiserror::Error;
 use toml::Spanned;
 
+use super::limits::{MAX_CASES, MAX_PATTERNS, MAX_RUNS, Size, within};
 use super::matrix::WrittenMatrix;
 use crate::cli::args::{Cli, Command, RunArgs};
 use crate::plan::{Plan, PlanError};
@@ -129,6 +131,7 @@ pub(super) fn extent(
     seeds: Option<&[u64]>,
     least: Option<usize>,
 ) -> Result<(Vec<u64>, usize), String> {
+    within(runs.unwrap_or(RUNS), MAX_RUNS, "runs")?;
     let seeds = match (seeds, runs) {
         (Some(_), Some(_)) => return Err("runs and seeds say the same; write one of them".to_owned()),
         (Some(seeds), None) => seeds.to_vec(),
@@ -184,7 +187,7 @@ impl Suite {
     /// # Errors
     /// The first thing that is wrong, with its line.
     pub fn read(file: &Path, now: SystemTime) -> Result<Self, SuiteError> {
-        let text = std::fs::read_to_string(file).map_err(|error| SuiteError {
+        let text = user_file::read_text(file, CONFIG_MIB).map_err(|error| SuiteError {
             file: file.to_owned(),
             line: 0,
             reason: format!("cannot be read: {error}"),
@@ -196,15 +199,21 @@ impl Suite {
         let source = Source { file, text };
         let written: Written = toml::from_str(text)
             .map_err(|error| source.error(error.span().map_or(0, |span| span.start), error.message()))?;
-        let mut cases = Vec::new();
+        within(written.known.len(), MAX_PATTERNS, "known issues")
+            .map_err(|reason| source.error(0, reason))?;
+        within(written.cases.len(), MAX_CASES, "cases").map_err(|reason| source.error(0, reason))?;
+        let (mut cases, mut size) = (Vec::new(), Size::default());
         for bugs in &written.bugs {
-            cases.extend(of_catalogue(&source, bugs)?);
+            cases.extend(of_catalogue(&source, bugs, &mut size)?);
         }
         for matrix in &written.matrix {
-            cases.extend(matrix.cases(&source)?);
+            cases.extend(matrix.cases(&source, &mut size)?);
         }
         for case in &written.cases {
-            cases.push(one(&source, case)?);
+            let at = case.name.span().start;
+            let case = one(&source, case)?;
+            size.add(1, case.runs(), case.controls).map_err(|reason| source.error(at, reason))?;
+            cases.push(case);
         }
         let mut names = BTreeSet::new();
         if let Some(twice) = cases.iter().find(|case| !names.insert(case.name.as_str())) {
@@ -221,7 +230,7 @@ impl Suite {
             ));
         }
         for known in &written.known {
-            excuse(&source, known, &mut cases, now)?;
+            excuse(&source, known, &mut cases, &mut size, now)?;
         }
         Ok(Suite { title: written.title, cases })
     }
@@ -232,6 +241,7 @@ fn excuse(
     source: &Source<'_>,
     written: &WrittenKnown,
     cases: &mut [Case],
+    size: &mut Size,
     now: SystemTime,
 ) -> Result<(), SuiteError> {
     let (case, anomaly, until) = (&written.case, &written.anomaly, &written.until);
@@ -257,6 +267,8 @@ fn excuse(
             );
             return Err(error(case, reason));
         }
+        size.add_text(size_of::<KnownIssue>() + issue.anomaly.len() + issue.link.len())
+            .map_err(|reason| error(case, reason))?;
         found = true;
         known.known.push(issue.clone());
     }
@@ -335,7 +347,11 @@ pub(super) fn check(words: &[String]) -> Result<Checked, PlanError> {
     }
 }
 
-fn of_catalogue(source: &Source<'_>, written: &WrittenBugs) -> Result<Vec<Case>, SuiteError> {
+fn of_catalogue(
+    source: &Source<'_>,
+    written: &WrittenBugs,
+    size: &mut Size,
+) -> Result<Vec<Case>, SuiteError> {
     let catalogue: Vec<(String, Bug)> = targets::all()
         .iter()
         .flat_map(|target| target.bugs().into_iter().map(|bug| (target.name().to_owned(), bug)))
@@ -356,12 +372,14 @@ fn of_catalogue(source: &Source<'_>, written: &WrittenBugs) -> Result<Vec<Case>,
                 check(&run).map_err(|reason| source.error(at, reason))?;
             let (seeds, least) =
                 extent(written.runs, None, written.least).map_err(|reason| source.error(at, reason))?;
+            let controls = written.controls.unwrap_or(seeds.len());
+            size.add(1, seeds.len(), controls).map_err(|reason| source.error(at, reason))?;
             cases.push(Case {
                 name: bug.name.to_owned(),
                 precedent: bug.precedent.to_owned(),
                 run,
                 expected: Expectation::Invalid(bug.anomalies().map(str::to_owned).collect()),
-                controls: written.controls.unwrap_or(seeds.len()),
+                controls,
                 seeds,
                 repeat: 1,
                 least,

@@ -6,6 +6,7 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use super::file::{Case, Checked, Source, SuiteError, check, extent};
+use super::limits::{MAX_PATTERNS, Size, within};
 use crate::plan::PlanError;
 
 /// What `Plan` says of a workload that a target does not have.
@@ -54,11 +55,12 @@ type Cell = (String, Vec<String>);
 
 impl WrittenMatrix {
     /// Its cases. A target is left out of workloads that it does not have, if others have them.
-    pub(super) fn cases(&self, source: &Source<'_>) -> Result<Vec<Case>, SuiteError> {
+    pub(super) fn cases(&self, source: &Source<'_>, size: &mut Size) -> Result<Vec<Case>, SuiteError> {
         let at = self.targets.span().start;
         let fail = |reason: String| source.error(at, reason);
         let expected = expectation(source, self.expect.as_ref())?;
         let (seeds, least) = extent(self.runs, self.seeds.as_deref(), self.least).map_err(fail)?;
+        self.count(seeds.len(), size).map_err(fail)?;
         let mut others = Vec::new();
         for other in &self.others {
             let pattern = Pattern::new(other.case.get_ref());
@@ -115,6 +117,18 @@ impl WrittenMatrix {
             return Err(source.error(other.case.span().start, format!("no case is called `{name}`")));
         }
         Ok(cases)
+    }
+
+    /// Adds the combinations to `size` without building them.
+    fn count(&self, runs_each: usize, size: &mut Size) -> Result<(), String> {
+        within(self.others.len(), MAX_PATTERNS, "`but` entries")?;
+        let axes = [self.targets.get_ref(), &self.workloads, &self.faults, &self.options];
+        let cases = axes.iter().map(|values| values.len().max(1)).fold(1, usize::saturating_mul);
+        size.add(cases, runs_each, 0)?;
+        let values: usize = axes.iter().filter_map(|values| values.iter().map(String::len).max()).sum();
+        let expectations = self.others.iter().map(|other| &other.expect).chain([&self.expect]).flatten();
+        let expectation = expectations.map(|text| text.get_ref().len()).max().unwrap_or(0);
+        size.add_text(cases.saturating_mul(self.name.len() + self.run.len() + values + expectation))
     }
 
     /// Every combination.

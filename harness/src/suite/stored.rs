@@ -25,6 +25,8 @@ const TIMES: &str = "times.jsonl";
 /// How many of them are told.
 const TIMES_TOLD: usize = 200;
 
+use super::limits::{MAX_CASES, within};
+
 /// Why stored results cannot be used.
 #[derive(Debug, Error)]
 #[error("{}: {reason}", .path.display())]
@@ -208,6 +210,8 @@ fn parse(file: &Path) -> Result<SuiteResults, StoredError> {
         let reason = format!("format {}, and this version reads up to {FORMAT}", results.format);
         return Err(StoredError::new(file, reason));
     }
+    let shards = results.shards.max(results.shard.map(|shard| shard.count)).unwrap_or(0);
+    within(shards, MAX_CASES, "shards").map_err(|reason| StoredError::new(file, reason))?;
     Ok(results)
 }
 

@@ -113,7 +113,6 @@ fn a_broken_history_is_refused_with_file_line_and_reason() {
     let line = |n: usize| VALID.lines().nth(n).unwrap().to_owned() + "\n";
     refused("hello\n", &["line 1, column 1", "expected value"]);
     refused(&VALID.replace(r#""type":"ok","f":"read""#, r#""type":"yes","f":"read""#), &["line 4", "yes"]);
-    refused(VALID.trim_end(), &["line 4", "without a line end"]);
     refused(&VALID[..VALID.len() - 20], &["line 4", "cut off"]);
     refused(&VALID.replace(r#""index":2"#, r#""index":7"#), &["line 3", "index 7 where 2 was expected"]);
     refused(&VALID.replace(r#""time":3"#, r#""time":0"#), &["line 3", "time 0 is before"]);

@@ -11,12 +11,20 @@ use super::error::{At, StoreError};
 use super::{RunDir, file};
 use crate::run_results::{FORMAT, RunResults};
 
+/// The largest stored file that is read whole. Histories are read as a stream.
+const MAX_FILE_MIB: u64 = 1024;
+
 /// Reads a whole file, and nothing else that has a name: a server may have left a pipe, which never ends.
 ///
 /// # Errors
-/// What the operating system says.
+/// What the operating system says, and [`io::ErrorKind::FileTooLarge`] above 1 GiB.
 pub fn read_file(path: &Path) -> io::Result<Vec<u8>> {
-    if fs::metadata(path)?.is_file() { fs::read(path) } else { Err(io::Error::other("this is no file")) }
+    let metadata = fs::metadata(path)?;
+    if metadata.len() > MAX_FILE_MIB << 20 {
+        let reason = format!("the file exceeds the limit of {MAX_FILE_MIB} MiB; check the path");
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, reason));
+    }
+    if metadata.is_file() { fs::read(path) } else { Err(io::Error::other("this is no file")) }
 }
 
 /// What there is of a run.

@@ -18,6 +18,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName}
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use super::definite::Trouble;
+use crate::user_file::{self, CONFIG_MIB};
 
 /// Whom Debian's systems trust.
 const USUAL_AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
@@ -67,7 +68,7 @@ impl Security {
         let config = match own {
             None => builder.with_no_client_auth(),
             Some((certificate, key)) => {
-                let secret = PrivateKeyDer::from_pem_file(key)
+                let secret = PrivateKeyDer::from_pem_slice(&pem(key)?)
                     .map_err(|error| format!("{}: {error}", key.display()))?;
                 let chain = certificates(certificate)?;
                 let refused = |error| format!("{}: {error}", certificate.display());
@@ -78,8 +79,12 @@ impl Security {
     }
 }
 
+fn pem(file: &Path) -> Result<Vec<u8>, String> {
+    user_file::read(file, CONFIG_MIB).map_err(|error| format!("{}: {error}", file.display()))
+}
+
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    let read = CertificateDer::pem_slice_iter(&pem(file)?).collect::<Result<Vec<_>, _>>();
     read.map_err(|error| format!("{}: {error}", file.display()))
 }
 

@@ -152,19 +152,21 @@ fn refused(document: &Document) -> bool {
 }
 
 /// What serde_json understands, as a value of ours. `edn` says whether keys that are integers' are
-/// integers, and numbers without a fraction may be beyond 64 bits.
-fn understood(json: &serde_json::Value, edn: bool) -> Option<Value> {
+/// integers, and `lenient` whether numbers without a fraction may be beyond 64 bits.
+fn understood(json: &serde_json::Value, edn: bool, lenient: bool) -> Option<Value> {
     Some(match json {
         serde_json::Value::Null => Value::Nil,
         serde_json::Value::Bool(b) => Value::Bool(*b),
         serde_json::Value::Number(n) => match (n.as_i64(), n.as_f64()) {
             (Some(n), _) => Value::Int(n),
-            (None, Some(x)) if edn || x.fract() != 0.0 || x.abs() < 9_223_372_036_854_775_808.0 => number(x),
+            (None, Some(x)) if lenient || x.fract() != 0.0 || x.abs() < 9_223_372_036_854_775_808.0 => {
+                number(x)
+            }
             _ => return None,
         },
         serde_json::Value::String(text) => Value::from(text.as_str()),
         serde_json::Value::Array(items) => {
-            Value::from(items.iter().map(|item| understood(item, edn)).collect::<Option<Vec<_>>>()?)
+            Value::from(items.iter().map(|item| understood(item, edn, lenient)).collect::<Option<Vec<_>>>()?)
         }
         serde_json::Value::Object(entries) => {
             let key = |key: &String| match key.parse::<i64>() {
@@ -173,7 +175,7 @@ fn understood(json: &serde_json::Value, edn: bool) -> Option<Value> {
             };
             let mut all = Vec::new();
             for (name, value) in entries {
-                all.push((key(name), understood(value, edn)?));
+                all.push((key(name), understood(value, edn, lenient)?));
             }
             all.sort();
             Value::Map(all.into())
@@ -184,7 +186,8 @@ fn understood(json: &serde_json::Value, edn: bool) -> Option<Value> {
 fn agrees(random: &mut Random, document: &Document, edn: bool) {
     let mut spelt = String::new();
     spell(random, document, edn, &mut spelt);
-    let line = if edn || random.percent(30) {
+    let lenient = edn || random.percent(30);
+    let line = if lenient {
         let parts = [
             "\"time\":7".to_owned(),
             "\"process\":3".into(),
@@ -209,7 +212,7 @@ fn agrees(random: &mut Random, document: &Document, edn: bool) {
     };
     let referee: Result<serde_json::Value, _> = serde_json::from_str(&line);
     let expected =
-        referee.ok().filter(|_| !refused(document)).and_then(|line| understood(&line["value"], edn));
+        referee.ok().filter(|_| !refused(document)).and_then(|line| understood(&line["value"], edn, lenient));
     let (format, text) = match edn {
         true if random.percent(1) => (Format::Json, over_the_window(random, &line)),
         true => (Format::Json, line.clone()),

@@ -10,6 +10,7 @@ use results::suite::Shard;
 
 use super::duration;
 use crate::suite::Keep;
+use crate::suite::limits::{MAX_CASES, MAX_JOBS};
 
 /// `stormglass suite`.
 #[derive(Debug, Args)]
@@ -29,7 +30,7 @@ pub struct SuiteArgs {
     #[arg(long, value_name = "N")]
     pub controls: Option<usize>,
     /// How many runs go on at once
-    #[arg(short, long, default_value_t = 1, value_name = "N")]
+    #[arg(short, long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u64).range(..=MAX_JOBS as u64).map(|n| n as usize))]
     pub jobs: usize,
     /// Only this part of the suite: `2/4` is the second of four; `stormglass merge` joins them
     #[arg(long, value_parser = shard, value_name = "I/N")]
@@ -90,6 +91,7 @@ pub fn shard(text: &str) -> Result<Shard, String> {
     let parts =
         text.split_once('/').and_then(|(index, count)| Some((index.parse().ok()?, count.parse().ok()?)));
     match parts {
+        Some((_, count)) if count > MAX_CASES => Err(format!("a suite has at most {MAX_CASES} shards")),
         Some((index, count)) if 1 <= index && index <= count => Ok(Shard { index, count }),
         _ => Err(format!("`{text}` is no shard; the second of four is `2/4`")),
     }

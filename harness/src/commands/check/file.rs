@@ -5,8 +5,16 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::{Path, PathBuf};
 
 use checkers::History;
-use checkers::formats::{self, DETECT_BYTES, Format};
+use checkers::formats::{self, DETECT_BYTES, Format, FormatError, encoding};
+use checkers::jsonl::ReadError;
 use results::store::file as stored;
+
+use crate::say;
+
+mod compressed;
+mod keys;
+
+pub(super) use keys::fit_keys;
 
 /// Standard input, as a path.
 const STDIN: &str = "-";
@@ -30,8 +38,8 @@ pub fn find(path: &Path) -> Result<Found, Box<dyn std::error::Error>> {
     if path.join(stored::HISTORY).exists() || path.join(stored::PLAN).exists() {
         return Ok(Found::Run);
     }
-    let jepsen = path.join("history.edn");
-    if jepsen.exists() {
+    let names = ["history.edn", "history.edn.gz"];
+    if let Some(jepsen) = names.iter().map(|name| path.join(name)).find(|file| file.exists()) {
         return Ok(Found::File(jepsen));
     }
     let binary = path.join("test.jepsen").exists() || path.join("jepsen.history").exists();
@@ -48,19 +56,17 @@ pub fn find(path: &Path) -> Result<Found, Box<dyn std::error::Error>> {
 pub fn read(path: &Path, format: Option<Format>) -> Result<History, Box<dyn std::error::Error>> {
     let shown =
         if path == Path::new(STDIN) { "standard input".to_owned() } else { path.display().to_string() };
-    let mut input: Box<dyn Read> = if path == Path::new(STDIN) {
+    let input: Box<dyn Read> = if path == Path::new(STDIN) {
         Box::new(io::stdin().lock())
     } else {
         Box::new(File::open(path).map_err(|error| format!("cannot open {shown}: {error}"))?)
     };
+    let unreadable = |error| format!("cannot read {shown}: {error}");
+    let mut input = compressed::expand(input).and_then(encoding::decode).map_err(unreadable)?;
     let mut head = Vec::new();
-    input
-        .by_ref()
-        .take(DETECT_BYTES as u64)
-        .read_to_end(&mut head)
-        .map_err(|error| format!("cannot read {shown}: {error}"))?;
+    input.by_ref().take(DETECT_BYTES as u64).read_to_end(&mut head).map_err(unreadable)?;
     let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    let format = match format.or_else(|| formats::detect(&head, &name)) {
+    let format = match format.or_else(|| formats::detect(&head, name.trim_end_matches(".gz"))) {
         Some(format) => format,
         // A history without events is one, of whatever format.
         None if head.trim_ascii().is_empty() => Format::Jsonl,
@@ -75,5 +81,21 @@ pub fn read(path: &Path, format: Option<Format>) -> Result<History, Box<dyn std:
     };
     let whole: Box<dyn BufRead> =
         Box::new(BufReader::with_capacity(BUFFER_BYTES, Cursor::new(head).chain(input)));
-    formats::read(format, whole).map_err(|error| format!("{shown}: {error}").into())
+    let history =
+        formats::read(format, whole).map_err(|error| format!("{shown}: {error}{}", hint(format, &error)))?;
+    for warning in history.warnings() {
+        say::err(format_args!("warning: {shown}: {warning}"));
+    }
+    Ok(history)
+}
+
+/// What to add to an error that another `--format` may avoid.
+fn hint(format: Format, error: &FormatError) -> String {
+    match error {
+        FormatError::Jsonl(
+            ReadError::Syntax { .. } | ReadError::Index { .. } | ReadError::History { .. },
+        ) => " (if Stormglass did not record this file, `--format json` reads it by looser rules)".to_owned(),
+        FormatError::Syntax { .. } => format!(" (read as {format})"),
+        _ => String::new(),
+    }
 }

@@ -78,7 +78,7 @@ fn check_run(args: &CheckArgs) -> Result<(RunResults, Option<String>), AnyError>
 
 /// A file: whatever checkers the user names.
 fn check_file(args: &CheckArgs, path: &Path) -> Result<(RunResults, Option<String>), AnyError> {
-    let history = file::read(path, args.format)?;
+    let history = file::fit_keys(file::read(path, args.format)?, args)?;
     let checkers = choose(&history, args, None)?;
     if let Some(page) = args.report.as_deref() {
         // Asked before the verdict, which may take minutes and would be lost.

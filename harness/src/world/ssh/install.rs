@@ -78,13 +78,16 @@ pub(super) struct Installed {
     pub(super) own_address: Option<IpAddr>,
 }
 
+/// Enough for a build with full debug information.
+const MAX_PROGRAM_MIB: u64 = 2048;
+
 impl Package {
     /// This very program, or one that was named. Of that we do not know the libraries, unless it was said
     /// that they shall be ours.
     pub(super) fn read(named: Option<&Path>, libraries: bool) -> Result<Self, SshError> {
         // The very file that runs now, even if it has been replaced on disk since.
         let file = named.unwrap_or(Path::new("/proc/self/exe"));
-        let content = std::fs::read(file)
+        let content = targets::user_file::read(file, MAX_PROGRAM_MIB)
             .map_err(|source| SshError::Program { file: file.display().to_string(), source })?;
         let unread = |source| SshError::Program { file: "a library of this program".to_owned(), source };
         let libraries = match named {

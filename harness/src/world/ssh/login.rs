@@ -6,8 +6,9 @@ use std::sync::Arc;
 use russh::client::{Handle, KeyboardInteractiveAuthResponse};
 use russh::keys::agent::AgentIdentity;
 use russh::keys::agent::client::AgentClient;
-use russh::keys::{self, HashAlg, PrivateKey, PrivateKeyWithHashAlg, load_secret_key};
+use russh::keys::{self, HashAlg, PrivateKey, PrivateKeyWithHashAlg, decode_secret_key};
 use russh::{MethodKind, MethodSet};
+use targets::user_file::{self, CONFIG_MIB};
 
 use super::error::SshError;
 use super::host::SshHost;
@@ -69,11 +70,12 @@ impl Credentials {
 }
 
 fn read_key(file: &Path, passphrase: Option<&str>) -> Result<PrivateKey, String> {
-    match (load_secret_key(file, None), passphrase) {
+    let text = user_file::read_text(file, CONFIG_MIB).map_err(|error| error.to_string())?;
+    match (decode_secret_key(&text, None), passphrase) {
         (Err(keys::Error::KeyIsEncrypted), None) => {
             Err(format!("it is encrypted; set {PASSPHRASE}, or add it to ssh-agent"))
         }
-        (Err(keys::Error::KeyIsEncrypted), passphrase) => load_secret_key(file, passphrase)
+        (Err(keys::Error::KeyIsEncrypted), passphrase) => decode_secret_key(&text, passphrase)
             .map_err(|_| format!("the passphrase in {PASSPHRASE} is another one")),
         (key, _) => key.map_err(|error| error.to_string()),
     }

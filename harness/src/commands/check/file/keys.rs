@@ -1,0 +1,49 @@
+//! Keeps a checker of one object from judging the operations on several keys together.
+
+use checkers::{History, registry};
+
+use crate::cli::args::CheckArgs;
+use crate::plan::workload_by_name;
+
+/// Models and checkers that accept `[key, value]` without the prefix `per-key-`.
+const KEYED: &[&str] =
+    &["kv", "versioned-kv", "staleness", "adya-g2", "sequential-writes", "lock-waits", "stats"];
+/// Workloads whose values are `[key, value]`.
+const KEYED_WORKLOADS: &[&str] = &["register", "counter", "convergence", "locks"];
+
+/// Adapts a history with a `key` field to the chosen checker. For a checker of one object, a single
+/// key is removed and several keys are an error.
+pub(crate) fn fit_keys(history: History, args: &CheckArgs) -> Result<History, String> {
+    let Some(alternative) = history.key_field().then(|| per_key_alternative(args)).flatten() else {
+        return Ok(history);
+    };
+    let mut keys = history
+        .operations()
+        .map(|operation| (operation.call, operation.invocation.value.as_pair().map(|(key, _)| key)));
+    let first = keys.next().and_then(|(_, key)| key);
+    let other = keys.find(|(_, key)| *key != first).map(|(position, _)| position);
+    drop(keys);
+    let Some(position) = other else { return Ok(history.without_keys()) };
+    Err(format!(
+        "{}: line {}: the `key` field differs from that of the first operation, so the history has several keys; \
+         choose {alternative}, or remove the field if all operations are on one object",
+        args.path.display(),
+        history.line(position).unwrap_or(position + 1),
+    ))
+}
+
+/// The option that judges each key separately; `None` if the choice accepts keys or is unknown.
+fn per_key_alternative(args: &CheckArgs) -> Option<String> {
+    let name = args.model.as_ref().or(args.checker.as_ref()).or(args.workload.as_ref())?.as_str();
+    if args.workload.is_some() && workload_by_name(name).is_ok() {
+        let advice = "`--checker per-key-NAME` (see `stormglass list checkers`)";
+        return (!KEYED_WORKLOADS.contains(&name)).then(|| advice.to_owned());
+    }
+    if name.starts_with("per-key-") || KEYED.contains(&name) || args.consistency == ["staleness"] {
+        return None;
+    }
+    if args.model.is_some() && registry::model_by_name(name).is_some() {
+        return Some(format!("`--model per-key-{name}`"));
+    }
+    registry::checker_by_name(name).map(|_| format!("`--checker per-key-{name}`"))
+}
