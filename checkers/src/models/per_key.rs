@@ -68,7 +68,9 @@ impl<M: Model> Model for PerKey<M> {
     fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<Self>>, DecodeError> {
         let Some((key, argument)) = operation.argument.as_pair() else {
             let inner = self.inner.name();
-            let alone = if self.name.ends_with(inner) {
+            let alone = if operation.f == "cas" && operation.argument.as_triple().is_some() {
+                "; write a `cas` as [key, [from, to]]".to_owned()
+            } else if self.name.ends_with(inner) {
                 format!("; with one object, choose `{inner}`")
             } else {
                 String::new()

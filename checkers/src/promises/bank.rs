@@ -1,7 +1,8 @@
 //! A bank: money moves between accounts, and no read sees it made, lost or half moved.
 //!
 //! After Jepsen's `tests/bank`. Operations are `transfer {from, to, amount}` and `read`, answered
-//! with a map from accounts to balances (or a list of pairs). In JSON the accounts are text where
+//! with a map from accounts to balances (or a list of pairs, or of the balances of the accounts
+//! 0, 1, 2 and so on). In JSON the accounts are text where
 //! the transfers have integers; text that is an integer's is that integer.
 //!
 //! | problem | a read |
@@ -37,6 +38,7 @@ use crate::value::Value;
 use crate::verdict::Judgement;
 
 const ALGORITHM: &str = "bank";
+const FUNCTIONS: &[&str] = &["read", "transfer"];
 
 /// Judges a bank.
 #[derive(Clone, Debug, Default)]
@@ -65,7 +67,14 @@ impl Checker for Bank {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a bank", &["read", "transfer"])
+        only(self, history, "a bank", FUNCTIONS)?;
+        history.operations().try_for_each(|operation| {
+            match (operation.invocation.f.as_str(), operation.fate(), operation.ret()) {
+                ("read", Fate::Ok, Some(ret)) => take_read(history, operation.call, ret).map(drop),
+                ("transfer", Fate::Ok | Fate::Info, _) => transfer(history, operation.call).map(drop),
+                _ => Ok(()),
+            }
+        })
     }
 
     fn state(&self) -> Option<State> {
@@ -92,25 +101,33 @@ fn transfer(history: &History, call: usize) -> Result<(Key<'_>, Key<'_>, i64), D
 }
 
 fn take_read(history: &History, call: usize, ret: usize) -> Result<Read<'_>, DecodeError> {
-    let needed = "a map from accounts to integer balances as its answer";
+    let needed = "a map from accounts to integer balances, or a list of balances, as its answer";
     let bad = || misshapen(history, ret, needed);
     let mut balances = Vec::new();
     let mut total = 0;
-    for (key, balance) in entries(history.event(ret).value).ok_or_else(bad)? {
+    let mut add = |key, balance: ValueRef<'_>| {
         let balance = match balance.as_int() {
             None if balance.is_nil() => None,
             None => return Err(bad()),
             known => known,
         };
         total += i128::from(balance.unwrap_or(0));
-        balances.push((Key::of(key), balance));
+        balances.push((key, balance));
+        Ok(())
+    };
+    let answer = history.event(ret).value;
+    match entries(answer) {
+        Some(named) => named.into_iter().try_for_each(|(key, balance)| add(Key::of(key), balance))?,
+        None => (0..)
+            .zip(answer.as_list().ok_or_else(bad)?)
+            .try_for_each(|(n, balance)| add(Key::Int(n), balance))?,
     }
     Ok(Read { call, ret, balances, total })
 }
 
 impl Bank {
     fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<Judgement, Undecided> {
-        self.understands(history)?;
+        only(self, history, "a bank", FUNCTIONS)?;
         let mut pace = Pace::new(budget);
         let mut reads = Vec::new();
         // Transfers that did not certainly fail, in the order of their beginnings.
@@ -167,6 +184,10 @@ impl Bank {
         let initial = first
             .as_ref()
             .filter(|read| transfers.first().is_none_or(|(call, _)| read.ret < *call))
+            // If transfers name accounts that a plain list lacks, its positions are not the accounts.
+            .filter(|read| {
+                accounts.len() == read.balances.len() || entries(history.event(read.ret).value).is_some()
+            })
             .filter(|_| !history.completions_only());
         for (key, balance) in initial.map(|read| &read.balances[..]).unwrap_or_default() {
             if let (Some(account), Some(balance)) = (accounts.get_mut(key), balance) {

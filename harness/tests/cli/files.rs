@@ -159,3 +159,12 @@ fn oversized_counts_are_refused() {
         expect(CASE.to_owned() + &more, "suite input --list", 254, &format!("{what} exceed the limit"));
     }
 }
+
+#[test]
+fn bank_balances_may_be_a_list() {
+    for (from, last, code) in [(0, "[3 7]", 0), (0, "[3 6]", 1), (0, "[7 3]", 1), (1, "[3 7]", 0), (0, "ten", 254)] {
+        let transfer = format!("{{:from {from} :to {} :amount 2}}", from + 1);
+        let text = format!("op,value,start,end\nread,[5 5],1,2\ntransfer,{transfer},3,4\nread,{last},5,6\n");
+        expect(text, "check input --checker bank", code, "");
+    }
+}

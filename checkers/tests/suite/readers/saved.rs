@@ -206,3 +206,26 @@ fn values_are_kept_and_assumptions_are_reported() {
         );
     }
 }
+
+#[test]
+fn advice_never_names_the_model_that_was_chosen() {
+    let refusal = |model: &str, f: &str, value: &str| {
+        let history =
+            open(format!("{{:type :invoke :f :{f} :value {value}}} {{:type :ok :f :{f} :value {value}}}"))
+                .unwrap();
+        checkers::registry::linearizable_by_name(model)?
+            .understands(&history)
+            .err()
+            .map(|error| error.problem)
+    };
+    let models = checkers::registry::MODELS.iter().map(|model| model.name);
+    for model in models.flat_map(|name| [name.to_owned(), format!("per-key-{name}")]) {
+        for f in ["read", "write", "cas", "acquire", "dequeue"] {
+            for value in ["nil", "1", "[1 2]", "[1 2 3]", "[1 [2 3 4]]"] {
+                let problem = refusal(&model, f, value).unwrap_or_default();
+                assert!(!problem.contains(&format!("choose `{model}`")), "{problem}");
+            }
+        }
+    }
+    assert!(refusal("per-key-cas-register", "cas", "[:k 1 2]").unwrap().ends_with("[key, [from, to]]"));
+}
