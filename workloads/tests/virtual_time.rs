@@ -19,6 +19,8 @@ use workloads::register::{Register, RegisterOptions};
 use workloads::set::{Set, SetOptions};
 use workloads::{Client, Generator, GeneratorExt, Next, Op, Outcome, Workload, WorkloadOptions};
 
+mod mutation;
+
 const MS: Duration = Duration::from_millis(1);
 
 fn some(name: &str, n: u64) -> Box<dyn Generator> {

@@ -44,6 +44,7 @@ use crate::checker::{Budget, Checker};
 use crate::event::EventType;
 use crate::hash::FastHash;
 use crate::history::History;
+use crate::initial::State;
 use crate::model::DecodeError;
 use crate::tape::{ValueRef, View};
 use crate::verdict::Judgement;
@@ -76,6 +77,10 @@ impl Checker for LockSafety {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         only(self, history, "a lock", FUNCTIONS)
+    }
+
+    fn state(&self) -> Option<State> {
+        Some(State::Token)
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -219,7 +224,7 @@ impl LockSafety {
             for (number, call) in used.iter().filter(|(number, _)| !granted.contains_key(number)) {
                 findings.add("unissued-token", &[*call], || {
                     format!(
-                        "token {number}, accepted by the operation begun at event {}, was given to nobody",
+                        "token {number}, accepted by the operation begun at event {}, was given to no client; if it was issued before the history, say so with --initial",
                         history.origin(*call)
                     )
                 });

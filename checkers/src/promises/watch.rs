@@ -19,6 +19,7 @@
 //! | `gap` | a revision is missing that lies between two that were told in one answer, or is not past `to` |
 //! | `gap-after-resume` | the same, between two answers, or between the wanted revision and the first |
 //! | `disagreement` | two operations give one revision different values |
+//! | `future-read` | an event of a revision whose write began after the watch had ended |
 //! | `aborted-event` | an event of a value all of whose writes failed |
 //!
 //! A revision exists if a write was answered with it, or if some watcher saw it.
@@ -102,7 +103,7 @@ struct Known<'h> {
 }
 
 impl<'h> Known<'h> {
-    /// Somebody says that a revision exists; two must not disagree on its value.
+    /// Somebody says that a revision exists; two must not disagree on its value. Returns the first such operation.
     fn tell(
         &mut self,
         history: &History,
@@ -110,7 +111,7 @@ impl<'h> Known<'h> {
         value: ValueRef<'h>,
         call: usize,
         findings: &mut Findings<'_>,
-    ) {
+    ) -> usize {
         let (other, teller) = *self.by_revision.entry(revision).or_insert((value, call));
         if other != value {
             findings.add("disagreement", &[teller, call], || {
@@ -123,6 +124,7 @@ impl<'h> Known<'h> {
                 )
             });
         }
+        teller
     }
 
     /// The first revision in `from..to`, and who told of it.
@@ -170,9 +172,16 @@ impl Watch {
                 _ => {}
             }
         }
-        for (_, answer) in &answers {
+        for (ret, answer) in &answers {
             for (revision, value) in &answer.events {
-                known.tell(history, *revision, *value, answer.call, &mut findings);
+                let source = known.tell(history, *revision, *value, answer.call, &mut findings);
+                // Watches come in the order of their invocations, so a later source is a write.
+                if source > *ret {
+                    findings.add("future-read", &[answer.call, source], || {
+let (ended, began) = (history.origin(*ret), history.origin(source));
+format!("the watch that ended at event {ended} has revision {revision}, whose write began at event {began}")
+});
+                }
             }
         }
         known.revisions = known.by_revision.keys().copied().collect();

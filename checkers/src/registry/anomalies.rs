@@ -89,7 +89,7 @@ const FAMILIES: &[Listed] = &[
     listed("duplicate-elements", "something was there twice"),
     listed("lost-append", "an acknowledged write was lost"),
     listed("internal", "a transaction did not see its own writes"),
-    listed("future-read", "a transaction read what was written only later"),
+    listed("future-read", "a client read what was written only later"),
     listed("cyclic-versions", "values replaced each other in a circle"),
 ];
 

@@ -69,6 +69,7 @@ const OF_CHECKERS: &[[&str; 4]] = &[
     ["bank", "[4,6]", r#"{"0":6,"1":4}"#, r#"read null {"0":4,"1":6}"#],
     ["causal-reverse", "[1]", "[3]", "write 2 2; read null [1,2]"],
     ["monotonic", "[1]", "[0,1]", "add null 2; read null [1,2]"],
+    ["lock-safety", "4", "6", "use 4 4; acquire null 5"],
     ["durability", "1", "2", "read null 1"],
     [
         "kafka",
@@ -168,7 +169,7 @@ fn a_value_without_a_source_names_the_option() {
     for [name, right, _, operations] in OF_CHECKERS {
         let checker = registry::checker_by_name(name).unwrap();
         let judgement = checker.check(&serial(operations, None), &Budget::default());
-        if judgement.verdict == Verdict::Invalid && *name != "lock-safety" {
+        if judgement.verdict == Verdict::Invalid {
             let names_it =
                 judgement.evidence.iter().any(|evidence| evidence.sentence().contains("--initial"));
             assert!(names_it, "{name} without {right}: {}", judgement.reason);

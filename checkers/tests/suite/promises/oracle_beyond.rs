@@ -220,6 +220,10 @@ fn watches() {
         known.extend(watches.iter().flat_map(|op| revisions(op)));
         for watch in &watches {
             let told = revisions(watch);
+            let mut later = ops.iter().filter(|op| op.ok("write") && watch.ret < op.call);
+            if later.any(|write| told.contains(&write.output.as_int().unwrap())) {
+                found.insert("future-read");
+            }
             let earlier = watches.iter().filter(|op| op.process == watch.process && op.ret < watch.call);
             let last = earlier.flat_map(|op| revisions(op)).max();
             if told.iter().enumerate().any(|(index, revision)| told[..index].iter().max() == Some(revision)) {

@@ -1,0 +1,205 @@
+//! For each workload: a correct history with a changed answer, key, time order or initial state is never `valid`.
+
+use std::collections::BTreeMap;
+
+use checkers::initial::Initial;
+use checkers::{Budget, Checker, Process, Value, Verdict, answers};
+use workloads::{Op, Outcome};
+
+mod system;
+
+use system::{Step, history, record};
+
+/// No workload writes this.
+const FOREIGN: i64 = 987_654_321;
+/// How many operations of each function are mutated.
+const PER_FUNCTION: usize = 8;
+
+struct Case {
+    name: &'static str,
+    checkers: Vec<Box<dyn Checker>>,
+    steps: Vec<Step>,
+}
+
+impl Case {
+    fn new(name: &'static str, setup: &[Op]) -> Self {
+        let workload = (workloads::by_name(name).unwrap().build)();
+        Case { name, checkers: workload.checkers(), steps: record(workload.as_ref(), setup) }
+    }
+
+    fn all() -> impl Iterator<Item = Case> {
+        let all = workloads::all().iter().map(|entry| Case::new(entry.name, &[]));
+        all.inspect(|case| {
+            assert_eq!(case.objection(&case.steps, &Initial::default()), None, "{}", case.name)
+        })
+    }
+
+    /// Why the history is not valid.
+    fn objection(&self, steps: &[Step], initial: &Initial) -> Option<String> {
+        let history = history(steps);
+        let mut all =
+            self.checkers.iter().map(|checker| initial.check(checker.as_ref(), &history, &Budget::default()));
+        all.find(|judgement| judgement.verdict != Verdict::Valid).map(|judgement| judgement.reason)
+    }
+
+    /// Applies `mutate` to one successful operation at a time, given its place and answer; `None` skips it.
+    fn assert_detected(&self, mutate: impl Fn(&mut Vec<Step>, usize, &Value) -> Option<()>) {
+        let mut tried: BTreeMap<&str, usize> = BTreeMap::new();
+        for (at, step) in self.steps.iter().enumerate() {
+            let count = tried.entry(&step.op.f).or_default();
+            let (Outcome::Ok(answer), ..PER_FUNCTION) = (&step.outcome, *count) else { continue };
+            let mut steps = self.steps.clone();
+            if mutate(&mut steps, at, answer).is_some() {
+                *count += 1;
+                assert!(
+                    self.objection(&steps, &Initial::default()).is_some(),
+                    "{}: step {at}, {step:?}",
+                    self.name
+                );
+            }
+        }
+        assert!(tried.values().sum::<usize>() >= 4, "{}: too few mutations: {tried:?}", self.name);
+    }
+}
+
+/// The value with another last scalar; of a map, with another leader or token.
+fn changed(value: &Value) -> Value {
+    match value {
+        Value::List(items) => match items.split_last() {
+            Some((last, others)) => Value::list(others.iter().cloned().chain([changed(last)])),
+            None => Value::list([FOREIGN.into()]),
+        },
+        Value::Map(entries) => {
+            let entry = |(name, value): &(Value, Value)| {
+                (
+                    name.clone(),
+                    if *name == "leader" || *name == "token" { FOREIGN.into() } else { value.clone() },
+                )
+            };
+            Value::Map(entries.iter().map(entry).collect())
+        }
+        _ => FOREIGN.into(),
+    }
+}
+
+/// The value with an unused key in the place of each of its keys; `None` if it has none.
+fn with_other_key(value: &Value) -> Option<Value> {
+    match value.as_list()? {
+        [Value::Str(_), value] => Some(Value::pair("other", value.clone())),
+        [f @ Value::Str(_), _, value] => Some(Value::list([f.clone(), "other".into(), value.clone()])),
+        steps => steps.iter().map(with_other_key).collect::<Option<_>>().map(Value::List),
+    }
+}
+
+fn numbers(value: &Value) -> Vec<i64> {
+    match value {
+        Value::List(items) => items.iter().flat_map(numbers).collect(),
+        other => other.as_int().into_iter().collect(),
+    }
+}
+
+/// Whether the answer shows the effect of an earlier operation, in a way that the workload's promise covers.
+fn shows_the_past(workload: &str, op: &Op, answer: &Value) -> bool {
+    match op.f.as_str() {
+        "read" if workload == "convergence" => false,
+        "read" | "final-read" | "dequeue" | "watch" | "cas" => !numbers(answer).is_empty(),
+        "txn" => numbers(answer).iter().any(|element| !numbers(&op.value).contains(element)),
+        "acquire" => answer.as_pair().map_or(answer, |(_, grant)| grant)["token"].as_int() > Some(1),
+        "leader" => answer["term"].as_int() > Some(1),
+        _ => false,
+    }
+}
+
+#[test]
+fn a_correct_answer_fits_its_request() {
+    for case in Case::all() {
+        for Step { op, outcome, .. } in &case.steps {
+            if let Outcome::Ok(answer) = outcome {
+                assert_eq!(answers::compare(&case.checkers, &op.f, &op.value, answer), Ok(()));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_changed_answer_is_never_valid() {
+    for case in Case::all() {
+        case.assert_detected(|steps, at, answer| {
+            // Replicas may differ before the final reads, and a release or renewal returns no data.
+            let is_free = matches!(
+                (case.name, steps[at].op.f.as_str()),
+                ("convergence", "read") | (_, "release" | "renew")
+            );
+            (!is_free).then(|| steps[at].outcome = Outcome::Ok(changed(answer)))
+        });
+    }
+}
+
+#[test]
+fn a_changed_key_is_never_valid() {
+    let without_keys = ["election", "lock", "queue", "set", "watch"];
+    for case in Case::all().filter(|case| !without_keys.contains(&case.name)) {
+        case.assert_detected(|steps, at, answer| {
+            with_other_key(answer).map(|other| steps[at].outcome = Outcome::Ok(other))
+        });
+        // In the request as well, so that only the checker's verdict can show it.
+        case.assert_detected(|steps, at, answer| {
+            let step = &mut steps[at];
+            (step.op.value, step.outcome) =
+                (with_other_key(&step.op.value)?, Outcome::Ok(with_other_key(answer)?));
+            shows_the_past(case.name, &step.op, answer).then_some(())
+        });
+    }
+}
+
+#[test]
+fn an_operation_moved_before_its_cause_is_never_valid() {
+    for mut case in Case::all() {
+        if case.name == "election" {
+            // In a run, a node that lost its data may report an earlier term.
+            case.checkers = workloads::Workload::checkers_of_others(&workloads::election::Election);
+        }
+        case.assert_detected(|steps, at, answer| {
+            let step = steps.remove(at);
+            let moved = Step { time: 0, process: Process::client(9_999)?, ..step };
+            shows_the_past(case.name, &moved.op, answer).then(|| steps.insert(0, moved))
+        });
+    }
+}
+
+#[test]
+fn a_changed_initial_state_is_never_valid() {
+    let keyed = |f: &str, prefix: &str, value: fn(Value) -> Value| -> Vec<Op> {
+        (0..50).map(|key| Op::new(f, value(format!("{prefix}{key}").into()))).collect()
+    };
+    for empty in Case::all() {
+        let (setup, is_list) = match empty.name {
+            "register" => (keyed("write", "r", |key| Value::pair(key, -7)), false),
+            "counter" => (keyed("increment", "c", |key| Value::pair(key, -7)), false),
+            "set" => (vec![Op::new("add", -7)], true),
+            "queue" => (vec![Op::new("enqueue", -7)], true),
+            "append" => (
+                keyed("txn", "a", |key| Value::list([Value::list(["append".into(), key, (-7).into()])])),
+                true,
+            ),
+            "lock" | "locks" => {
+                assert_eq!(empty.objection(&empty.steps, &Initial::of(0)), None);
+                assert!(empty.objection(&empty.steps, &Initial::of(FOREIGN)).is_some());
+                continue;
+            }
+            name => {
+                assert!(
+                    empty.checkers.iter().all(|checker| checker.state().is_none()),
+                    "{name} needs a case"
+                );
+                continue;
+            }
+        };
+        let state = |value: i64| if is_list { Initial::of(vec![value.into()]) } else { Initial::of(value) };
+        let filled = Case::new(empty.name, &setup);
+        assert_eq!(filled.objection(&filled.steps, &state(-7)), None, "{}", filled.name);
+        for (case, wrong) in [(&empty, state(-7)), (&filled, state(-8)), (&filled, Initial::default())] {
+            assert!(case.objection(&case.steps, &wrong).is_some(), "{} from {wrong:?}", case.name);
+        }
+    }
+}
