@@ -31,6 +31,7 @@ function coverageSection(data) {
   ]);
   return section("coverage", "Coverage",
     el("p", {class: "lead"}, word(coverage.verdict), ". ", coverage.reason),
+    data.pacing.map(text => el("p", {class: "small"}, "Timing of faults: " + text + ".")),
     rows.length ? el("div", {class: "panel"}, table([
       {head: "Fault"}, {head: "Requested"}, {head: "Installed", number: true}, {head: "Skipped", number: true},
       {head: "In doubt", number: true}, {head: "Healed", number: true},

@@ -3,6 +3,7 @@
 //! A system that refuses everything has a consistent history. A correct system also serves nothing while its majority
 //! is down or an election goes on, so a fault counts as a test if changes succeeded under it or on both sides of it.
 
+mod measure;
 mod successes;
 mod windows;
 
@@ -15,6 +16,7 @@ use serde_json::Value as Json;
 use crate::coverage::{Coverage, CoverageVerdict, Demands, capitalized, installed};
 use crate::nemesis::NemesisLog;
 use crate::run_results::RunResults;
+pub use measure::Measure;
 use successes::{Load, Success};
 use windows::Window;
 

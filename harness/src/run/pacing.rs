@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use checkers::{Event, EventType};
+use results::service::Measure;
 use serde_json::json;
 use workloads::{Context, Generator, Next, Thread};
 
@@ -17,8 +18,6 @@ use crate::recorder::Recorder;
 const ACTUAL_SCHEDULE: &str = "schedule-actual.json";
 /// After the time limit, how often an idle load asks whether it may end, ns.
 const ASK_EVERY: u64 = 20_000_000;
-/// A workload that has issued this many reads in a row is taken to have no changes.
-const READS_ONLY: u32 = 30;
 /// Shorter waits and extensions are not worth a line, s.
 const NOTICEABLE: f64 = 0.5;
 
@@ -44,13 +43,21 @@ pub(super) struct UnderFaults<G> {
     last_asked: u64,
     is_over: bool,
     invoked_at: BTreeMap<Thread, u64>,
-    reads_in_a_row: u32,
+    measure: Measure,
 }
 
 impl<G: Generator> UnderFaults<G> {
     pub(super) fn new(load: G, status: Arc<LoadStatus>, end: u64) -> Self {
         let invoked_at = BTreeMap::new();
-        UnderFaults { load, status, end, last_asked: 0, is_over: false, invoked_at, reads_in_a_row: 0 }
+        UnderFaults {
+            load,
+            status,
+            end,
+            last_asked: 0,
+            is_over: false,
+            invoked_at,
+            measure: Measure::default(),
+        }
     }
 
     /// How long the load went on after its time limit.
@@ -77,14 +84,12 @@ impl<G: Generator> Generator for UnderFaults<G> {
 
     fn update(&mut self, thread: Thread, event: &Event) {
         self.load.update(thread, event);
-        let is_read = event.f.as_str() == "read";
         match event.event_type {
             EventType::Invoke => {
                 self.invoked_at.insert(thread, event.time);
-                self.reads_in_a_row = if is_read { self.reads_in_a_row.saturating_add(1) } else { 0 };
+                self.measure = self.measure.after(event.f.as_str());
             }
-            // A replica may answer reads while the system accepts no change.
-            EventType::Ok if !is_read || self.reads_in_a_row >= READS_ONLY => {
+            EventType::Ok if self.measure.is_progress(event.f.as_str(), || &event.value) => {
                 self.status.note_success(self.invoked_at.get(&thread).copied().unwrap_or_default());
             }
             _ => {}

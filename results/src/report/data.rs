@@ -127,6 +127,9 @@ fn value(input: &ReportInput<'_>) -> Value {
             })
         })
         .collect();
+    let pacing =
+        log.marks.iter().find(|mark| mark.f == "pacing").and_then(|mark| mark.value.get("notes")?.as_list());
+    data["pacing"] = trimmed(&json!(pacing.unwrap_or_default()), SMALL);
     data["logs"] = input.logs.iter().map(|log| log.json(clock)).collect();
     data["files"] = input.files.iter().map(|file| json!(file)).collect();
     data

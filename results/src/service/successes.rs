@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use checkers::{Fate, History, Operation};
 
+use super::Measure;
 use crate::nemesis::{NemesisLog, plain};
 use crate::text::shorten;
 
@@ -21,37 +22,8 @@ pub(super) struct Success {
     pub(super) is_progress: bool,
 }
 
-/// Which operations show that the system works.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Measure {
-    Changes,
-    /// A `write` goes to the guarded resource, and a `release` can succeed without a server.
-    Grants,
-    /// A node answers even when it is alone, so the answer must name a leader.
-    Leaders,
-}
-
-impl Measure {
-    fn of(history: &History) -> Self {
-        match (history.f_number("acquire"), history.f_number("leader")) {
-            (Some(_), _) => Measure::Grants,
-            (None, Some(_)) => Measure::Leaders,
-            (None, None) => Measure::Changes,
-        }
-    }
-
-    fn applies_to(self, operation: &Operation<'_>) -> bool {
-        match (self, operation.invocation.f.as_str()) {
-            (Measure::Grants, f) => matches!(f, "acquire" | "renew"),
-            (Measure::Leaders, _) => true,
-            (Measure::Changes, "read" | "final-read" | "watch") => false,
-            (Measure::Changes, "txn") => {
-                let steps = operation.invocation.value.as_list().into_iter().flatten();
-                steps.filter_map(|step| step.as_triple()?.0.as_str()).any(|f| f != "r")
-            }
-            (Measure::Changes, _) => true,
-        }
-    }
+fn is_attempt(measure: Measure, operation: &Operation<'_>) -> bool {
+    measure.is_attempt(operation.invocation.f.as_str(), || operation.invocation.value.to_value())
 }
 
 /// The load phase of a run.
@@ -73,21 +45,15 @@ impl Load {
         let measure = Measure::of(history);
         let (mut successes, mut attempts, mut end) = (Vec::new(), 0, begin.time);
         for operation in history.operations().filter(|operation| positions.contains(&operation.call)) {
-            let counts = measure.applies_to(&operation);
             let last = operation.completion_event().unwrap_or(operation.invocation);
             end = end.max(last.time);
             // Refusing a lock that is held is correct service, and the usual answer among many clients.
             let is_contended = measure == Measure::Grants && operation.fate() == Fate::Fail;
-            attempts += usize::from(counts && !is_contended);
+            attempts += usize::from(!is_contended && is_attempt(measure, &operation));
             if operation.fate() != Fate::Ok {
                 continue;
             }
-            let is_empty = match last.f.as_str() {
-                "dequeue" => last.value.is_nil(),
-                "leader" => last.value.get("leader").unwrap_or(last.value).is_nil(),
-                _ => false,
-            };
-            let is_progress = counts && !is_empty;
+            let is_progress = measure.is_progress(last.f.as_str(), || last.value.to_value());
             let is_change = is_progress && measure != Measure::Leaders;
             let (invoked, completed) = (operation.invocation.time, last.time);
             successes.push(Success { invoked, completed, is_change, is_progress });
@@ -127,7 +93,7 @@ impl Load {
     pub(super) fn most_frequent_error(&self, history: &History) -> Option<String> {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         let attempts = history.operations().filter(|operation| {
-            self.positions.contains(&operation.call) && self.measure.applies_to(operation)
+            self.positions.contains(&operation.call) && is_attempt(self.measure, operation)
         });
         for error in attempts.filter_map(|operation| operation.completion_event()?.error()) {
             let error = shorten(&plain(error), MAX_ERROR_CHARS);
