@@ -3,8 +3,10 @@
 
 mod checking;
 mod explanation;
+mod hints;
 mod unfinished;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use checkers::evidence::Finding;
@@ -53,8 +55,30 @@ pub struct Judged {
     pub counterexample: Option<History>,
 }
 
+/// How a case is judged, beyond what [`Case`] says.
+#[derive(Default)]
+pub(crate) struct Options {
+    /// The case's own history. Without it, the checkers' threads get a copy.
+    pub(crate) shared: Option<Arc<History>>,
+    pub(crate) detail: Detail,
+}
+
+/// How much of a violation's explanation is shown, and so worth computing.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Detail {
+    /// Also the smallest counterexample and the values that a read could have returned.
+    #[default]
+    Full,
+    /// What the terminal shows.
+    Summary,
+}
+
 /// Judges.
 pub fn judge(case: Case<'_>) -> Judged {
+    judge_with(&Options::default(), case)
+}
+
+pub(crate) fn judge_with(options: &Options, case: Case<'_>) -> Judged {
     let log = NemesisLog::of(case.history);
     let is_over = log.phases.iter().any(|phase| phase.name == "done");
     let history = case.history;
@@ -63,8 +87,8 @@ pub fn judge(case: Case<'_>) -> Judged {
         Some(reason) if case.is_run => Trouble::Failed(reason),
         _ => case.trouble,
     };
-    let case = Case { history: before_loss.as_ref().unwrap_or(history), trouble, ..case };
-    let (mut answers, counterexample) = checking::run_checkers(&case, is_over);
+    let mut case = Case { history: before_loss.as_ref().unwrap_or(history), trouble, ..case };
+    let (mut answers, counterexample) = checking::run_checkers(&mut case, options, is_over);
     if let Some(judgement) = judge_replicas(history, &log).filter(|_| before_loss.is_none()) {
         answers.0.push(entry(REPLICAS, judgement));
     }

@@ -12,6 +12,7 @@
 //! | [`run`] | the phases of a run: load, recovery, final reads |
 //! | [`recorder`] | `history.jsonl`, as it happens |
 //! | [`judge`] | from a history to a verdict |
+//! | [`memory`] | limits of memory, and the verdict when it runs out |
 //! | [`nemesis`] | faults, schedules, and what carries them out |
 //! | [`world`] | where a run takes place: nodes and links of whatever kind |
 //! | [`nodes`] | server processes |
@@ -35,6 +36,7 @@ pub mod disk;
 pub mod doctor;
 pub mod exit;
 pub mod judge;
+pub mod memory;
 pub mod nemesis;
 pub mod net;
 pub mod nodes;

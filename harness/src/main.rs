@@ -9,6 +9,9 @@ use harness::commands::{
 };
 use harness::exit::Exit;
 
+#[global_allocator]
+static ALLOCATOR: harness::memory::Allocator = harness::memory::Allocator;
+
 fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,

@@ -1,30 +1,104 @@
-//! Runs the checkers of a case within its time limit.
+//! Runs the checkers of a case within its limits of time and memory.
+//!
+//! Checkers are asked to stop at the time limit, but a pass over a large history or freeing a search's
+//! cache can take seconds more. So each runs on a thread that the judge can stop waiting for.
 
-use std::time::Instant;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::{Duration, Instant};
 
-use checkers::{Budget, History, Judgement, Verdict, check_guarded};
+use checkers::{Budget, Checker, History, Judgement, Verdict, check_guarded};
 use results::run_results::{CheckerResult, CheckerResults};
 
-use super::Case;
 use super::explanation::{explain, is_about_order, with_symptoms};
+use super::hints::add_hint;
+use super::{Case, Detail, Options};
+use crate::memory;
+
+/// After the limit, checkers have a twentieth of it, and at least this long, to report what they established.
+const MIN_GRACE: Duration = Duration::from_millis(50);
+/// As much as a main thread has.
+const STACK_BYTES: usize = 8 << 20;
+/// A search counts its tables only, and a table that grows exists twice for a moment.
+const MEMORY_SHARE: u64 = 3;
+
+/// A checker's result so far, with its counterexample.
+type Progress = (CheckerResult, Option<History>);
 
 /// The result of each checker, and the first counterexample. `is_over`: the run reached its end.
-pub(super) fn run_checkers(case: &Case<'_>, is_over: bool) -> (CheckerResults, Option<History>) {
-    let began = Instant::now();
-    let limit = case.limit;
-    let stop = move || {
-        (began.elapsed() >= limit)
-            .then(|| format!("the checkers' time limit of {} s is over", limit.as_secs()))
-    };
-    let threads = std::thread::available_parallelism().map_or(1, usize::from);
-    let budget = Budget { threads, stop: Some(&stop), ..Budget::default() };
+pub(super) fn run_checkers(
+    case: &mut Case<'_>,
+    options: &Options,
+    is_over: bool,
+) -> (CheckerResults, Option<History>) {
+    if case.checkers.is_empty() {
+        return Default::default();
+    }
+    let shared = options.shared.clone().filter(|shared| std::ptr::eq(&**shared, case.history));
+    let history = shared.unwrap_or_else(|| Arc::new(case.history.clone()));
+    let (limit, is_unfinished) = (case.limit, case.is_run && !is_over);
+    let work =
+        Arc::new(Work { history, began: Instant::now(), limit, is_unfinished, detail: options.detail });
+    let mut started = Vec::new();
+    for checker in case.checkers.drain(..) {
+        let (name, began) = (checker.name().to_owned(), Instant::now());
+        let updates = work.start(checker.into());
+        started.push((name, began, work.latest(&updates, limit), updates));
+    }
+    let with_grace = limit.saturating_add((limit / 20).max(MIN_GRACE));
+    let (mut answers, mut counterexample) = (CheckerResults::default(), None);
+    for (name, began, in_time, updates) in started {
+        let late =
+            || (CheckerResult::new(Judgement::unknown("none", work.time_is_over()), began.elapsed()), None);
+        let (result, part) = work.latest(&updates, with_grace).or(in_time).unwrap_or_else(late);
+        answers.0.push((name, result));
+        counterexample = counterexample.or(part);
+    }
+    (answers, counterexample)
+}
 
-    let mut answers = CheckerResults::default();
-    let mut counterexample = None;
-    for checker in &case.checkers {
+/// What the checkers' threads share.
+struct Work {
+    history: Arc<History>,
+    began: Instant,
+    limit: Duration,
+    is_unfinished: bool,
+    detail: Detail,
+}
+
+impl Work {
+    fn start(self: &Arc<Self>, checker: Arc<dyn Checker>) -> Receiver<Progress> {
+        let (work, (sender, updates)) = (self.clone(), channel());
+        let examine = move || work.examine(&*checker, &sender);
+        let thread = std::thread::Builder::new().name("checker".to_owned()).stack_size(STACK_BYTES);
+        if thread.spawn(examine.clone()).is_err() {
+            examine();
+        }
+        updates
+    }
+
+    /// The last update before the checker ends or `limit` has passed.
+    fn latest(&self, updates: &Receiver<Progress>, limit: Duration) -> Option<Progress> {
+        std::iter::from_fn(|| updates.recv_timeout(limit.saturating_sub(self.began.elapsed())).ok()).last()
+    }
+
+    fn time_is_over(&self) -> String {
+        format!("the checkers' time limit of {} s is over", self.limit.as_secs_f64())
+    }
+
+    /// Sends the verdict first and again with each explanation, so that the limit only cuts off explanations.
+    fn examine(&self, checker: &dyn Checker, updates: &Sender<Progress>) {
+        let history = &*self.history;
+        let stop = || (self.began.elapsed() >= self.limit).then(|| self.time_is_over());
+        let threads = std::thread::available_parallelism().map_or(1, usize::from);
+        let mut budget = Budget { threads, stop: Some(&stop), ..Budget::default() };
+        if let Some(bytes) = memory::available().and_then(|bytes| usize::try_from(bytes / MEMORY_SHARE).ok())
+        {
+            budget.max_bytes = budget.max_bytes.min(bytes);
+        }
         let began = Instant::now();
-        let mut judgement = check_guarded(checker.as_ref(), case.history, &budget);
-        if case.is_run && checker.needs_the_end() && judgement.verdict == Verdict::Invalid && !is_over {
+        let mut judgement = check_guarded(checker, history, &budget);
+        if self.is_unfinished && checker.needs_the_end() && judgement.verdict == Verdict::Invalid {
             let reason = format!(
                 "the run did not come to its end, until when it may come right: {}",
                 judgement.reason
@@ -32,17 +106,66 @@ pub(super) fn run_checkers(case: &Case<'_>, is_over: bool) -> (CheckerResults, O
             judgement = Judgement::unknown("none", reason);
         }
         let took = began.elapsed();
-        let is_about_order = judgement.verdict == Verdict::Invalid && is_about_order(&judgement);
-        if is_about_order {
-            judgement = with_symptoms(judgement, checker.as_ref(), case.history, &stop);
+        // Sending fails only when the judge has stopped waiting.
+        let send =
+            |judgement: &Judgement| _ = updates.send((CheckerResult::new(judgement.clone(), took), None));
+        send(&judgement);
+        if judgement.verdict != Verdict::Invalid {
+            return;
         }
-        let mut result = CheckerResult::new(judgement, took);
-        if is_about_order {
-            let (part, history) = explain(&result, checker.as_ref(), case.history, &stop).unzip();
-            result.smallest = part;
-            counterexample = counterexample.or(history);
+        if !self.is_unfinished {
+            memory::keep_violation(&format!("{}: {}", checker.name(), judgement.reason));
         }
-        answers.0.push((checker.name().to_owned(), result));
+        let is_about_order = is_about_order(&judgement);
+        if is_about_order {
+            judgement = with_symptoms(judgement, checker, history, self.detail, &budget);
+        }
+        add_hint(&mut judgement, checker, history);
+        send(&judgement);
+        if is_about_order && self.detail == Detail::Full {
+            let result = CheckerResult::new(judgement, took);
+            let (smallest, part) = explain(&result, checker, history, &budget).unzip();
+            _ = updates.send((CheckerResult { smallest, ..result }, part));
+        }
     }
-    (answers, counterexample)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use results::compose::Trouble;
+    use results::coverage::Demands;
+
+    use super::*;
+
+    /// Ignores its budget until the test ends.
+    struct Stuck(Mutex<Receiver<()>>);
+
+    impl Checker for Stuck {
+        fn name(&self) -> &str {
+            "stuck"
+        }
+
+        fn check(&self, _: &History, _: &Budget<'_>) -> Judgement {
+            _ = self.0.lock().unwrap().recv_timeout(Duration::from_secs(60));
+            Judgement::valid("none")
+        }
+    }
+
+    #[test]
+    fn a_checker_that_ignores_the_time_limit_is_unknown() {
+        let (_release, released) = channel();
+        let judged = crate::judge::judge(Case {
+            history: &History::default(),
+            checkers: vec![Box::new(Stuck(Mutex::new(released)))],
+            demands: Demands::of_file(),
+            is_run: false,
+            trouble: Trouble::None,
+            limit: Duration::from_millis(10),
+            plan: serde_json::Value::Null,
+            seed: None,
+        });
+        assert_eq!(judged.results.reason, "stuck: the checkers' time limit of 0.01 s is over.");
+    }
 }

@@ -8,6 +8,8 @@ use checkers::{Budget, Checker, Evidence, History, Judgement, Value};
 use results::headline::{NOT_LINEARIZABLE, SYMPTOMS};
 use results::run_results::{CheckerResult, SmallestPart};
 
+use super::Detail;
+
 /// Longest time to look for a smaller violation in one that was found.
 const SMALLEST_LIMIT: Duration = Duration::from_secs(10);
 /// How many steps a checker may take for each part that it is asked about.
@@ -18,7 +20,8 @@ pub(super) fn with_symptoms(
     judgement: Judgement,
     checker: &dyn Checker,
     history: &History,
-    stop: &(dyn Fn() -> Option<String> + Sync),
+    detail: Detail,
+    budget: &Budget<'_>,
 ) -> Judgement {
     // Other objects have operations of the same names.
     let model = judgement.details.get("model").and_then(Value::as_str).unwrap_or_default();
@@ -31,8 +34,8 @@ pub(super) fn with_symptoms(
         _ => false,
     });
     let mut symptoms = register_symptoms(history, keyed);
-    if let Some(first) = symptoms.first_mut() {
-        expect(first, checker, history, stop);
+    if let Some(first) = symptoms.first_mut().filter(|_| detail == Detail::Full) {
+        expect(first, checker, history, budget);
     }
     let mut names: Vec<&str> = symptoms.iter().map(|symptom| symptom.name).collect();
     // What is wrong elsewhere has no name, and must not hide behind those that have one.
@@ -49,14 +52,9 @@ pub(super) fn with_symptoms(
 }
 
 /// Adds to the example of a symptom what the read could have found instead.
-fn expect(
-    symptom: &mut Symptom,
-    checker: &dyn Checker,
-    history: &History,
-    stop: &(dyn Fn() -> Option<String> + Sync),
-) {
+fn expect(symptom: &mut Symptom, checker: &dyn Checker, history: &History, budget: &Budget<'_>) {
     let Some(read) = symptom.read else { return };
-    let budget = Budget { max_steps: SMALLEST_STEPS, stop: Some(stop), ..Budget::default() };
+    let budget = Budget { max_steps: SMALLEST_STEPS, ..*budget };
     let key = symptom.example.key.clone();
     let possible = possible_answers(history, checker, read, key.as_ref(), &symptom.candidates, &budget);
     let words: Vec<String> = possible.iter().map(Value::to_string).collect();
@@ -72,12 +70,16 @@ pub(super) fn explain(
     result: &CheckerResult,
     checker: &dyn Checker,
     history: &History,
-    stop: &(dyn Fn() -> Option<String> + Sync),
+    budget: &Budget<'_>,
 ) -> Option<(SmallestPart, History)> {
     let began = Instant::now();
-    let stop =
-        || stop().or_else(|| (began.elapsed() >= SMALLEST_LIMIT).then(|| "it took too long".to_owned()));
-    let budget = Budget { max_steps: SMALLEST_STEPS, stop: Some(&stop), ..Budget::default() };
+    let stop = || {
+        budget
+            .stop
+            .and_then(|stop| stop())
+            .or_else(|| (began.elapsed() >= SMALLEST_LIMIT).then(|| "it took too long".to_owned()))
+    };
+    let budget = Budget { max_steps: SMALLEST_STEPS, stop: Some(&stop), ..*budget };
     let evidence = result.evidence.first()?;
     let found = smallest(history, checker, evidence, &budget)?;
     let keyed = match evidence {

@@ -23,6 +23,7 @@
 mod arguments;
 mod campaign;
 mod check;
+mod check_limits;
 mod deaths;
 mod documentation;
 mod endpoints;

@@ -1,0 +1,105 @@
+//! The two harmless causes of a value that was never written: a client that reads numbers as text, and
+//! data from before the history.
+
+use std::collections::BTreeSet;
+
+use checkers::evidence::QuotedOperation;
+use checkers::linearizability::never_written;
+use checkers::tape::View;
+use checkers::{Checker, Evidence, History, Judgement, Value, ValueRef};
+
+/// The names that checkers have for such a value.
+const UNWRITTEN: [&str; 6] =
+    ["unwritten-value", "made-up", "garbage-read", "never-added", "never-written", "unexpected"];
+const INITIAL: &str = "if it was there at the start, say so with --initial";
+
+/// Adds the likely cause to the first piece of evidence, if that is about a value that was never written.
+pub(super) fn add_hint(judgement: &mut Judgement, checker: &dyn Checker, history: &History) {
+    let Some(evidence) = judgement.evidence.first_mut() else { return };
+    let before = evidence.sentence().to_owned();
+    if hint(evidence, checker, history).is_some() {
+        judgement.reason = judgement.reason.replacen(&before, evidence.sentence(), 1);
+    }
+}
+
+fn hint(evidence: &mut Evidence, checker: &dyn Checker, history: &History) -> Option<()> {
+    let (sentence, key, call) = match evidence {
+        Evidence::Linearizability(found) => {
+            let value = never_written(history, checker, found.blocked, found.key.as_ref())?;
+            let QuotedOperation { process, f, .. } = QuotedOperation::at(history, found.blocked, false);
+            let of = found.key.as_ref().map(|key| format!("key {key}: ")).unwrap_or_default();
+            let event = history.origin(found.blocked);
+            found.sentence =
+                format!("{of}process {process}'s {f} (event {event}) found {value}, which was never written");
+            (&mut found.sentence, found.key.as_ref(), found.blocked)
+        }
+        Evidence::Finding(found) => {
+            let call = found.operations.last()?.call;
+            if !UNWRITTEN.contains(&found.problem.as_str())
+                && !found.sentence.ends_with("nothing had written")
+            {
+                let is_alone = found.operations.len() == 1;
+                is_alone.then(|| never_written(history, checker, call, found.key.as_ref()))??;
+            }
+            (&mut found.sentence, found.key.as_ref(), call)
+        }
+        Evidence::SetElement(found) if UNWRITTEN.contains(&found.problem.as_str()) => {
+            (&mut found.sentence, None, found.operations.last()?.call)
+        }
+        _ => return None,
+    };
+    let initial =
+        || (checker.state().is_some() && !sentence.contains("--initial")).then(|| INITIAL.to_owned());
+    let hint = other_type(history, call, key).or_else(initial)?;
+    *sentence = format!("{}; {hint}", sentence.trim_end_matches(INITIAL).trim_end_matches(['.', ';', ' ']));
+    Some(())
+}
+
+/// Names a value in the answer to `call` that requests only contain with the other type.
+fn other_type(history: &History, call: usize, key: Option<&Value>) -> Option<String> {
+    let mut read = BTreeSet::new();
+    each_scalar(history.event(history.partner(call)?).value, &mut |value| _ = read.insert(value));
+    let twins: BTreeSet<Value> = read.iter().filter_map(twin).collect();
+    twins.first()?;
+    let mut written = BTreeSet::new();
+    for operation in history.operations() {
+        let (f, mut value) = (operation.invocation.f.as_str(), operation.invocation.value);
+        match (key, value.as_pair()) {
+            (Some(key), Some((of, inner))) if of == *key => value = inner,
+            (Some(_), Some((of, _))) if of.as_list().is_none() => continue,
+            _ => {}
+        }
+        // A client may expect what it has read, in the same type.
+        let value = value.as_pair().filter(|_| f == "cas").map_or(value, |(_, to)| to);
+        each_scalar(value, &mut |value| {
+            read.remove(&value);
+            if twins.contains(&value) {
+                written.insert(value);
+            }
+        });
+    }
+    let mut twins = read.iter().filter(|value| Some(*value) != key).filter_map(twin);
+    Some(match twins.find(|twin| written.contains(twin))? {
+        text @ Value::Str(_) => {
+            format!("{text} was written as text and read as a number; make the client keep the type")
+        }
+        number => format!("{number} was written as a number and read as text; make the client keep the type"),
+    })
+}
+
+/// The text of a number, or the number in a text.
+fn twin(value: &Value) -> Option<Value> {
+    let is_number = |value: &Value| matches!(value, Value::Int(_) | Value::Float(_));
+    match value {
+        Value::Str(text) => serde_json::from_str(text).ok().filter(is_number),
+        _ => is_number(value).then(|| Value::from(value.to_string())),
+    }
+}
+
+fn each_scalar(value: ValueRef<'_>, visit: &mut dyn FnMut(Value)) {
+    match value.view() {
+        View::List(items) => items.for_each(|item| each_scalar(item, visit)),
+        View::Map(entries) => entries.for_each(|(_, item)| each_scalar(item, visit)),
+        _ => visit(value.to_value()),
+    }
+}
