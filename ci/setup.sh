@@ -15,6 +15,7 @@ want cc gcc libc6-dev
 want chromium chromium fonts-dejavu-core
 # Systems that clocks, disks and clients are tried on.
 want redis-server redis-server
+/usr/bin/python3 -c 'import redis' 2>/dev/null || missing+=(python3-redis)
 want etcd etcd-server
 [ -e /usr/lib/postgresql/15/bin/postgres ] || missing+=(postgresql-15)
 want java default-jre-headless

@@ -113,6 +113,10 @@ impl Summary<'_> {
         if checkers.len() > LISTED {
             add("", format!("… and {} more", checkers.len() - LISTED), RowKind::Prose(1));
         }
+        let mut notes = checkers.iter().filter_map(|(_, result)| result.details.get("note")?.as_str());
+        if let Some(note) = notes.find(|note| !results.reason.contains(note)) {
+            add("note", note.to_owned(), RowKind::Prose(2));
+        }
         let coverage = &results.coverage;
         let thin = coverage.verdict == CoverageVerdict::Thin;
         add(

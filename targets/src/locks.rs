@@ -175,7 +175,7 @@ impl LockClient {
 }
 
 /// How long a lease is for a client by its own clock, of which the operation may say that it is slow.
-fn as_told(lease: Duration, op: &Op) -> Duration {
+pub(crate) fn as_told(lease: Duration, op: &Op) -> Duration {
     match op.value["clock_slow_percent"].as_int() {
         Some(percent @ 1..=99) => lease.mul_f64(100.0 / (100 - percent) as f64),
         _ => lease,

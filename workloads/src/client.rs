@@ -3,6 +3,12 @@
 use async_trait::async_trait;
 use checkers::{Name, Value};
 
+/// The operation by which a generator crashes a client. The runner drops the client instead of passing
+/// the operation on, and records `info`.
+pub const CRASH: &str = "crash";
+/// How the error of an [`Outcome::mistake`] begins.
+pub const MISTAKE: &str = "client mistake: ";
+
 /// An operation to invoke: what a generator emits and a client receives.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Op {
@@ -31,6 +37,13 @@ pub enum Outcome {
     Fail(Value),
     /// It may have happened, or may yet: why.
     Info(Value),
+}
+
+impl Outcome {
+    /// The client reported success with an answer that does not match the request, so what happened is unknown.
+    pub fn mistake(problem: impl std::fmt::Display) -> Self {
+        Outcome::Info(format!("{MISTAKE}{problem}").into())
+    }
 }
 
 /// One client process' connection to the system under test.

@@ -11,10 +11,15 @@
 //! | `renew` | nil | `{"lease_ms": n}`: held for so long from the beginning of this |
 //! | `write` | `{"token": n, "value": n}`, to the resource | its argument; `fail` if the token is too old |
 //! | `release` | nil | nil |
+//! | `crash` | nil | `info`: the runner kills the client |
+//!
+//! A holder without a token only waits where it would write.
 //!
 //! `{"clock_slow_percent": n}` in an acquire or renew says that the client's clock is slow, so that it takes a lease for
 //! longer than it is. `"fenced": false` in a write tells the resource not to look at the token. An acquire that waited in
 //! vain is a `fail`, and its error begins with `held` if that is why.
+
+pub(crate) mod ending;
 
 use std::time::Duration;
 
@@ -24,11 +29,10 @@ use checkers::{Checker, Event, EventType, Name, Value};
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
-use crate::client::Op;
-use crate::generator::{
-    Context, Generator, GeneratorExt, Next, Thread, each_thread, earlier, nanoseconds, ops, repeat,
-};
+use crate::client::{CRASH, Op};
+use crate::generator::{Context, Generator, Next, Thread, earlier, nanoseconds};
 use crate::workload::{Setting, Workload, WorkloadOptions};
+use ending::Holders;
 
 /// For how long a holder stands still, in thousandths of its lease.
 const STALL_PER_MILLE: std::ops::RangeInclusive<u64> = 1_500..=3_000;
@@ -36,6 +40,16 @@ const NS_PER_MS: u64 = 1_000_000;
 /// How long a client stays away on average after it had the lock, for each client that there is. Whoever
 /// lets go is quicker to ask than those who wait, and some would never have their turn.
 const REST_PER_CLIENT: Duration = Duration::from_millis(50);
+
+/// A time in a grant, such as its `lease_ms`: zero if it is negative, `None` if it is not a number.
+pub fn duration_ms(ms: &Value) -> Option<Duration> {
+    match ms {
+        Value::Int(ms) => Some(u64::try_from(*ms).unwrap_or(0).saturating_mul(NS_PER_MS)),
+        Value::Float(ms) => Some((ms.0 * NS_PER_MS as f64) as u64),
+        _ => None,
+    }
+    .map(Duration::from_nanos)
+}
 
 /// Proportions of the workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,12 +91,13 @@ impl Default for LockOptions {
 #[derive(Debug, Default)]
 pub struct Lock {
     options: LockOptions,
+    holders: Holders,
 }
 
 impl Lock {
     /// With these options.
     pub fn new(options: LockOptions) -> Self {
-        Lock { options }
+        Lock { options, holders: Holders::default() }
     }
 }
 
@@ -143,17 +158,13 @@ impl Workload for Lock {
             names: ["acquire", "renew", "write", "release"].map(Name::from),
             contenders: Vec::new(),
             written: 0,
+            holders: self.holders.reset(),
         })
     }
 
     /// A client of each node has the lock once more.
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
-        const TRIES: u64 = 50;
-        let turns = each_thread(|_| {
-            let asks = repeat(Op::new("acquire", Value::Nil)).limit(TRIES).until_ok();
-            asks.then(ops([Op::new("release", Value::Nil)]))
-        });
-        Some(turns.on_threads(options.one_thread_per_node()).boxed())
+        Some(self.holders.final_generator(Value::Nil, options))
     }
 
     fn takes_turns(&self) -> bool {
@@ -195,6 +206,8 @@ struct Hold {
     steps_left: u32,
     /// Whoever was away may think of its lease first.
     renews_first: bool,
+    /// Whether its next step is a crash.
+    crashes: bool,
 }
 
 struct LockGenerator {
@@ -206,6 +219,7 @@ struct LockGenerator {
     rest: u64,
     /// Values written so far, each once.
     written: i64,
+    holders: Holders,
 }
 
 fn one_in(rng: &mut ChaCha8Rng, many: u32) -> bool {
@@ -231,8 +245,8 @@ impl LockGenerator {
         }
     }
 
-    /// The next step of a contender.
-    fn step(&mut self, number: u32, rng: &mut ChaCha8Rng) -> Op {
+    /// The next step of a contender; `None` if it only works for its `pause`.
+    fn step(&mut self, number: u32, rng: &mut ChaCha8Rng) -> Option<Op> {
         let fortune = self.fortune(rng);
         let pause = rng.random_range(0..=2 * nanoseconds(self.options.step));
         let rest = rng.random_range(0..=2 * self.rest);
@@ -245,6 +259,11 @@ impl LockGenerator {
                 contender.fortune = fortune;
                 (0, clock)
             }
+            Some(Hold { crashes: true, .. }) => {
+                contender.hold = None;
+                contender.pause = rest;
+                return Some(Op::new(CRASH, Value::Nil));
+            }
             Some(Hold { steps_left: 0, .. }) => {
                 // Whatever the answer is, it will not think that it holds the lock.
                 contender.hold = None;
@@ -255,13 +274,15 @@ impl LockGenerator {
                 hold.steps_left -= 1;
                 if std::mem::take(&mut hold.renews_first) || renews {
                     (1, clock)
+                } else if hold.token.is_nil() {
+                    return None;
                 } else {
                     let token = hold.token.clone();
                     (2, self.write(token))
                 }
             }
         };
-        Op { f: self.names[name].clone(), value }
+        Some(Op { f: self.names[name].clone(), value })
     }
 
     /// What is to be known of a client's clock.
@@ -286,27 +307,29 @@ impl LockGenerator {
 impl Contender {
     /// It was given the lock, and its fortune comes upon it.
     fn hold(&mut self, event: &Event, steps: u32) {
-        let ns = |name: &str| {
-            let ms = u64::try_from(event.value[name].as_int()?).ok()?;
-            Some(ms.saturating_mul(NS_PER_MS))
-        };
+        let ns = |name: &str| duration_ms(&event.value[name]).map(nanoseconds);
         // Whoever stands still does so until somebody else can have the lock.
         let (lease, waited) = (ns("kept_ms").or(ns("lease_ms")), ns("waited_ms").unwrap_or(0));
-        let token = event.value["token"].clone();
+        let token = event.value.as_int().map_or_else(|| event.value["token"].clone(), Value::Int);
         // Drawn before, when there was somebody to draw it: `pause` is as good as a coin.
-        let mut hold = Hold { token, steps_left: 1 + self.pause as u32 % steps.max(1), renews_first: false };
+        let mut hold = Hold {
+            token,
+            steps_left: 1 + self.pause as u32 % steps.max(1),
+            renews_first: false,
+            crashes: false,
+        };
         self.due = event.time + self.pause;
         match (self.fortune, lease) {
             (Fortune::StandsStill(per_mille), Some(lease)) => {
                 hold.renews_first = per_mille % 2 == 0;
-                self.due = self.due.max(self.asked_at + waited + lease / 1_000 * per_mille);
-                self.hold = Some(hold);
+                let stall = (lease / 1_000).saturating_mul(per_mille);
+                self.due = self.due.max(self.asked_at.saturating_add(waited).saturating_add(stall));
             }
-            // Restarted, it is somebody else, which the history cannot say while the lease goes on.
-            (Fortune::Crashes, Some(lease)) => self.due = self.due.max(self.asked_at + waited + lease),
-            // Without a lease nobody could ever have the lock after one that crashed.
-            _ => self.hold = Some(hold),
+            (Fortune::Crashes, Some(_)) => hold.crashes = true,
+            // Without a lease the lock might never be free again after a crash.
+            _ => {}
         }
+        self.hold = Some(hold);
     }
 }
 
@@ -315,17 +338,21 @@ impl Generator for LockGenerator {
         let mut soonest = None;
         for &thread in ctx.free {
             let Thread::Client(number) = thread else { continue };
-            let due = self.contender(number).due;
-            if due <= ctx.time {
-                return Next::Invoke(thread, self.step(number, ctx.rng));
+            while self.contender(number).due <= ctx.time {
+                if let Some(op) = self.step(number, ctx.rng) {
+                    return Next::Invoke(thread, op);
+                }
+                let contender = self.contender(number);
+                contender.due = ctx.time + contender.pause;
             }
-            soonest = earlier(soonest, Some(due));
+            soonest = earlier(soonest, Some(self.contender(number).due));
         }
         Next::Pending(soonest)
     }
 
     fn update(&mut self, thread: Thread, event: &Event) {
         let Thread::Client(number) = thread else { return };
+        self.holders.update(thread, event);
         let steps = self.options.steps_per_hold;
         let acquires = event.f == self.names[0];
         let contender = self.contender(number);

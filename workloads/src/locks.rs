@@ -13,9 +13,8 @@ use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
 use crate::client::Op;
-use crate::generator::{
-    Context, Generator, GeneratorExt, Next, Thread, each_thread, earlier, nanoseconds, ops, repeat,
-};
+use crate::generator::{Context, Generator, Next, Thread, earlier, nanoseconds};
+use crate::lock::ending::Holders;
 use crate::workload::{Setting, Workload, WorkloadOptions};
 
 /// Few, so that clients meet.
@@ -24,18 +23,17 @@ const LOCKS: [&str; 3] = ["a", "b", "c"];
 const WORK: Duration = Duration::from_millis(20);
 /// How long it stays away afterwards, on the average.
 const REST: Duration = Duration::from_millis(100);
-/// How often a client asks for a lock at the end.
-const FINAL_TRIES: u64 = 50;
 
 /// The `locks` workload.
 #[derive(Debug)]
 pub struct Locks {
     ordered: bool,
+    holders: Holders,
 }
 
 impl Default for Locks {
     fn default() -> Self {
-        Locks { ordered: true }
+        Locks { ordered: true, holders: Holders::default() }
     }
 }
 
@@ -68,16 +66,12 @@ impl Workload for Locks {
     }
 
     fn generator(&self, _options: &WorkloadOptions) -> Box<dyn Generator> {
-        Box::new(LocksGenerator { ordered: self.ordered, clients: Vec::new() })
+        Box::new(LocksGenerator { ordered: self.ordered, clients: Vec::new(), holders: self.holders.reset() })
     }
 
     /// A client of each node has a lock once more.
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
-        let turns = each_thread(|_| {
-            let asks = repeat(op("acquire", 0)).limit(FINAL_TRIES).until_ok();
-            asks.then(ops([op("release", 0)]))
-        });
-        Some(turns.on_threads(options.one_thread_per_node()).boxed())
+        Some(self.holders.final_generator(Value::pair(LOCKS[0], Value::Nil), options))
     }
 
     fn takes_turns(&self) -> bool {
@@ -117,6 +111,7 @@ struct Philosopher {
 struct LocksGenerator {
     ordered: bool,
     clients: Vec<Philosopher>,
+    holders: Holders,
 }
 
 impl LocksGenerator {
@@ -171,6 +166,7 @@ impl Generator for LocksGenerator {
 
     fn update(&mut self, thread: Thread, event: &Event) {
         let Thread::Client(number) = thread else { return };
+        self.holders.update(thread, event);
         if event.is_invoke() {
             return;
         }

@@ -12,14 +12,16 @@ use rand::Rng;
 
 use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, Thread, each_thread, sleep};
-use crate::workload::{Workload, WorkloadOptions};
+use crate::workload::{Setting, Workload, WorkloadOptions};
 
 /// How long servers have to agree on who they are.
 const SETTLE: Duration = Duration::from_secs(5);
+/// The longest `settle` that leaves time to empty the queue.
+const LONGEST_SETTLE: Duration = Duration::from_secs(20);
 /// A thread gives up after so many dequeues in a row that were not answered.
 const TRIES: u32 = 20;
 
-/// The `queue` workload.
+/// The `queue` workload with its default settings; see [`ConfigurableQueue`].
 #[derive(Debug, Default)]
 pub struct Queue;
 
@@ -36,21 +38,109 @@ impl Workload for Queue {
         Box::new(QueueGenerator { enqueue: Name::from("enqueue"), enqueued: 0, inside: 0 })
     }
 
-    /// A client of each node takes out what it finds, until that is nothing. Not at once: a primary that does not know
-    /// yet that it was replaced has an empty queue, perhaps.
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
-        let drains = each_thread(|_| Drain::default().until_failing(TRIES));
-        Some(sleep(SETTLE).then(drains.on_threads(options.one_thread_per_node())).boxed())
+        ConfigurableQueue::default().final_generator(options)
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        let total = promises::TotalQueue { tells_empty: true, ..promises::TotalQueue::default() };
-        vec![Box::new(promises::Queue), Box::new(total), Box::new(StatsChecker)]
+        ConfigurableQueue::default().checkers()
     }
 
     fn checkers_of_others(&self) -> Vec<Box<dyn Checker>> {
-        let total = promises::TotalQueue::default();
-        vec![Box::new(promises::Queue), Box::new(total), Box::new(StatsChecker)]
+        ConfigurableQueue::default().checkers_of_others()
+    }
+}
+
+/// How often an acknowledged element is delivered, relative to once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Delivery {
+    Exactly,
+    AtLeast,
+    AtMost,
+}
+
+/// The `queue` workload with the settings `promise` and `settle`.
+#[derive(Debug)]
+pub struct ConfigurableQueue {
+    delivery: Delivery,
+    settle: Duration,
+}
+
+impl Default for ConfigurableQueue {
+    fn default() -> Self {
+        ConfigurableQueue { delivery: Delivery::Exactly, settle: SETTLE }
+    }
+}
+
+impl ConfigurableQueue {
+    /// Both checkers reject elements that were never enqueued.
+    fn checkers_with(&self, losses: promises::TotalQueue) -> Vec<Box<dyn Checker>> {
+        match self.delivery {
+            Delivery::Exactly => vec![Box::new(promises::Queue), Box::new(losses), Box::new(StatsChecker)],
+            Delivery::AtLeast => vec![Box::new(losses), Box::new(StatsChecker)],
+            Delivery::AtMost => vec![Box::new(promises::Queue), Box::new(StatsChecker)],
+        }
+    }
+}
+
+impl Workload for ConfigurableQueue {
+    fn name(&self) -> &'static str {
+        Queue.name()
+    }
+
+    fn summary(&self) -> &'static str {
+        Queue.summary()
+    }
+
+    fn settings(&self) -> &'static [Setting] {
+        &[
+            Setting {
+                name: "promise",
+                summary: "how often an element is delivered: exactly-once (the default), at-least-once or at-most-once",
+            },
+            Setting {
+                name: "settle",
+                summary: "seconds to wait for redeliveries before the queue is emptied at the end: 5, at most 20",
+            },
+        ]
+    }
+
+    fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
+        match (name, value) {
+            ("promise", "exactly-once") => self.delivery = Delivery::Exactly,
+            ("promise", "at-least-once") => self.delivery = Delivery::AtLeast,
+            ("promise", "at-most-once") => self.delivery = Delivery::AtMost,
+            ("promise", _) => {
+                return Err(format!("{name}={value}: write exactly-once, at-least-once or at-most-once"));
+            }
+            ("settle", _) => {
+                let time = value.parse().ok().map(Duration::from_secs).filter(|time| *time <= LONGEST_SETTLE);
+                let most = LONGEST_SETTLE.as_secs();
+                self.settle =
+                    time.ok_or(format!("{name}={value}: write a number of seconds, at most {most}"))?;
+            }
+            _ => return Err(format!("the workload `queue` has no option `{name}`")),
+        }
+        Ok(())
+    }
+
+    fn generator(&self, options: &WorkloadOptions) -> Box<dyn Generator> {
+        Queue.generator(options)
+    }
+
+    /// A client of each node dequeues until the queue is empty. It waits first, because a deposed primary
+    /// may still answer with an empty queue.
+    fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
+        let drains = each_thread(|_| Drain::default().until_failing(TRIES));
+        Some(sleep(self.settle).then(drains.on_threads(options.one_thread_per_node())).boxed())
+    }
+
+    fn checkers(&self) -> Vec<Box<dyn Checker>> {
+        self.checkers_with(promises::TotalQueue { tells_empty: true, ..promises::TotalQueue::default() })
+    }
+
+    fn checkers_of_others(&self) -> Vec<Box<dyn Checker>> {
+        self.checkers_with(promises::TotalQueue::default())
     }
 }
 

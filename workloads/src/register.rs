@@ -19,7 +19,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, Thread, each_thread, from_fn_while};
-use crate::workload::{Workload, WorkloadOptions};
+use crate::workload::{Setting, Workload, WorkloadOptions};
 
 /// Proportions and sizes of the workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,6 +91,23 @@ impl Workload for Register {
 
     fn summary(&self) -> &'static str {
         "reads, writes and compare-and-set of single registers: is each linearizable?"
+    }
+
+    fn settings(&self) -> &'static [Setting] {
+        &[Setting {
+            name: "cas",
+            summary: "whether clients use compare-and-set: true (the default) or false",
+        }]
+    }
+
+    fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
+        self.options.cas = match (name, value) {
+            ("cas", "true") => RegisterOptions::default().cas,
+            ("cas", "false") => 0,
+            ("cas", _) => return Err(format!("{name}={value}: write true or false")),
+            _ => return Err(format!("the workload `register` has no option `{name}`")),
+        };
+        Ok(())
     }
 
     fn generator(&self, options: &WorkloadOptions) -> Box<dyn Generator> {

@@ -6,7 +6,7 @@ use crate::counter::Counter;
 use crate::election::Election;
 use crate::lock::Lock;
 use crate::locks::Locks;
-use crate::queue::Queue;
+use crate::queue::ConfigurableQueue;
 use crate::register::Register;
 use crate::set::Set;
 use crate::watch::Watch;
@@ -28,7 +28,7 @@ static ALL: [Entry; 10] = [
     Entry { name: "election", build: || Box::new(Election) },
     Entry { name: "lock", build: || Box::new(Lock::default()) },
     Entry { name: "locks", build: || Box::new(Locks::default()) },
-    Entry { name: "queue", build: || Box::new(Queue) },
+    Entry { name: "queue", build: || Box::new(ConfigurableQueue::default()) },
     Entry { name: "register", build: || Box::new(Register::default()) },
     Entry { name: "set", build: || Box::new(Set::default()) },
     Entry { name: "watch", build: || Box::new(Watch::default()) },

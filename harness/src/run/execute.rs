@@ -16,7 +16,7 @@ use workloads::{Generator, GeneratorExt};
 
 use super::effort::Stopwatch;
 use super::interrupt::Interrupt;
-use super::load::{Load, LoadError, LoadOptions};
+use super::load::{Load, LoadError, LoadOptions, compared};
 use super::opener::TargetClients;
 use super::pacing::{self, UnderFaults};
 use super::progress::Progress;
@@ -342,14 +342,18 @@ impl Phases<'_> {
                 op_timeout: self.plan.op_timeout,
             },
             Arc::clone(self.recorder),
-            Arc::new(TargetClients {
-                target: Arc::clone(&self.plan.target),
-                cluster: self.cluster.addresses().to_vec(),
-                options: self.plan.options.clone(),
-                links: Arc::clone(self.links),
-                concurrency: self.plan.concurrency,
-                ask_for_leaders: self.plan.workload.name() == "election" && self.plan.target.tells_leaders(),
-            }),
+            compared(
+                self.plan.workload.as_ref(),
+                TargetClients {
+                    target: Arc::clone(&self.plan.target),
+                    cluster: self.cluster.addresses().to_vec(),
+                    options: self.plan.options.clone(),
+                    links: Arc::clone(self.links),
+                    concurrency: self.plan.concurrency,
+                    ask_for_leaders: self.plan.workload.name() == "election"
+                        && self.plan.target.tells_leaders(),
+                },
+            ),
             rng,
         )
     }

@@ -4,6 +4,8 @@
 //! Everything here runs on one thread. That keeps an operation at about a microsecond of our own
 //! time, and makes the order in which the generator hears of events the order of the history.
 
+mod answers;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +15,12 @@ use checkers::{Event, EventType, Extra, Name, Process, Value};
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
+use workloads::client::CRASH;
 use workloads::{Client, Context, Generator, Next, Op, Outcome, Thread};
 
 use super::interrupt::Interrupt;
 use crate::recorder::{Recorder, RecorderError};
+pub(crate) use answers::compared;
 
 /// How long a worker that could not connect waits before it says so, so that a dead node is not
 /// asked a hundred thousand times a second.
@@ -291,6 +295,9 @@ impl Worker {
     }
 
     async fn perform(&mut self, call: &Call) -> Outcome {
+        if call.op.f == *CRASH {
+            return Outcome::Info(Value::from("the workload crashed this client on purpose"));
+        }
         let deadline = Instant::now() + self.op_timeout;
         let client = match &mut self.client {
             Some(client) => client,

@@ -3,6 +3,8 @@
 //!
 //! Each client process of ours is one process of the program, and has one operation under way.
 
+mod completion;
+
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io::Write;
@@ -92,9 +94,15 @@ struct Answer {
     id: u64,
     #[serde(rename = "type")]
     kind: Kind,
+    #[serde(default, deserialize_with = "present")]
     value: Option<Value>,
     error: Option<Value>,
     node: Option<String>,
+}
+
+/// Keeps `null` apart from a missing field.
+fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Value>, D::Error> {
+    Value::deserialize(field).map(Some)
 }
 
 #[derive(Clone, Copy, Deserialize, PartialEq, Eq)]
@@ -172,8 +180,9 @@ impl ExternalClient {
 #[async_trait]
 impl Client for ExternalClient {
     async fn invoke(&mut self, op: &Op) -> Outcome {
-        let answer = match self.ready().await {
-            Ok(running) => running.ask(op).await,
+        let starting = self.running.as_ref().is_none_or(|running| !running.greeted).then(Instant::now);
+        let (startup, answer) = match self.ready().await {
+            Ok(running) => (starting.map_or(Duration::ZERO, |since| since.elapsed()), running.ask(op).await),
             Err(reason) => return Outcome::Fail(Value::from(reason)),
         };
         let answer = match answer {
@@ -187,12 +196,9 @@ impl Client for ExternalClient {
         self.node = answer.node.as_deref().map(Name::from);
         let error = || answer.error.clone().unwrap_or_else(|| Value::from("the client gave no reason"));
         match answer.kind {
-            Kind::Fail => Outcome::Fail(error()),
+            Kind::Fail => completion::of_failure(op, error()),
             Kind::Info => Outcome::Info(error()),
-            Kind::Ok => match completion(op, answer.value) {
-                Ok(value) => Outcome::Ok(value),
-                Err(reason) => Outcome::Info(Value::from(reason)),
-            },
+            Kind::Ok => completion::of_success(op, answer.value.as_ref(), startup),
         }
     }
 
@@ -258,7 +264,7 @@ impl Running {
 
     async fn ask(&mut self, op: &Op) -> Result<Answer, String> {
         self.last_id += 1;
-        self.send(&Request { id: self.last_id, f: op.f.as_str(), value: &op.value }).await?;
+        self.send(&Request { id: self.last_id, f: op.f.as_str(), value: completion::argument(op) }).await?;
         self.answer(self.last_id).await
     }
 
@@ -303,25 +309,6 @@ impl Running {
     }
 }
 
-/// The value of an operation that was done. What was changed is what was asked for, whatever the program
-/// says of it. A checker must not be told that a register holds what is no answer to the question.
-fn completion(op: &Op, answered: Option<Value>) -> Result<Value, String> {
-    let asks = op.value.is_nil() || op.value.as_pair().is_some_and(|(_, value)| value.is_nil());
-    if !asks {
-        return Ok(op.value.clone());
-    }
-    let Some(value) = answered else {
-        return Err(format!("the client answered `{}` without a value", op.f));
-    };
-    match op.value.as_pair() {
-        Some((key, _)) if value.as_pair().is_none_or(|(other, _)| other != key) => Err(format!(
-            "the client answered `{}` {} with {value}; the answer to a question about a key is [{key}, …]",
-            op.f, op.value
-        )),
-        _ => Ok(value),
-    }
-}
-
 /// Reads up to the end of a line, onto what `line` has of it already; `false` at the end of the
 /// stream.
 async fn read_line(stream: &mut (impl AsyncBufRead + Unpin), line: &mut Vec<u8>) -> std::io::Result<bool> {
@@ -354,26 +341,4 @@ async fn listen(stderr: ChildStderr, mut log: Option<File>, last_words: Arc<Mute
 /// A panic elsewhere does not make the words wrong.
 fn lock(words: &Mutex<String>) -> std::sync::MutexGuard<'_, String> {
     words.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_question_wants_an_answer_about_what_was_asked_and_a_change_none() {
-        let read = Op::new("read", Value::pair("r1", Value::Nil));
-        assert_eq!(completion(&read, Some(Value::pair("r1", 5))), Ok(Value::pair("r1", 5)));
-        for wrong in [None, Some(Value::Int(5)), Some(Value::pair("r2", 5))] {
-            let error = completion(&read, wrong).unwrap_err();
-            assert!(error.contains("the client answered `read`"), "{error}");
-        }
-        let write = Op::new("write", Value::pair("r1", 5));
-        for answered in [None, Some(Value::from("OK")), Some(Value::pair("r1", "OK")), Some(Value::Nil)] {
-            assert_eq!(completion(&write, answered), Ok(write.value.clone()));
-        }
-        let elements = Op::new("read", Value::Nil);
-        assert_eq!(completion(&elements, Some(Value::list([]))), Ok(Value::list([])));
-        assert!(completion(&elements, None).is_err());
-    }
 }

@@ -53,14 +53,35 @@ impl Protocol for Postgres {
 
     /// Whoever replays the log of another is no primary.
     async fn status(&self, address: &str) -> Result<NodeStatus, Trouble> {
-        let connection = self.dial(address).await?;
-        let rows = connection.client.query_typed("SELECT pg_is_in_recovery()", &[]).await.map_err(trouble)?;
-        let follows: bool = rows.first().and_then(|row| row.try_get(0).ok()).unwrap_or(true);
-        Ok(NodeStatus { primary: !follows, term: None, leader: None, applied: None })
+        let primary = self.dial(address).await?.is_primary().await?;
+        Ok(NodeStatus { primary, term: None, leader: None, applied: None })
     }
 
     fn lock(&self, address: &str, name: &str) -> Option<Box<dyn LockService>> {
         Some(Box::new(RowLock::new(address, name, self.clone())))
+    }
+}
+
+/// PostgreSQL without its standbys.
+pub(crate) struct PrimaryOnly(pub(crate) Postgres);
+
+#[async_trait]
+impl Protocol for PrimaryOnly {
+    /// One check per connection is enough: a primary must restart to become a standby.
+    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, Trouble> {
+        let connection = self.0.dial(address).await?;
+        if !connection.is_primary().await.map_err(Trouble::unsent)? {
+            return Err(Trouble::unsent("the server is a standby"));
+        }
+        Ok(Box::new(connection))
+    }
+
+    async fn status(&self, address: &str) -> Result<NodeStatus, Trouble> {
+        self.0.status(address).await
+    }
+
+    fn lock(&self, address: &str, name: &str) -> Option<Box<dyn LockService>> {
+        self.0.lock(address, name)
     }
 }
 
@@ -124,6 +145,11 @@ impl Connection for PostgresConnection {
 }
 
 impl PostgresConnection {
+    async fn is_primary(&self) -> Result<bool, Trouble> {
+        let rows = self.client.query_typed("SELECT NOT pg_is_in_recovery()", &[]).await.map_err(trouble)?;
+        Ok(rows.first().and_then(|row| row.try_get(0).ok()).unwrap_or(false))
+    }
+
     /// Whether there is a statement for it.
     fn knows(request: Request<'_>) -> bool {
         use Request::{Add, CompareAndSet, Elements, Increment, Read, Write};

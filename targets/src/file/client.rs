@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use super::fields::{Field, FileError, Text};
 use super::http::{Http, Rules};
+use super::questions::Primary;
 use super::template::{Scope, Templates};
 use crate::clients::etcd::Etcd;
-use crate::clients::postgres::Postgres;
+use crate::clients::postgres::{Postgres, PrimaryOnly};
 use crate::clients::redis::Redis;
 use crate::clients::store::Protocol;
 use crate::clients::store_client::Route;
@@ -18,8 +19,10 @@ use crate::endpoints;
 pub struct ClientDefinition {
     /// Where clients reach a node.
     pub address: Text,
-    /// Whom a client asks.
-    pub route: Route,
+    /// Which nodes a client asks, unless it reads from the primary only.
+    route: Route,
+    /// `any` or `primary`, for the protocols that have no kinds of read of their own.
+    reads_from: Option<Text>,
     speaks: Speaks,
 }
 
@@ -30,7 +33,7 @@ enum Speaks {
     Postgres { user: Option<Text>, password: Option<Text>, database: Option<Text> },
     ZooKeeper { reads: Option<Text> },
     Http(Arc<Rules>),
-    Program(Vec<Text>),
+    Program { command: Vec<Text>, cas: bool },
 }
 
 #[derive(Clone, Copy)]
@@ -65,13 +68,13 @@ impl ClientDefinition {
         let protocol = protocol.one_of(PROTOCOLS)?;
         let own: &[&str] = match protocol {
             Kind::Redis => &["anywhere", "user", "password", "prefix"],
-            Kind::Etcd => &["anywhere", "prefix", "reads"],
+            Kind::Etcd => &["anywhere", "prefix"],
             Kind::Postgres => &["anywhere", "user", "password", "database"],
-            Kind::ZooKeeper => &["anywhere", "reads"],
+            Kind::ZooKeeper => &["anywhere"],
             Kind::Http => &["anywhere", "read", "write", "cas", "add", "elements"],
-            Kind::Program => &["command"],
+            Kind::Program => &["command", "cas"],
         };
-        table.only(&[&["protocol", "address"], own].concat())?;
+        table.only(&[&["protocol", "address"], own, &["reads"]].concat())?;
         let text = |name| table.text(name);
         let speaks = match protocol {
             Kind::Redis => {
@@ -85,13 +88,49 @@ impl ClientDefinition {
             },
             Kind::ZooKeeper => Speaks::ZooKeeper { reads: text("reads")? },
             Kind::Http => Speaks::Http(Arc::new(Rules::read(&table)?)),
-            Kind::Program => {
-                Speaks::Program(table.needed("command", "the program that is the client")?.texts()?)
-            }
+            Kind::Program => Speaks::Program {
+                command: table.needed("command", "the program that is the client")?.texts()?,
+                cas: table.field("cas").map_or(Ok(true), |field| field.flag())?,
+            },
         };
         let address = table.needed("address", "such as \"{{ node.client_ip }}:6379\"")?.text()?;
         let route = if table.flag("anywhere")? { Route::Anywhere } else { Route::Home };
-        Ok(ClientDefinition { address, route, speaks })
+        let reads_from = text("reads")?.filter(|_| !matches!(protocol, Kind::Etcd | Kind::ZooKeeper));
+        Ok(ClientDefinition { address, route, reads_from, speaks })
+    }
+
+    fn reads_primary(&self, templates: &Templates, scope: &Scope) -> Result<bool, FileError> {
+        let given = self.reads_from.as_ref().map(|text| templates.render(text, scope)).transpose()?;
+        kind_of_read(&self.reads_from, given, ["any", "primary"])
+    }
+
+    /// Which nodes a client asks.
+    ///
+    /// # Errors
+    /// An invalid `reads`.
+    pub fn route(&self, templates: &Templates, scope: &Scope) -> Result<Route, FileError> {
+        Ok(match (self.reads_primary(templates, scope)?, self.tells_primary()) {
+            (false, _) => self.route,
+            (true, true) => Route::Primary,
+            // A `PrimaryClient` chooses the node.
+            (true, false) => Route::Home,
+        })
+    }
+
+    /// `primary`, if clients need it to choose their node.
+    ///
+    /// # Errors
+    /// They need it and the file lacks it; an invalid `reads`.
+    pub fn role_question<'p>(
+        &self,
+        primary: Option<&'p Arc<Primary>>,
+        templates: &Templates,
+        scope: &Scope,
+    ) -> Result<Option<&'p Arc<Primary>>, FileError> {
+        let needed = self.reads_primary(templates, scope)? && !self.tells_primary();
+        let Some(reads) = self.reads_from.as_ref().filter(|_| needed) else { return Ok(None) };
+        let missing = "this protocol cannot tell which node is primary; add a [primary] table";
+        primary.map(Some).ok_or_else(|| reads.place.error(missing))
     }
 
     /// The workloads that its protocol can do.
@@ -104,19 +143,20 @@ impl ClientDefinition {
             }
             Speaks::Postgres { .. } => vec!["register", "set", "counter", "lock", "locks"],
             Speaks::ZooKeeper { .. } => vec!["register", "set", "counter", "lock", "locks", "election"],
-            Speaks::Program(_) => vec!["register", "set"],
+            Speaks::Program { .. } => vec!["register", "set"],
         }
     }
 
     /// Whether its protocol tells who is primary.
     pub fn tells_primary(&self) -> bool {
-        !matches!(self.speaks, Speaks::Http(_) | Speaks::Program(_))
+        !matches!(self.speaks, Speaks::Http(_) | Speaks::Program { .. })
     }
 
-    /// Whether registers can be compared and set. A program of the user's is asked, and may refuse.
+    /// Whether registers can be compared and set.
     pub fn compares_and_sets(&self) -> bool {
         match &self.speaks {
             Speaks::Http(rules) => rules.compares_and_sets(),
+            Speaks::Program { cas, .. } => *cas,
             _ => true,
         }
     }
@@ -141,11 +181,13 @@ impl ClientDefinition {
     /// A template that is wrong.
     pub fn speaker(&self, templates: &Arc<Templates>, scope: &Scope) -> Result<Speaker, FileError> {
         let text = |text: &Option<Text>| text.as_ref().map(|text| templates.render(text, scope)).transpose();
+        let primaries_only = self.reads_primary(templates, scope)?;
         Ok(Speaker::Store(match &self.speaks {
             Speaks::Redis { user, password, prefix } => Arc::new(Redis {
                 user: text(user)?,
                 password: text(password)?,
                 prefix: text(prefix)?.unwrap_or_default(),
+                primaries_only,
                 ..Redis::default()
             }),
             Speaks::Etcd { prefix, reads } => Arc::new(Etcd {
@@ -158,18 +200,21 @@ impl ClientDefinition {
             }
             Speaks::Postgres { user, password, database } => {
                 let usual = Postgres::default();
-                Arc::new(Postgres {
+                let postgres = Postgres {
                     user: text(user)?.unwrap_or(usual.user),
                     password: text(password)?,
                     database: text(database)?.unwrap_or(usual.database),
-                })
+                };
+                if primaries_only { Arc::new(PrimaryOnly(postgres)) } else { Arc::new(postgres) }
             }
             Speaks::Http(rules) => Arc::new(Http {
                 rules: Arc::clone(rules),
                 templates: Arc::clone(templates),
                 scope: scope.clone(),
             }),
-            Speaks::Program(command) => return Ok(Speaker::Program(templates.render_all(command, scope)?)),
+            Speaks::Program { command, .. } => {
+                return Ok(Speaker::Program(templates.render_all(command, scope)?));
+            }
         }))
     }
 

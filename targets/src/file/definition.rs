@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::path::Path;
+use std::sync::Arc;
 
 use toml::Spanned;
 use toml::de::DeTable;
@@ -53,7 +54,7 @@ pub struct Definition {
     /// What is different on some nodes, by their names.
     pub special: BTreeMap<String, NodeDefinition>,
     pub client: ClientDefinition,
-    pub primary: Option<Primary>,
+    pub primary: Option<Arc<Primary>>,
     /// Where other members reach a node, if members can come and go.
     pub membership: Option<Text>,
     /// What must be installed: a package of Debian's, and a program or a file of it.
@@ -121,7 +122,7 @@ impl Definition {
             })?,
             membership: top.field("membership").map(|field| membership(&field, &client)).transpose()?,
             client,
-            primary: top.field("primary").map(|field| Primary::read(&field)).transpose()?,
+            primary: top.field("primary").map(|field| Primary::read(&field).map(Arc::new)).transpose()?,
         })
     }
 }

@@ -9,7 +9,7 @@
 //! | `definition`, `node` | what a file can say |
 //! | `template` | the names that templates can use |
 //! | `questions` | is a node ready, is it the primary? |
-//! | `client`, `http` | how to speak to a node |
+//! | `client`, `http`, `primary_client` | how to speak to a node |
 //! | `members` | members that come and go |
 
 mod client;
@@ -18,6 +18,7 @@ mod fields;
 mod http;
 mod members;
 mod node;
+mod primary_client;
 mod questions;
 mod template;
 
@@ -47,6 +48,7 @@ use definition::{Choice, Definition};
 use fields::Source;
 pub use fields::{FileError, Place};
 use node::{Content, NodeDefinition};
+use primary_client::{Candidate, PrimaryClient, RoleQuestion};
 use questions::{AskReady, LogWatch};
 use template::{Scope, Templates};
 
@@ -236,12 +238,13 @@ impl FileTarget {
             nodes.push((node.name.clone(), address, scope));
         }
         let speaker = client.speaker(&self.templates, &nodes[home].2).map_err(|e| e.to_string())?;
+        let route = client.route(&self.templates, &nodes[home].2).map_err(|e| e.to_string())?;
         let address = nodes[home].1.clone();
         let nodes = nodes.into_iter().map(|(name, address, _)| (name, address));
         let command = match speaker {
             Speaker::Store(protocol) => {
                 let (locks, patience) = (Arc::clone(&protocol), options.op_timeout);
-                let store = StoreClient::new(protocol, nodes, home, client.route, patience);
+                let store = StoreClient::new(protocol, nodes, home, route, patience);
                 let make = move |name: &str| {
                     let lock = locks.lock(&address, name)?;
                     Some(LockClient::new(lock, patience).named(process.to_string()))
@@ -306,6 +309,7 @@ impl FileTarget {
             let scope = self.scope_of(node, &cluster, Path::new("data"), &common, None)?;
             self.spec(&definition, &scope)?;
             client.check(&self.templates, &scope)?;
+            client.role_question(primary.as_ref(), &self.templates, &scope)?;
             primary.as_ref().map_or(Ok(()), |primary| primary.check(&self.templates, &scope))?;
             let started = self.started(&definition, scope, None)?;
             let own = [(Some(&client.address), Some(started.address), "client_ip")];
@@ -477,10 +481,28 @@ impl Target for FileTarget {
         process: Process,
         options: &TargetOptions,
     ) -> Result<Box<dyn Client>, String> {
-        Ok(match self.client(cluster, home, process, options)? {
-            FileClient::Store(client) => client,
-            FileClient::Program(client) => client,
-        })
+        let open = |at| -> Result<Box<dyn Client>, String> {
+            Ok(match self.client(cluster, at, process, options)? {
+                FileClient::Store(client) => client,
+                FileClient::Program(client) => client,
+            })
+        };
+        let scope = |node: &NodeAddress| match self.last_start(&node.name) {
+            Ok(started) => Ok(started.scope.clone()),
+            Err(_) => self.scope_of(node, cluster, Path::new("data"), &self.scope(options), None),
+        };
+        let Definition { client, primary, .. } = &self.definition;
+        let question = scope(cluster.get(home).ok_or("the cluster has no such node")?)
+            .and_then(|scope| client.role_question(primary.as_ref(), &self.templates, &scope));
+        let Some(primary) = question.map_err(|e| e.to_string())?.cloned() else { return open(home) };
+        let mut nodes = Vec::new();
+        for (at, node) in cluster.iter().enumerate() {
+            let scope = scope(node).map_err(|e| e.to_string())?;
+            nodes.push(Candidate { name: node.name.clone(), scope, client: open(at)? });
+        }
+        let question =
+            RoleQuestion { primary, templates: Arc::clone(&self.templates), dir: self.here.clone() };
+        Ok(Box::new(PrimaryClient::new(nodes, home, question, options.op_timeout)))
     }
 
     async fn try_client(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {

@@ -8,12 +8,16 @@
 //! | `locks` | locks on real servers: exclusion, tokens, majorities |
 //! | `redis` | servers of Redis that belong together |
 //! | `endpoints` | servers that are there already |
+//! | `primary_reads` | clients that read from the primary only |
+//! | `program_workloads` | every workload through a client program |
 //! | `programs` | clients that are programs of the user's |
 
 mod cluster;
 mod endpoints;
 mod files;
 mod locks;
+mod primary_reads;
+mod program_workloads;
 mod programs;
 mod redis;
 mod stores;

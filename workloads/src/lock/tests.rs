@@ -2,6 +2,7 @@ use checkers::{Budget, Evidence, Judgement, Verdict};
 
 use super::*;
 use crate::client::Outcome;
+use crate::generator::GeneratorExt;
 use crate::generator::simulate::{Call, Response, Simulation};
 
 const LEASE_MS: u64 = 500;
@@ -33,6 +34,7 @@ impl Memory {
         let owns = self.holder.is_some_and(|(holder, _)| holder == process || !self.checks_owner);
         let until = call.time + LEASE_MS * NS_PER_MS;
         match call.op.f.as_str() {
+            CRASH => Outcome::Info(Value::Nil),
             "acquire" if self.holder.is_some() => refused("held"),
             "acquire" => {
                 self.token += 1;
@@ -119,6 +121,22 @@ fn a_lock_that_anybody_can_let_go_is_held_twice() {
 fn a_lock_that_never_expires_dies_with_its_holder() {
     let (judgements, _) = minute(LockOptions::default(), Memory { expires: false, ..SOUND });
     assert_eq!((judgements[0].verdict, problems(&judgements[1])), (Verdict::Valid, vec!["deadlock"]));
+}
+
+#[test]
+fn the_final_phase_releases_what_is_held_and_nothing_else() {
+    let workload = Lock::default();
+    let run = WorkloadOptions { concurrency: 3, nodes: 1, compare_and_set: true };
+    let process = checkers::Process::client(2).unwrap();
+    let granted = Event::new(0, process, EventType::Ok, "acquire", Value::Nil);
+    workload.generator(&run).update(Thread::Client(2), &granted);
+    let trace = Simulation::with_clients(3).run(&mut workload.final_generator(&run).unwrap(), |_, _| {
+        Response::new(Duration::from_millis(1), Outcome::Fail(Value::from("held")))
+    });
+    let (first, last) = (&trace.events[0], trace.events.last().unwrap());
+    assert_eq!((first.f.as_str(), first.process), ("release", process));
+    assert!(trace.events[2..].iter().all(|event| event.f == *"acquire"));
+    assert!(last.time > 10_000 * NS_PER_MS, "the attempts must outlast a lease");
 }
 
 #[test]

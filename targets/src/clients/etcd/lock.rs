@@ -116,7 +116,10 @@ impl LockService for EtcdLock {
     async fn renew(&mut self) -> Result<Duration, Trouble> {
         let id = self.lease.clone().ok_or_else(lost)?;
         let kept = self.call("lease/keepalive", json!({"ID": id})).await?;
-        time_left(&kept).ok_or_else(lost)
+        let lease = time_left(&kept).ok_or_else(lost)?;
+        // A keep-alive does not go through Raft, so a deposed leader can confirm a revoked lease.
+        let key = self.lock.clone();
+        if self.find(&key).await?["lease"] == id.as_str() { Ok(lease) } else { Err(lost()) }
     }
 
     async fn release(&mut self) -> Result<(), Trouble> {

@@ -1,0 +1,237 @@
+//! Turns the `ok` answer of a client program into the value that the history records.
+//!
+//! A checker must not blame the system for an answer that has the wrong shape, so each operation of
+//! `docs/client-protocol.md` has a rule here. The runner then compares the content with the request.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use checkers::Value;
+use workloads::{Op, Outcome};
+
+use crate::clients::store::{Request, Step};
+use crate::locks::as_told;
+
+/// What a valid answer looks like, for the error message.
+type Expected = &'static str;
+
+/// The argument that the program receives. A slow clock is simulated here, so the program does not see it.
+pub(super) fn argument(op: &Op) -> &Value {
+    if op.value.get("clock_slow_percent").is_some() { &Value::Nil } else { &op.value }
+}
+
+/// The outcome of an operation that the program answered with `ok`. `startup` is how long the operation
+/// waited for the program to start.
+pub(super) fn of_success(op: &Op, answer: Option<&Value>, startup: Duration) -> Outcome {
+    let value = match op.f.as_str() {
+        "release" => Ok(op.value.clone()),
+        "write" if op.value.get("token").is_some() => Ok(op.value.clone()),
+        "acquire" | "renew" => of_lock(op, answer.unwrap_or(&Value::Nil), startup),
+        "leader" => require(answer, is_belief, r#"{"leader": name or null, "term": integer}"#),
+        _ => of_store(op, answer),
+    };
+    value.map_or_else(|expected| mistake(op, answer, expected), Outcome::Ok)
+}
+
+fn mistake(op: &Op, answer: Option<&Value>, expected: Expected) -> Outcome {
+    let answer = answer.map_or_else(|| "no value".to_owned(), quote);
+    Outcome::mistake(format!(
+        "the client answered `{}` {} with {answer}; expected {expected}",
+        op.f,
+        quote(&op.value)
+    ))
+}
+
+fn quote(value: &Value) -> String {
+    const MAX_CHARS: usize = 60;
+    let text = value.to_string();
+    match text.char_indices().nth(MAX_CHARS) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text,
+    }
+}
+
+/// The outcome of an operation that the program answered with `fail`.
+pub(super) fn of_failure(op: &Op, error: Value) -> Outcome {
+    // Jepsen's clients report an empty queue this way. It is an observation that the checker needs.
+    let is_empty = op.f == *"dequeue" && error.as_str() == Some("empty");
+    if is_empty { Outcome::Ok(Value::Nil) } else { Outcome::Fail(error) }
+}
+
+fn require(
+    answer: Option<&Value>,
+    fits: impl Fn(&Value) -> bool,
+    expected: Expected,
+) -> Result<Value, Expected> {
+    answer.filter(|value| fits(value)).cloned().ok_or(expected)
+}
+
+fn is_list_of(value: &Value, fits: impl Fn(&Value) -> bool) -> bool {
+    value.as_list().is_some_and(|items| items.iter().all(fits))
+}
+
+fn is_belief(value: &Value) -> bool {
+    let has_term = |belief: &Value| belief["term"].as_int().is_some();
+    has_term(value) || is_list_of(value, has_term)
+}
+
+fn of_store(op: &Op, answer: Option<&Value>) -> Result<Value, Expected> {
+    match Request::of(op) {
+        Some(Request::Elements) => require(answer, |all| all.as_list().is_some(), "a list of all elements"),
+        Some(Request::Dequeue) => require(answer, |_| true, "an element, or null if the queue is empty"),
+        Some(Request::Publish { .. }) => {
+            require(answer, |revision| revision.as_int().is_some(), "the revision of the write, an integer")
+        }
+        Some(Request::Watch { .. }) => {
+            let is_event = |event: &Value| event.as_pair().is_some_and(|(at, _)| at.as_int().is_some());
+            require(answer, |events| is_list_of(events, is_event), "a list of [revision, value]")
+        }
+        Some(Request::Transact { steps }) => {
+            let reads = steps.iter().any(|step| matches!(Step::of(step), Some(Step::Read { .. })));
+            if !reads && answer.is_none_or(Value::is_nil) {
+                return Ok(op.value.clone());
+            }
+            let expected = "every step of the request in order, with a list as the result of each read";
+            require(answer, |done| is_list_of(done, is_step), expected)
+        }
+        // Null in a request stands for what is to be read.
+        _ => match op.value.as_pair() {
+            Some((key, Value::Nil)) => {
+                let has_key = |found: &Value| found.as_pair().is_some_and(|(other, _)| other == key);
+                require(answer, has_key, "[key, value] with the key of the request")
+            }
+            _ if op.value.is_nil() => require(answer, |_| true, "a value"),
+            // The protocol ignores the value in the answer to a plain change.
+            _ => Ok(op.value.clone()),
+        },
+    }
+}
+
+fn is_step(step: &Value) -> bool {
+    match (Step::of(step), step.as_list()) {
+        (Some(Step::Read { .. }), Some([.., found])) => found.is_nil() || found.as_list().is_some(),
+        (step, _) => step.is_some(),
+    }
+}
+
+fn of_lock(op: &Op, answer: &Value, startup: Duration) -> Result<Value, Expected> {
+    let Some((name, _)) = op.value.as_pair() else { return grant(op, answer, startup) };
+    let inner = match answer.as_pair() {
+        Some((other, _)) if other != name => return Err("[lock, grant] with the lock of the request"),
+        Some((_, inner)) => inner,
+        None => answer,
+    };
+    Ok(Value::pair(name.clone(), grant(op, inner, startup)?))
+}
+
+fn grant(op: &Op, answer: &Value, startup: Duration) -> Result<Value, Expected> {
+    let mut fields: BTreeMap<Value, Value> = match answer {
+        Value::Map(fields) => fields.iter().cloned().collect(),
+        Value::Bool(false) => return Err("the type `fail` if the client does not hold the lock"),
+        Value::List(_) => return Err(r#"a grant such as {"lease_ms": 900}"#),
+        _ => return Ok(answer.clone()),
+    };
+    if !matches!(answer["token"], Value::Nil | Value::Int(_)) {
+        return Err("an integer as `token`, or no `token` if the lock has no fencing tokens");
+    }
+    let (lease, waited) = (duration(&answer["lease_ms"])?, duration(&answer["waited_ms"])?);
+    duration(&answer["kept_ms"])?;
+    let mut set = |name: &str, time: Duration| {
+        fields.insert(Value::from(name), Value::Int(i64::try_from(time.as_millis()).unwrap_or(i64::MAX)));
+    };
+    if let Some(lease) = lease.filter(|_| op.value.get("clock_slow_percent").is_some()) {
+        set("lease_ms", as_told(lease, op));
+    }
+    // The lease cannot have started before the program received the request.
+    if lease.is_some() && startup.as_millis() > 0 {
+        set("waited_ms", waited.unwrap_or_default() + startup);
+    }
+    Ok(Value::Map(fields.into_iter().collect()))
+}
+
+fn duration(ms: &Value) -> Result<Option<Duration>, Expected> {
+    match ms {
+        Value::Nil => Ok(None),
+        _ => workloads::lock::duration_ms(ms)
+            .map(Some)
+            .ok_or("numbers as `lease_ms`, `waited_ms` and `kept_ms`"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn json(text: &str) -> Value {
+        serde_json::from_str(text).unwrap()
+    }
+
+    fn outcome(f: &str, asked: &str, answer: &str) -> Outcome {
+        let answer = (!answer.is_empty()).then(|| json(answer));
+        of_success(&Op::new(f, json(asked)), answer.as_ref(), Duration::ZERO)
+    }
+
+    const TXN: &str = r#"[["r","a",null],["append","a",2]]"#;
+
+    #[test]
+    fn answers_that_fit_are_recorded() {
+        let read = r#"[["r","a",[1]],["append","a",2]]"#;
+        for (f, asked, answer, recorded) in [
+            ("read", r#"["k",null]"#, r#"["k",5]"#, r#"["k",5]"#),
+            ("write", r#"["k",5]"#, r#""OK""#, r#"["k",5]"#),
+            ("write", "5", "17", "17"),
+            ("write", r#"{"token":1,"value":2}"#, "", r#"{"token":1,"value":2}"#),
+            ("txn", TXN, read, read),
+            ("txn", r#"[["append","a",2]]"#, "", r#"[["append","a",2]]"#),
+            ("dequeue", "null", "null", "null"),
+            ("release", "null", "", "null"),
+            ("release", "null", "null", "null"),
+            ("release", r#"["a",null]"#, "true", r#"["a",null]"#),
+            ("renew", "null", "", "null"),
+            ("acquire", "null", r#"{"lease_ms":-0.5}"#, r#"{"lease_ms":-0.5}"#),
+            ("acquire", r#"["a",null]"#, r#"{"token":1}"#, r#"["a",{"token":1}]"#),
+            (
+                "acquire",
+                r#"{"clock_slow_percent":50}"#,
+                r#"{"lease_ms":400,"token":3}"#,
+                r#"{"lease_ms":800,"token":3}"#,
+            ),
+        ] {
+            assert_eq!(outcome(f, asked, answer), Outcome::Ok(json(recorded)), "{f} {asked} {answer}");
+        }
+    }
+
+    #[test]
+    fn answers_that_do_not_fit_are_mistakes_of_the_client() {
+        for (f, asked, answers) in [
+            ("read", r#"["k",null]"#, &["", "null", "5", r#"["other",5]"#][..]),
+            ("read", "null", &["", "null", "5"]),
+            ("txn", TXN, &["", "[[1],null]", r#"[["r","a",1],["append","a",2]]"#]),
+            ("dequeue", "null", &[""]),
+            ("write", "5", &["", r#""17""#]),
+            ("watch", r#"{"from":1}"#, &["", "[1,2]"]),
+            ("leader", "null", &["", r#"{"leader":"n1"}"#]),
+            ("acquire", "null", &["false", r#"{"lease_ms":"9"}"#, r#"{"token":"c0ffee"}"#]),
+            ("acquire", r#"["a",null]"#, &[r#"["b",null]"#]),
+        ] {
+            for answer in answers {
+                let Outcome::Info(reason) = outcome(f, asked, answer) else { panic!("{f} {answer}") };
+                assert!(reason.as_str().unwrap().starts_with(workloads::client::MISTAKE), "{reason}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_start_of_the_program_is_not_counted_against_the_lease() {
+        let answer = json(r#"{"lease_ms":100,"waited_ms":5}"#);
+        let outcome = of_success(&Op::new("acquire", Value::Nil), Some(&answer), Duration::from_millis(300));
+        assert_eq!(outcome, Outcome::Ok(json(r#"{"lease_ms":100,"waited_ms":305}"#)));
+    }
+
+    #[test]
+    fn only_the_exact_error_empty_means_an_empty_queue() {
+        let failed = |error: &str| of_failure(&Op::new("dequeue", Value::Nil), Value::from(error));
+        assert_eq!(failed("empty"), Outcome::Ok(Value::Nil));
+        assert!(matches!(failed("empty reply from server"), Outcome::Fail(_)));
+    }
+}

@@ -1,0 +1,109 @@
+//! `reads = "primary"` for protocols that cannot tell a node's role: `[primary]` is asked instead.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use checkers::{Name, Value};
+use tokio::time::{Instant, sleep, timeout};
+use workloads::{Client, Op, Outcome};
+
+use super::questions::Primary;
+use super::template::{Scope, Templates};
+use crate::clients::store::Request;
+
+/// How long a node's claim to be primary is trusted before an operation.
+const CLAIM_LIFETIME: Duration = Duration::from_millis(100);
+/// The pause after a search that found no primary.
+const SEARCH_PAUSE: Duration = Duration::from_millis(50);
+
+/// A node that may be the primary.
+pub(super) struct Candidate {
+    pub(super) name: Name,
+    /// For the templates of `[primary]`.
+    pub(super) scope: Scope,
+    /// Connects, or starts its program, at its first operation.
+    pub(super) client: Box<dyn Client>,
+}
+
+/// How to ask a node for its role.
+pub(super) struct RoleQuestion {
+    pub(super) primary: Arc<Primary>,
+    pub(super) templates: Arc<Templates>,
+    pub(super) dir: PathBuf,
+}
+
+/// Sends operations to a node that claims to be primary. It stays with that node for as long as the
+/// claim lasts, so that a deposed primary which keeps answering is still observed.
+pub(super) struct PrimaryClient {
+    nodes: Vec<Candidate>,
+    question: RoleQuestion,
+    home: usize,
+    at: usize,
+    /// When `nodes[at]` last claimed to be primary.
+    claimed: Option<Instant>,
+    search_limit: Duration,
+}
+
+impl PrimaryClient {
+    pub(super) fn new(
+        nodes: Vec<Candidate>,
+        home: usize,
+        question: RoleQuestion,
+        op_timeout: Duration,
+    ) -> Self {
+        PrimaryClient { nodes, question, home, at: home, claimed: None, search_limit: op_timeout / 2 }
+    }
+
+    async fn confirm(&mut self) -> bool {
+        let RoleQuestion { primary, templates, dir } = &self.question;
+        let scope = self.nodes[self.at].scope.clone();
+        self.claimed = (primary.ask(templates, &scope, dir).await == Ok(true)).then(Instant::now);
+        self.claimed.is_some()
+    }
+
+    /// A search that runs out of time continues at the next node with the next operation.
+    async fn find(&mut self) -> bool {
+        if self.claimed.is_some_and(|since| since.elapsed() < CLAIM_LIFETIME) {
+            return true;
+        }
+        let began = Instant::now();
+        for _ in 0..self.nodes.len() {
+            if timeout(self.search_limit, self.confirm()).await == Ok(true) {
+                return true;
+            }
+            self.at = (self.at + 1) % self.nodes.len();
+            if began.elapsed() >= self.search_limit / 2 {
+                break;
+            }
+        }
+        sleep(SEARCH_PAUSE).await;
+        false
+    }
+}
+
+#[async_trait]
+impl Client for PrimaryClient {
+    async fn invoke(&mut self, op: &Op) -> Outcome {
+        // A `final-read` compares replicas, and a lock belongs to the program that acquired it.
+        let request = Request::of(op).filter(|_| op.f != *"final-read" && op.value.get("token").is_none());
+        if request.is_none() {
+            (self.at, self.claimed) = (self.home, None);
+        } else if !self.find().await {
+            return Outcome::Fail(Value::from("no node claims to be primary"));
+        }
+        let outcome = self.nodes[self.at].client.invoke(op).await;
+        let has_read =
+            matches!(outcome, Outcome::Ok(_)) && request.is_some_and(|request| request.only_reads());
+        if has_read && !self.confirm().await {
+            return Outcome::Fail(Value::from("the node was no longer primary after the read"));
+        }
+        outcome
+    }
+
+    fn last_node(&self) -> Option<&Name> {
+        let node = &self.nodes[self.at];
+        node.client.last_node().or(Some(&node.name))
+    }
+}

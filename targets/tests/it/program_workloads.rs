@@ -1,0 +1,109 @@
+//! Every workload through a real client program, in virtual time: a correct store and faulty ones.
+
+use std::time::Duration;
+
+use checkers::linearizability::register_symptoms;
+use checkers::{Budget, EventType, History, Process, Verdict};
+use targets::{NodeAddress, Target, TargetOptions};
+use workloads::generator::phases;
+use workloads::generator::simulate::{Response, Simulation};
+use workloads::{GeneratorExt, WorkloadOptions};
+
+use crate::cluster::have;
+
+const STORE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/serial_store.py");
+
+/// A workload with its settings, against the store with `bug`. `client` is added to `[client]`.
+/// Returns the verdict, and all evidence as text.
+fn judged(workload: &str, bug: &str, client: &str) -> (Verdict, String) {
+    let mut words = workload.split(' ');
+    let mut workload = (workloads::by_name(words.next().unwrap()).unwrap().build)();
+    for (name, value) in words.filter_map(|setting| setting.split_once('=')) {
+        workload.set(name, value).unwrap();
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("store.toml");
+    let text = format!(
+        "[node]\ncommand = 'true'\n[client]\nprotocol = 'json-lines'\naddress = 'unused:1'\n\
+         command = ['/usr/bin/python3', '-S', '{STORE}', '{bug}']\n{client}"
+    );
+    std::fs::write(&path, text).unwrap();
+    let target = targets::file::load(&path).unwrap();
+    let local = std::net::Ipv4Addr::LOCALHOST.into();
+    let nodes = [NodeAddress { name: "n1".into(), peer: local, client: local, log: None }];
+    let options = TargetOptions { nodes: 1, op_timeout: Duration::from_secs(60), ..TargetOptions::default() };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    // All simulated clients share one program, because its memory is the store.
+    let mut client = runtime.block_on(target.open(&nodes, 0, Process::client(0).unwrap(), &options)).unwrap();
+
+    let run =
+        WorkloadOptions { concurrency: 4, nodes: 2, compare_and_set: target.compares_and_sets(&options) };
+    let mut load =
+        phases(vec![workload.generator(&run).limit(300).boxed(), workload.final_generator(&run).unwrap()]);
+    let mut trace = Simulation::with_clients(run.concurrency).run(&mut load, |call, _| {
+        Response::new(Duration::from_millis(3), runtime.block_on(client.invoke(call.op)))
+    });
+    for event in &mut trace.events {
+        assert_ne!(event.event_type, EventType::Info, "{event:?}");
+        event.node = event.process.number().map(|number| ["n1", "n2"][number as usize % 2].into());
+    }
+    let history = History::new(trace.events).unwrap();
+    let judgements: Vec<_> =
+        workload.checkers().iter().map(|checker| checker.check(&history, &Budget::default())).collect();
+    let evidence: Vec<_> = judgements.iter().map(|found| (&found.reason, &found.evidence)).collect();
+    let mut text = serde_json::to_string(&evidence).unwrap();
+    if workload.name() == "register" {
+        text.extend(register_symptoms(&history, true).iter().map(|symptom| format!("{:?}", symptom.name)));
+    }
+    (judgements.iter().map(|found| found.verdict).max().unwrap(), text)
+}
+
+#[test]
+fn every_workload_accepts_the_correct_store_and_names_the_anomaly_of_a_faulty_one() {
+    if !have("/usr/bin/python3", "python3") {
+        return;
+    }
+    let cases = [
+        ("append", "commits-aborted", "G1a"),
+        ("convergence", "diverges", "diverged"),
+        ("counter", "forgets", "below-lower-bound"),
+        ("election", "splits", "two-leaders"),
+        ("lock", "shares", "two-holders"),
+        ("locks", "shares", "two-holders"),
+        ("queue", "redelivers", "duplicated"),
+        ("register", "forgets", "lost-write"),
+        ("set", "forgets", "lost"),
+        ("watch", "skips", "gap-after-resume"),
+    ];
+    assert!(workloads::all().iter().map(|entry| entry.name).eq(cases.map(|(name, ..)| name)));
+    let docs = include_str!("../../../docs/client-protocol.md");
+    for (workload, bug, anomaly) in cases {
+        assert!(docs.contains(&format!("| `{workload}` |")), "{workload} is not documented");
+        let (verdict, text) = judged(workload, "none", "");
+        assert_eq!(verdict, Verdict::Valid, "{workload}: {text}");
+        let (verdict, text) = judged(workload, bug, "");
+        assert!(verdict == Verdict::Invalid && text.contains(&format!("{anomaly:?}")), "{workload}: {text}");
+    }
+}
+
+#[test]
+fn a_store_is_judged_by_the_promise_that_is_stated() {
+    if !have("/usr/bin/python3", "python3") {
+        return;
+    }
+    for (workload, bug, client, expected) in [
+        ("queue promise=at-least-once", "redelivers", "", Verdict::Valid),
+        ("queue promise=at-least-once", "forgets", "", Verdict::Invalid),
+        ("queue promise=at-most-once", "forgets", "", Verdict::Valid),
+        ("queue promise=at-most-once", "redelivers", "", Verdict::Invalid),
+        ("register", "lacks-cas", "", Verdict::Unknown),
+        ("register", "lacks-cas", "cas = false", Verdict::Valid),
+        ("register cas=false", "lacks-cas", "", Verdict::Valid),
+        ("register cas=false", "forgets", "", Verdict::Invalid),
+        ("lock fencing=false", "lacks-tokens", "", Verdict::Valid),
+        ("lock slow-clocks=1", "none", "", Verdict::Valid),
+    ] {
+        let (verdict, text) = judged(workload, bug, client);
+        assert_eq!(verdict, expected, "{workload}, {bug}: {text}");
+    }
+}

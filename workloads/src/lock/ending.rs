@@ -1,0 +1,109 @@
+//! The final phase of the lock workloads: holders release, then a client of each node acquires once more.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use checkers::{Event, EventType, Value};
+
+use crate::client::Op;
+use crate::generator::{
+    Context, Generator, GeneratorExt, Next, Thread, each_thread, nanoseconds, ops, phases,
+};
+use crate::workload::WorkloadOptions;
+
+/// How often a client tries to acquire.
+const TRIES: u32 = 50;
+/// The least time from one attempt to the next. Without it, a client that does not block would use up
+/// its attempts within the lease of a crashed holder.
+const RETRY_INTERVAL: Duration = Duration::from_millis(300);
+
+/// The locks that clients acquired and have not released, each as the argument of its `release`.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Holders(Arc<Mutex<BTreeSet<(Thread, Value)>>>);
+
+impl Holders {
+    fn held(&self) -> MutexGuard<'_, BTreeSet<(Thread, Value)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Empties the record and returns a handle for the generator of a new main phase.
+    pub(crate) fn reset(&self) -> Self {
+        self.held().clear();
+        self.clone()
+    }
+
+    /// Applies an event of the main phase.
+    pub(crate) fn update(&self, thread: Thread, event: &Event) {
+        let lock =
+            || event.value.as_pair().map_or(Value::Nil, |(name, _)| Value::pair(name.clone(), Value::Nil));
+        match (event.event_type, event.f.as_str()) {
+            (EventType::Ok, "acquire") => {
+                self.held().insert((thread, lock()));
+            }
+            (EventType::Invoke, "release") => {
+                self.held().remove(&(thread, lock()));
+            }
+            (EventType::Info, _) => self.held().retain(|(holder, _)| *holder != thread),
+            _ => {}
+        }
+    }
+
+    /// The final phase, in which `lock` is the argument of `acquire`. The main phase stops clients in
+    /// the middle of their work, and a lock that renews itself stays held until they release it.
+    pub(crate) fn final_generator(&self, lock: Value, options: &WorkloadOptions) -> Box<dyn Generator> {
+        let holders = self.clone();
+        let releases = each_thread(move |thread| {
+            let held = holders.held();
+            let own = held.iter().filter(|(holder, _)| *holder == thread);
+            // After an `info` the thread runs a new client, which holds nothing.
+            Releases(ops(own.map(|(_, lock)| Op::new("release", lock.clone()))).boxed())
+        });
+        let turns = each_thread(move |_| Turn { lock: lock.clone(), tries: TRIES, due: 0, holds: false });
+        phases(vec![releases.boxed(), turns.on_threads(options.one_thread_per_node()).boxed()]).boxed()
+    }
+}
+
+/// The releases of one client, which end when it crashes.
+struct Releases(Box<dyn Generator>);
+
+impl Generator for Releases {
+    fn next(&mut self, ctx: &mut Context<'_>) -> Next {
+        self.0.next(ctx)
+    }
+
+    fn update(&mut self, _thread: Thread, event: &Event) {
+        if event.event_type == EventType::Info {
+            self.0 = ops([]).boxed();
+        }
+    }
+}
+
+/// One client tries to acquire, and releases only if it succeeded.
+struct Turn {
+    lock: Value,
+    tries: u32,
+    due: u64,
+    holds: bool,
+}
+
+impl Generator for Turn {
+    fn next(&mut self, ctx: &mut Context<'_>) -> Next {
+        match (self.holds, self.tries) {
+            (true, _) => ctx.invoke_with(|_| Op::new("release", self.lock.clone())),
+            (false, 0) => Next::Done,
+            _ if ctx.time < self.due => Next::Pending(Some(self.due)),
+            _ => ctx.invoke_with(|_| Op::new("acquire", self.lock.clone())),
+        }
+    }
+
+    fn update(&mut self, _thread: Thread, event: &Event) {
+        self.holds = event.event_type == EventType::Ok && event.f == *"acquire";
+        if self.holds {
+            self.tries = 0;
+        } else if event.is_invoke() {
+            self.tries = self.tries.saturating_sub(1);
+            self.due = event.time + nanoseconds(RETRY_INTERVAL);
+        }
+    }
+}
