@@ -398,6 +398,12 @@ impl Table {
 
     fn parse_time(&self, text: &str) -> Result<(Stamp, bool), String> {
         // Spreadsheets separate by semicolons where the comma is the decimal mark.
+        let grouped = |(high, low): (&str, &str)| high.len() <= 3 && !high.starts_with('0') && low.len() == 3;
+        if self.separator == ';' && text.split_once('.').is_some_and(grouped) {
+            return Err(format!(
+                "the point in `{text}` may separate thousands or decimals; remove it, or write a decimal comma"
+            ));
+        }
         if self.separator == ';'
             && text.contains(',')
             && let Ok(time) = Stamp::parse(&text.replace(',', "."))
@@ -538,14 +544,21 @@ struct Cells {
 fn process(text: &str) -> Result<Process, String> {
     match text.strip_prefix(':').unwrap_or(text) {
         "nemesis" => Ok(Process::NEMESIS),
-        number => number.parse().ok().and_then(Process::client).ok_or_else(|| {
-            format!(
-                "a process is a number from 0 to {} or nemesis, not `{}`",
-                Process::MAX_CLIENT,
-                shortened(text)
-            )
-        }),
+        number => {
+            number.parse().ok().or_else(|| integral(number)).and_then(Process::client).ok_or_else(|| {
+                format!(
+                    "a process is a number from 0 to {} or nemesis, not `{}`",
+                    Process::MAX_CLIENT,
+                    shortened(text)
+                )
+            })
+        }
     }
+}
+
+/// A whole number as spreadsheets and data frames may write it: `3.0`, `3E+00`.
+fn integral(text: &str) -> Option<u64> {
+    text.parse().ok().filter(|x: &f64| *x >= 0.0 && x.fract() == 0.0).map(|x| x as u64)
 }
 
 fn event_type(text: &str) -> Result<EventType, String> {

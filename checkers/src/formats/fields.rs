@@ -8,8 +8,9 @@ use crate::value::Value;
 
 const KEY: &str = "key";
 
-/// Fields that a checker reads, or that Jepsen adds for diagnosis.
-const EXPECTED: &[&str] = &["link", "position", "seek-to-beginning?", "rebalance-log", "exception", "final?"];
+/// Fields that a checker reads, or that only serve diagnosis.
+const EXPECTED: &[&str] =
+    &["link", "position", "seek-to-beginning?", "rebalance-log", "exception", "final?", "node"];
 
 /// Standard fields, each with other names that files use for it.
 const SYNONYMS: &[(&str, &[&str])] = &[

@@ -30,9 +30,11 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     let mut source = Source::new(input);
     let mut events = Events::new();
     let mut number = 0;
+    let mut first_damaged = None;
     let mut nothing_but_chatter = false;
     while let Some((line, length)) = source.line()? {
         number += 1;
+        let line = line.strip_prefix(super::encoding::BYTE_ORDER_MARK).unwrap_or(line);
         let at = |stop| error(stop, number);
         match Logged::find(line).map_err(at)? {
             Some(logged) => {
@@ -41,7 +43,11 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
                 source.mark_event(0);
                 nothing_but_chatter = false;
             }
-            None => nothing_but_chatter |= events.is_empty() && !line.trim_ascii().is_empty(),
+            None => {
+                nothing_but_chatter |= events.is_empty() && !line.trim_ascii().is_empty();
+                // Jepsen puts a tab before a keyword only in operations.
+                first_damaged = first_damaged.or_else(|| super::contains(line, b"\t:").then_some(number));
+            }
         }
         source.consume(length);
     }
@@ -50,7 +56,11 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
             "no line is an operation, such as `0\t:invoke\t:read\tnil`; is this a log of Jepsen?".into();
         return Err(FormatError::Syntax { line: 1, column: 1, reason });
     }
-    events.finish(source.into_lines())
+    let mut history = events.finish(source.into_lines())?;
+    history.file.warnings.extend(first_damaged.map(|line| {
+        format!("line {line}: lines that resemble an operation but have no valid process or type are skipped")
+    }));
+    Ok(history)
 }
 
 /// Whether a line is an operation.

@@ -154,15 +154,26 @@ pub fn detect(first_bytes: &[u8], file_name: &str) -> Option<Format> {
     let bytes = &bytes[..bytes.len().min(DETECT_BYTES)];
     let first_line = || bytes.split(|byte| *byte == b'\n').find(|line| !line.trim_ascii().is_empty());
     let Some(line) = first_line().map(<[u8]>::trim_ascii) else { return by_name(file_name) };
+    let lines = || bytes.split(|byte| *byte == b'\n');
     match line[0] {
+        // A log may start with a comment, `[INFO]` or `[2024-05-31 12:00:00]`.
+        _ if matches!(line, [b'#', b' ', ..] | [b'[', b'0'..=b'9' | b'A'..=b'Z', ..])
+            && lines().any(jepsen_log::looks_like) =>
+        {
+            Some(Format::JepsenLog)
+        }
         b'{' | b'[' | b'(' => detect_nested(bytes, line),
         _ if csv::looks_like(bytes) => Some(Format::Csv),
+        // The JSON reader names the comment as the cause. dbcop's text has comments, but no objects.
+        b'/' if lines().any(|line| matches!(line.trim_ascii(), [b'{', ..] | [b'[', b'{', ..])) => {
+            Some(Format::Json)
+        }
         b';' | b'#' => detect_nested(bytes, line),
         _ if awdit::looks_like(line) => Some(Format::Awdit),
         _ if plume::looks_like(line) => Some(Format::Plume),
         _ if line.starts_with(b"//") => Some(Format::DbcopText),
         // A log begins with chatter.
-        _ if bytes.split(|byte| *byte == b'\n').any(jepsen_log::looks_like) => Some(Format::JepsenLog),
+        _ if lines().any(jepsen_log::looks_like) => Some(Format::JepsenLog),
         _ => by_name(file_name),
     }
 }

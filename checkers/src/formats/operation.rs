@@ -147,6 +147,12 @@ pub(crate) fn next<'a>(
             }
             Ok(Step::Bracket)
         }
+        b'/' | b'#' | b'`' => {
+            wrong(start, "expected an operation, not a comment or a code fence; remove the line")
+        }
+        byte if list.as_ref().is_some_and(|list| list.end == byte) => {
+            wrong(start, "expected an operation after the last comma; remove the comma")
+        }
         byte => match closing(cursor, byte) {
             Some(end) if list.is_none() => {
                 cursor.pass();

@@ -55,7 +55,10 @@ impl Stamp {
             Some(units) => Ok((Stamp(units), true)),
             None => match text.parse::<f64>() {
                 // Beyond this no i128 has it, and no clock says it.
-                Ok(x) if x.abs() < 1e19 => Ok((Stamp((x * ONE as f64) as i128), true)),
+                Ok(x) if x.abs() < 1e19 => {
+                    // The shortest decimal form keeps `1.1e0` equal to `1.1`.
+                    Ok((decimal(&x.to_string()).map_or_else(|| Stamp::float(x), Stamp), true))
+                }
                 _ => Err(expected()),
             },
         }
@@ -144,6 +147,7 @@ mod tests {
         {
             assert_eq!(ns(text, Unit::Seconds), Ok(seconds), "{text}");
         }
+        assert_eq!(Stamp::parse("1.3001E+03"), Stamp::parse("1300.1"));
         assert_eq!(ns("1.5e0", Unit::Seconds), Ok(1_500_000_000));
         assert_eq!(ns("9223372036854775807", Unit::Nanoseconds), Ok(i64::MAX as u64));
         assert_eq!(Stamp::parse("2.0").unwrap().0, Stamp::parse("2").unwrap().0);

@@ -172,6 +172,9 @@ fn ambiguous_files_are_refused() {
         (format!("{first}1,invoke,w,\n"), "this event has no time"),
         (format!("{first}1,invoke,w,3\n"), "the time of this process goes back"),
         (format!("2,invoke,w,0\n{first}"), "line 1, column 1: expected a header"),
+        ("type;f;time\ninvoke;w;1.000".into(), "thousands or decimals"),
+        ("// run 1\n{\"type\":\"ok\"}".into(), "not a comment"),
+        (r#"[{"type":"ok","f":"w"},]"#.into(), "remove the comma"),
         (format!("{first}#N/A,invoke,w,7\n"), "line 8, column 1: a process is a number"),
         (
             "{:type :invoke :f :w :key 1 :time 1}\n{:type :ok :f :w :key 2}".into(),
@@ -194,6 +197,8 @@ fn values_are_kept_and_assumptions_are_reported() {
         (r#"{"type":"ok","f":"read"}"#, "null", "without a `value` field"),
         ("type,f,value\nInvoke,w,a;b\n", r#""a;b""#, ""),
         ("type,f,value\ninvoke,w,\"a\nb\"\n", r#""a\nb""#, ""),
+        ("process,type,f\n1.0,invoke,w\n", "null", ""),
+        ("[INFO] 0\t:invoke\t:w\t1\nc0\t:ok\t:w\t1\n", "1", "line 2: lines that resemble an operation"),
         ("key,type,f\n# 1,invoke,w\n", r##"["# 1",null]"##, ""),
         ("type,f,value\nok,read,NULL\n", r#""NULL""#, "line 2: the value `NULL` is read as text"),
     ] {
