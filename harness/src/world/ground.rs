@@ -99,13 +99,12 @@ impl Backend {
     pub fn prepare(&self, out: &Path) -> Result<Ground, AnyError> {
         Ok(match self {
             Backend::Local(options) => {
-                // Only what exists by now stays shared below /tmp. The code that writes there reports failures.
-                let _ = std::fs::create_dir_all(out);
-                if let Some(capture) = &options.capture {
-                    let _ = std::fs::File::create_new(capture);
+                let folders = [Some(out), options.capture.as_deref()].into_iter().flatten();
+                let keep_visible: Vec<PathBuf> = folders.map(Path::to_owned).collect();
+                for folder in &keep_visible {
+                    // Only what exists by now stays shared below /tmp. The code that writes there reports failures.
+                    let _ = std::fs::create_dir_all(folder);
                 }
-                let keep_visible = [Some(out), options.capture.as_deref()].into_iter().flatten();
-                let keep_visible = keep_visible.map(Path::to_owned).collect();
                 let sandbox = sandbox::enter(&sandbox::Options { keep_visible })?;
                 Ground::Sandbox(sandbox, options.clone())
             }

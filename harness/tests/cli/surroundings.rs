@@ -3,13 +3,15 @@
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::UnixListener;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 
-use crate::program::{AFTERLIFE, Home, finish, wait_until};
+use crate::program::{AFTERLIFE, Home, Running, finish, stormglass, wait_until};
+use crate::verdicts::{home_with_redis, redis_file};
 
 /// Some user who is not root; needs no entry in /etc/passwd.
 const ORDINARY_USER: u32 = 64_322;
@@ -114,4 +116,34 @@ fn a_reader_that_goes_away_ends_no_run() {
     assert_eq!(ended.expect("an end").code(), Some(0));
     assert_eq!(home.json("results.json")["exit_code"], 0);
     assert!(wait_until(AFTERLIFE, || home.server("n1").is_none().then_some(())).is_some());
+}
+
+#[test]
+fn new_files_in_tmp_vanish_and_existing_ones_stay_usable() {
+    let Some(home) = home_with_redis() else { return };
+    let file = tempfile::NamedTempFile::new_in("/tmp").unwrap();
+    let socket = tempfile::Builder::new().make_in("/tmp", |path| UnixListener::bind(path)).unwrap();
+    // The run has to create these two.
+    let out = tempfile::tempdir_in("/tmp").unwrap();
+    let capture = tempfile::tempdir_in("/tmp").unwrap();
+    fs::remove_dir(&out).unwrap();
+    fs::remove_dir(&capture).unwrap();
+    let litter = ["/tmp", "/dev/shm"]
+        .map(|folder| format!("{folder}/{}.litter", home.path().file_name().unwrap().display()));
+    let script = format!(
+        "touch {}; echo kept > {}; redis-cli -s {} < /dev/null",
+        litter.join(" "),
+        file.path().display(),
+        socket.path().display()
+    );
+    let target = redis_file(&home, &script, "");
+    let mut command = stormglass(["run", &target, "-w", "register", "--faults", "none", "-t", "1s", "--out"]);
+    command.arg(out.path()).arg("--pcap").arg(capture.path()).current_dir("/tmp");
+    socket.as_file().set_nonblocking(true).unwrap();
+    let mut running = Running::start(command);
+    drop(running.await_some("a connection to the socket", |_| socket.as_file().accept().ok()));
+    running.end_within(crate::program::LIMIT).with_code(0);
+    assert_eq!(fs::read_to_string(&file).unwrap(), "kept\n");
+    assert!(out.path().join("latest/report.html").exists() && capture.path().join("n1.pcapng").exists());
+    assert_eq!(litter.map(|path| fs::remove_file(path).is_ok()), [false; 2]);
 }

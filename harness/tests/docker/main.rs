@@ -28,6 +28,7 @@ const TESTS: &[(&str, fn())] = &[
     ("a_cluster_in_containers_breaks_and_heals", faults::cluster),
     ("a_run_in_containers_is_like_any_other", storms::weathered),
     ("nothing_survives_a_controller_in_mid_storm", storms::cut_off),
+    ("a_lost_container_ends_the_run", storms::lost),
     ("nothing_survives_the_controller", ends::death_of_the_controller),
     ("clean_removes_what_dead_runs_left_and_nothing_else", ends::clean),
     ("what_is_missing_is_named_with_the_remedy", refusals::engines),

@@ -2,7 +2,10 @@
 
 use std::process::Command;
 
-use crate::engine::belongings;
+use bollard::Docker;
+use bollard::query_parameters::KillContainerOptions;
+
+use crate::engine::{ask, belongings};
 use crate::scene::wait_until;
 use crate::suite::{InMidStorm, weathers_the_storm};
 
@@ -28,6 +31,22 @@ pub fn cut_off() {
     let ((), after) = wait_until("the end of a run", || belongings(controller).is_none().then_some(()));
     println!("     nothing was left {} ms after SIGKILL", after.as_millis());
     // The caretaker looks again for a while, and is the last to go.
+    wait_until("the end of all processes", || traces().is_empty().then_some(()));
+}
+
+/// The load would last ten minutes.
+pub fn lost() {
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let mut storm = InMidStorm::start(run(), dir.path());
+    let container = belongings(storm.0.id()).expect("a run").containers.remove(0);
+    ask(async {
+        let docker = Docker::connect_with_defaults().expect("an engine");
+        docker.kill_container(&container, None::<KillContainerOptions>).await.expect("a container");
+    });
+    let (status, _) = wait_until("the end of the run", || storm.0.try_wait().expect("a child"));
+    let summary = std::fs::read_to_string(dir.path().join("latest/summary.md")).expect("a summary");
+    assert_eq!(status.code(), Some(255), "{summary}");
+    assert!(summary.contains("The harness failed: the host or container of n"), "{summary}");
     wait_until("the end of all processes", || traces().is_empty().then_some(()));
 }
 

@@ -15,6 +15,13 @@ async fn assembled(nodes: usize, options: &[(&str, &str)]) -> Cluster<Redis> {
     let mut cluster = Cluster::new(Redis::default(), nodes, options);
     cluster.start_all().await;
     assert_eq!(cluster.target.assemble(&cluster.nodes, &cluster.options).await, Ok(()));
+    let began = Instant::now();
+    while let Err(missing) = cluster.target.settled(&cluster.nodes, &cluster.options).await {
+        assert!(began.elapsed() < PATIENCE, "{missing}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    let without_primary = cluster.target.settled(&cluster.nodes[1..], &cluster.options).await;
+    assert!(without_primary.unwrap_err().contains("not attached"));
     cluster
 }
 
