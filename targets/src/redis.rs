@@ -83,6 +83,11 @@ impl Target for Redis {
         &["set", "register", "counter", "queue", "append", "election"]
     }
 
+    /// It refuses an append-only file with a hole until an operator runs `redis-check-aof`.
+    fn restarts_after_fsync_error(&self) -> bool {
+        false
+    }
+
     fn bugs(&self) -> Vec<Bug> {
         Vec::new()
     }

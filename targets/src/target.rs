@@ -300,6 +300,11 @@ pub trait Target: Send + Sync {
         true
     }
 
+    /// Whether a server starts again after a failed fsync. If not, profiles do not inject one.
+    fn restarts_after_fsync_error(&self) -> bool {
+        true
+    }
+
     /// Whether its servers never talk to each other, as with Redlock, where each client asks all of them.
     /// Partitions then separate clients from servers.
     fn has_independent_servers(&self) -> bool {

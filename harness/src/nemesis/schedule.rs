@@ -209,6 +209,7 @@ impl Schedule {
             rng.set_stream(track);
             let mut at = rng.random_range(interval / 5..=interval);
             let mut deck: Vec<&FaultSpec> = Vec::new();
+            let mut points: Vec<&str> = Vec::new();
             loop {
                 // Each kind that was asked for has its turn before any comes again.
                 if deck.is_empty() {
@@ -222,12 +223,17 @@ impl Schedule {
                 if hold < interval / 5 || steps.len() >= MAX_STEPS {
                     break;
                 }
-                let mut draw = || spec.draw_from(nodes, options.clients, &failpoints, &mut rng);
+                // Servers pass some failpoints rarely, so none is drawn twice before all had their turn.
+                if points.is_empty() {
+                    points.clone_from(&failpoints);
+                }
+                let mut draw = || spec.draw_from(nodes, options.clients, &points, &mut rng);
                 let fault = (0..REDRAWS).map(|_| draw()).find(|fault| {
                     let is_possible = !options.impossible.contains(&(fault.class(), fault.kind()));
                     is_possible && (options.has_primaries || !fault.asks_for_primaries())
                 });
                 let fault = fault.unwrap_or_else(draw);
+                points.retain(|point| *point != fault.kind());
                 let kill = if let FaultSpec::Pattern(pattern) = spec {
                     pattern_kill(*pattern, &fault)
                 } else {

@@ -136,8 +136,7 @@ fn drawn(args: &RunArgs, scene: &Scene<'_>) -> Result<PlannedStorm, PlanError> {
         .as_deref()
         .map_or(args.profile.is_some() || args.grudge.is_empty(), |list| list.trim() == "all");
     for spec in specs {
-        // As with a single node, there is no traffic between servers for a profile to disturb.
-        if is_profile && target.has_independent_servers() && spec.classes() == [FaultClass::Network] {
+        if is_profile && spec.classes().into_iter().any(|class| meets_nothing(class, args, target)) {
             continue;
         }
         validate(&spec, target, nodes)?;
@@ -166,7 +165,13 @@ fn drawn(args: &RunArgs, scene: &Scene<'_>) -> Result<PlannedStorm, PlanError> {
         most_at_once: args.max_faults.map(|most| most as usize).or(profile.most_at_once()),
         clients,
         has_primaries: target.elects_primary(),
-        impossible: if place == Place::Local { &[] } else { doctor::ONLY_ON_OUR_SWITCH },
+        impossible: match place {
+            Place::Local if is_profile && !target.restarts_after_fsync_error() => {
+                &[(FaultClass::Disk, "fsync-error")]
+            }
+            Place::Local => &[],
+            _ => doctor::ONLY_ON_OUR_SWITCH,
+        },
         failpoints: target.failpoints().iter().map(|point| point.name.to_owned()).collect(),
     };
     let asked = classes.iter().map(|class| (*class, None));
@@ -196,6 +201,16 @@ fn drawn(args: &RunArgs, scene: &Scene<'_>) -> Result<PlannedStorm, PlanError> {
     let kinds = narrowed.iter().map(|(class, kind)| format!("{class}:{kind}")).collect();
     let timing = FaultTiming { interval: Some(interval), limits_downtime: is_profile };
     Ok(PlannedStorm { classes, kinds, schedule, impossible: impossible_ones, timing })
+}
+
+/// Whether a profile leaves out this class, as it leaves out partitions for a single node.
+fn meets_nothing(class: FaultClass, args: &RunArgs, target: &dyn Target) -> bool {
+    match class {
+        FaultClass::Network => target.has_independent_servers(),
+        // Servers pass their failpoints when they write, and this workload only asks who leads.
+        FaultClass::Failpoint => args.workload.as_deref() == Some("election"),
+        _ => false,
+    }
 }
 
 /// The intervals to try when none is given, longest first. They are whole milliseconds, as the command that

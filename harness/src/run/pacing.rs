@@ -92,9 +92,15 @@ impl<G: Generator> Generator for UnderFaults<G> {
             EventType::Ok if self.measure.is_progress(event.f.as_str(), || &event.value) => {
                 self.status.note_success(self.invoked_at.get(&thread).copied().unwrap_or_default());
             }
+            EventType::Fail if is_lock_held(event) => self.status.note_refusal(),
             _ => {}
         }
     }
+}
+
+fn is_lock_held(event: &Event) -> bool {
+    let error = event.extra.as_ref().and_then(|extra| extra.error.as_ref()?.as_str());
+    event.f == *"acquire" && error.is_some_and(|error| error.starts_with("held"))
 }
 
 /// What the user should know of the waits, a sentence each. `interval` is `None` for a schedule from a file.
@@ -110,7 +116,7 @@ pub(super) fn notes(delays: &Delays, extension: Duration, interval: Option<Durat
     if extension.as_secs_f64() >= NOTICEABLE {
         let seconds = extension.as_secs_f64();
         notes.push(format!(
-            "the load ran {seconds:.1} s longer, so that clients were served after every kind of fault"
+            "the load ran {seconds:.1} s past the time limit, waiting for faults and recovery"
         ));
     }
     if let Some(interval) =

@@ -25,17 +25,29 @@ pub(crate) struct LoadStatus {
     began: u64,
     /// When the latest successful operation started, in ns of the run; 0 before the first.
     served: AtomicU64,
+    has_refused: AtomicBool,
     needs_load: AtomicBool,
 }
 
 impl LoadStatus {
     pub(crate) fn new(pacing: Pacing, began: u64) -> Self {
-        LoadStatus { pacing, began, served: AtomicU64::new(0), needs_load: AtomicBool::new(false) }
+        LoadStatus {
+            pacing,
+            began,
+            served: AtomicU64::new(0),
+            has_refused: AtomicBool::new(false),
+            needs_load: AtomicBool::new(false),
+        }
     }
 
     /// An operation that started at this time of the run has succeeded.
     pub(crate) fn note_success(&self, started: u64) {
         self.served.fetch_max(started, Relaxed);
+    }
+
+    /// The system has rightly refused an operation, such as a request for a lock that is held.
+    pub(crate) fn note_refusal(&self) {
+        self.has_refused.store(true, Relaxed);
     }
 
     /// Whether the load has to go on after its time limit.
@@ -78,6 +90,9 @@ impl Storm {
         while !*calm.borrow() && calm.has_changed().is_ok() {
             let now = elapsed();
             pacer.observe(now, load.and_then(LoadStatus::served));
+            if load.is_some_and(|load| load.has_refused.swap(false, Relaxed)) {
+                pacer.observe_refusal();
+            }
             while let Some((step, waited)) = pacer.start_next(now) {
                 delays.begun.push(Step { at_ms: now.as_millis() as u64, ..step.clone() });
                 running.start(self, step, waited);

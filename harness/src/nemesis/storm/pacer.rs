@@ -125,6 +125,11 @@ impl Pacer {
         }
     }
 
+    /// A right refusal shows that the system is up, but faults still wait for a success.
+    pub(super) fn observe_refusal(&mut self) {
+        self.uptime.iter_mut().for_each(Uptime::end_outage);
+    }
+
     /// The step that begins now, with the time that it has waited.
     pub(super) fn start_next(&mut self, now: Duration) -> Option<(Step, Duration)> {
         while self.pending.front().is_some_and(|step| self.leaves_out(step, now)) {

@@ -7,9 +7,9 @@ const MIN_OUTAGE: Duration = Duration::from_millis(150);
 /// At a low rate, an outage lasts at least as long as this many operations.
 const OPERATIONS_PER_OUTAGE: f64 = 10.0;
 /// New faults wait while downtime has a larger share. It is below one half because outages are detected late.
-const MAX_DOWN_SHARE: f64 = 0.45;
+const MAX_DOWN_SHARE: f64 = 0.42;
 /// Faults are healed at this share of the whole load, which leaves the rest for the last recovery.
-const LAST_DOWN_SHARE: f64 = 0.4;
+const LAST_DOWN_SHARE: f64 = 0.38;
 
 #[derive(Debug, Default)]
 pub(super) struct Uptime {
@@ -38,9 +38,13 @@ impl Uptime {
         }
         self.now = now;
         if served > self.served {
-            self.past_outages = self.downtime();
-            (self.served, self.last_success, self.gap) = (served, now, Duration::ZERO);
+            (self.served, self.last_success) = (served, now);
+            self.end_outage();
         }
+    }
+
+    pub(super) fn end_outage(&mut self) {
+        (self.past_outages, self.gap) = (self.downtime(), Duration::ZERO);
     }
 
     /// Whether an operation that started at `time` or later has succeeded.
