@@ -58,7 +58,7 @@ fn each_mistake_is_told_with_its_line_and_what_would_be_right() {
         (
             "max_nodes = 5",
             "max_nods = 5",
-            "my-store.toml:2: max_nods: there is no such field here; there are: name, summary, workloads, min_nodes, max_nodes, ports, options, peers, node, nodes, client, primary, membership, packages",
+            "my-store.toml:2: max_nods: there is no such field here; there are: name, summary, workloads, min_nodes, max_nodes, independent_servers, ports, options, peers, node, nodes, client, primary, membership, packages",
         ),
         (
             "command = \"./",
