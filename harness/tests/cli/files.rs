@@ -128,7 +128,7 @@ fn oversized_files_are_refused() {
         "suite /dev/zero",
         "run ./big.toml",
         "run raft-kv --schedule big.toml",
-        "merge big.toml --out ../merged",
+        &format!("merge big.toml --out {}", Home::new().out().display()),
     ] {
         let ended = capped(&home, words).with_code(254);
         assert!(ended.stderr.contains("exceeds the limit of"), "{words}: {}", ended.stderr);

@@ -43,6 +43,7 @@ use crate::target::{
     Bug, FileContent, NodeAddress, NodeFile, NodeStatus, OptionError, ProcessSpec, Program, READY_WITHIN,
     Target, TargetOption, TargetOptions, is_installed,
 };
+use crate::user_file::{self, CONFIG_MIB};
 use client::Speaker;
 use definition::{Choice, Definition};
 use fields::Source;
@@ -89,7 +90,7 @@ pub fn load(path: &Path) -> Result<FileTarget, FileError> {
     let file: Arc<Path> = Arc::from(path);
     let whole = Place { file: Arc::clone(&file), line: 0, field: String::new() };
     let unread = |error: std::io::Error| whole.error(format!("cannot be read: {error}"));
-    let text = std::fs::read_to_string(path).map_err(unread)?;
+    let text = user_file::read_text(path, CONFIG_MIB).map_err(unread)?;
     let here = std::path::absolute(path).map_err(unread)?.parent().map(Path::to_owned).unwrap_or_default();
     FileTarget::read(file, &text, here)
 }
