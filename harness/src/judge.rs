@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use checkers::evidence::Finding;
+use checkers::initial::Initial;
 use checkers::{Checker, Evidence, History, Judgement, Verdict};
 use results::compose::{Trouble, compose};
 use results::coverage::{Coverage, Demands};
@@ -61,6 +62,8 @@ pub(crate) struct Options {
     /// The case's own history. Without it, the checkers' threads get a copy.
     pub(crate) shared: Option<Arc<History>>,
     pub(crate) detail: Detail,
+    /// What the system held before the first event.
+    pub(crate) initial: Initial,
 }
 
 /// How much of a violation's explanation is shown, and so worth computing.

@@ -3,7 +3,8 @@
 use std::process::ExitCode;
 
 use clap::Parser;
-use harness::cli::args::{Cli, Command};
+use harness::cli::CommandLine;
+use harness::cli::args::Command;
 use harness::commands::{
     agent, bench, check, clean, convert, doctor, list, manual, node, report, run, serve, suite,
 };
@@ -13,7 +14,7 @@ use harness::exit::Exit;
 static ALLOCATOR: harness::memory::Allocator = harness::memory::Allocator;
 
 fn main() -> ExitCode {
-    let cli = match Cli::try_parse() {
+    let cli = match CommandLine::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
             // Help and version go to standard output and are no error.
@@ -23,10 +24,10 @@ fn main() -> ExitCode {
         }
     };
     match cli.command {
-        Command::Run(args) => run::run(&args),
+        Command::Run(args) => run::run_with(&args, &cli.run),
         Command::Suite(args) => suite::suite(&args),
         Command::Merge(args) => suite::merge(&args),
-        Command::Check(args) => check::check(&args),
+        Command::Check(args) => check::check_with(&args, &cli.check),
         Command::Convert(args) => convert::convert(&args).into(),
         Command::List(args) => list::list(&args).into(),
         Command::Report(args) => report::report(&args).into(),

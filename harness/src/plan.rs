@@ -1,11 +1,13 @@
 //! The plan: what was typed, validated. A run that begins has nothing left to refuse.
 
+pub(crate) mod initial;
 mod storm;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use checkers::initial::Initial;
 use serde_json::{Value as Json, json};
 use targets::endpoints::Endpoints;
 use targets::{Target, TargetOptions};
@@ -71,6 +73,8 @@ pub struct Plan {
     pub out: PathBuf,
     /// The command that runs this plan again.
     pub rerun: String,
+    /// What the system holds before the first operation.
+    pub(crate) initial: Initial,
     faults_typed: Option<String>,
     pub(crate) fault_timing: storm::FaultTiming,
     /// How many clients are partitioned along with their home nodes.
@@ -233,6 +237,7 @@ impl Plan {
             check_limit: args.check_limit,
             out: args.out.clone(),
             rerun,
+            initial: Initial::default(),
             faults_typed: args.faults.clone(),
             fault_timing: storm.timing,
             partitioned_clients,
@@ -266,7 +271,7 @@ impl Plan {
     /// `plan.json`: the plan, versions, the state of the sources, facts of the kernel.
     pub fn record(&self, network: &str, sandbox: &Json) -> Json {
         let ms = |time: Duration| time.as_millis() as u64;
-        json!({
+        let record = json!({
             "format": FORMAT,
             "target": self.target.name(),
             "workload": self.workload.name(),
@@ -295,7 +300,8 @@ impl Plan {
             "backend": self.backend.name(),
             "network": network,
             "sandbox": sandbox,
-        })
+        });
+        initial::record(&self.initial, record)
     }
 }
 

@@ -4,7 +4,8 @@ use std::path::Path;
 
 use clap::CommandFactory;
 
-use crate::cli::args::{Cli, Manual, ManualArgs};
+use crate::cli::CommandLine;
+use crate::cli::args::{Manual, ManualArgs};
 use crate::commands::complain;
 use crate::exit::Exit;
 use crate::say;
@@ -14,7 +15,7 @@ pub fn manual(args: &ManualArgs) -> Exit {
     match &args.part {
         Manual::Completions { shell } => {
             let mut script = Vec::new();
-            clap_complete::generate(*shell, &mut Cli::command(), "stormglass", &mut script);
+            clap_complete::generate(*shell, &mut CommandLine::command(), "stormglass", &mut script);
             say::out(String::from_utf8_lossy(&script).trim_end());
             Exit::Valid
         }
@@ -27,5 +28,5 @@ pub fn manual(args: &ManualArgs) -> Exit {
 
 fn pages(dir: &Path) -> std::io::Result<()> {
     std::fs::create_dir_all(dir)?;
-    clap_mangen::generate_to(Cli::command(), dir)
+    clap_mangen::generate_to(CommandLine::command(), dir)
 }

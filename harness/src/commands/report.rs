@@ -64,6 +64,11 @@ fn written(args: &ReportArgs) -> Result<String, AnyError> {
     }
     let (history, results) = match (history, results) {
         (None, None) => return Err(format!("nothing of this run can be shown: {}", notes.join("; ")).into()),
+        (None, Some(results)) if results.plan[super::check::QUESTION].is_array() => {
+            return Err(
+                "this is a judgement stored by `check`, without its history; run that check again".into()
+            );
+        }
         (history, Some(results)) => (history.unwrap_or_default(), results),
         (Some(history), None) => {
             let results = unjudged(&dir, &history, &notes, args);

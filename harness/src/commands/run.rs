@@ -15,10 +15,11 @@ use results::summary::{Color, Summary};
 use serde_json::Value as Json;
 
 use crate::cli::args::RunArgs;
+use crate::cli::options::RunOptions;
 use crate::commands::convert::write_lines;
 use crate::commands::{complain, print_json};
 use crate::exit::Exit;
-use crate::judge::{Case, Judged, judge, note_failure};
+use crate::judge::{Case, Judged, Options, judge_with, note_failure};
 use crate::nemesis::storm::{self, excuses::Excuses};
 use crate::plan::Plan;
 use crate::recorder::Recorder;
@@ -36,12 +37,18 @@ const INTERRUPTED: &str =
 /// Must be called before the program has a second thread: the sandbox's user namespace can only
 /// be entered by a single-threaded process.
 pub fn run(args: &RunArgs) -> ExitCode {
+    run_with(args, &RunOptions::default())
+}
+
+/// As [`run`], with further flags.
+pub fn run_with(args: &RunArgs, options: &RunOptions) -> ExitCode {
     // 32 bits are seed enough, and short enough to be typed.
     let drawn_seed = u64::from(rand::random::<u32>());
-    let mut plan = match Plan::new(args, &program(), drawn_seed) {
-        Ok(plan) => plan,
-        Err(error) => return complain(Exit::BadInput, &error).into(),
-    };
+    let mut plan =
+        match Plan::new(args, &program(), drawn_seed).and_then(|plan| plan.with_options(args, options)) {
+            Ok(plan) => plan,
+            Err(error) => return complain(Exit::BadInput, &error).into(),
+        };
     match plan.backend.missing(&plan.fault_classes) {
         Ok(missing) => {
             if let Err(error) = plan.takes_note(missing, args.require_faults) {
@@ -127,16 +134,22 @@ fn on(ground: Ground, args: &RunArgs, plan: &Plan) -> Result<(RunDir, RunResults
             dir.path().display()
         )
     })?;
-    let judged = judge(Case {
-        history: &history,
-        checkers: plan.workload.checkers(),
-        is_run: true,
-        demands: Demands::of_run(plan.fault_classes.iter().map(|class| class.name())),
-        trouble,
-        limit: plan.check_limit,
-        plan: record,
-        seed: Some(plan.seed),
-    });
+    let history = Arc::new(history);
+    let options =
+        Options { shared: Some(history.clone()), initial: plan.initial.clone(), ..Options::default() };
+    let judged = judge_with(
+        &options,
+        Case {
+            history: &history,
+            checkers: plan.workload.checkers(),
+            is_run: true,
+            demands: Demands::of_run(plan.fault_classes.iter().map(|class| class.name())),
+            trouble,
+            limit: plan.check_limit,
+            plan: record,
+            seed: Some(plan.seed),
+        },
+    );
     let results = match write_results(&dir, &judged, &history) {
         Ok(()) => judged.results,
         Err(error) => unwritten(&dir, judged.results, &error)?,

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
-use checkers::{Budget, Checker, History, Judgement, Verdict, check_guarded};
+use checkers::initial::Initial;
+use checkers::{Budget, Checker, History, Judgement, Verdict};
 use results::run_results::{CheckerResult, CheckerResults};
 
 use super::explanation::{explain, is_about_order, with_symptoms};
@@ -37,8 +38,14 @@ pub(super) fn run_checkers(
     let shared = options.shared.clone().filter(|shared| std::ptr::eq(&**shared, case.history));
     let history = shared.unwrap_or_else(|| Arc::new(case.history.clone()));
     let (limit, is_unfinished) = (case.limit, case.is_run && !is_over);
-    let work =
-        Arc::new(Work { history, began: Instant::now(), limit, is_unfinished, detail: options.detail });
+    let work = Arc::new(Work {
+        history,
+        began: Instant::now(),
+        limit,
+        is_unfinished,
+        detail: options.detail,
+        initial: options.initial.clone(),
+    });
     let mut started = Vec::new();
     for checker in case.checkers.drain(..) {
         let (name, began) = (checker.name().to_owned(), Instant::now());
@@ -64,6 +71,7 @@ struct Work {
     limit: Duration,
     is_unfinished: bool,
     detail: Detail,
+    initial: Initial,
 }
 
 impl Work {
@@ -88,7 +96,17 @@ impl Work {
 
     /// Sends the verdict first and again with each explanation, so that the limit only cuts off explanations.
     fn examine(&self, checker: &dyn Checker, updates: &Sender<Progress>) {
-        let history = &*self.history;
+        let prepared = match self.initial.prepare(checker, &self.history) {
+            Ok(prepared) => prepared,
+            Err(error) => {
+                _ = updates.send((
+                    CheckerResult::new(Judgement::unknown("none", error.to_string()), Duration::ZERO),
+                    None,
+                ));
+                return;
+            }
+        };
+        let history = prepared.history();
         let stop = || (self.began.elapsed() >= self.limit).then(|| self.time_is_over());
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         let mut budget = Budget { threads, stop: Some(&stop), ..Budget::default() };
@@ -97,7 +115,7 @@ impl Work {
             budget.max_bytes = budget.max_bytes.min(bytes);
         }
         let began = Instant::now();
-        let mut judgement = check_guarded(checker, history, &budget);
+        let mut judgement = prepared.check(&budget);
         if self.is_unfinished && checker.needs_the_end() && judgement.verdict == Verdict::Invalid {
             let reason = format!(
                 "the run did not come to its end, until when it may come right: {}",
@@ -106,15 +124,15 @@ impl Work {
             judgement = Judgement::unknown("none", reason);
         }
         let took = began.elapsed();
+        let restored = |judgement: &Judgement| CheckerResult::new(prepared.restore(judgement.clone()), took);
         // Sending fails only when the judge has stopped waiting.
-        let send =
-            |judgement: &Judgement| _ = updates.send((CheckerResult::new(judgement.clone(), took), None));
+        let send = |judgement: &Judgement| _ = updates.send((restored(judgement), None));
         send(&judgement);
         if judgement.verdict != Verdict::Invalid {
             return;
         }
         if !self.is_unfinished {
-            memory::keep_violation(&format!("{}: {}", checker.name(), judgement.reason));
+            memory::keep_violation(&format!("{}: {}", checker.name(), restored(&judgement).reason));
         }
         let is_about_order = is_about_order(&judgement);
         if is_about_order {
@@ -123,9 +141,14 @@ impl Work {
         add_hint(&mut judgement, checker, history);
         send(&judgement);
         if is_about_order && self.detail == Detail::Full {
-            let result = CheckerResult::new(judgement, took);
-            let (smallest, part) = explain(&result, checker, history, &budget).unzip();
-            _ = updates.send((CheckerResult { smallest, ..result }, part));
+            let result = CheckerResult::new(judgement.clone(), took);
+            let (mut smallest, part) = explain(&result, checker, history, &budget).unzip();
+            if let Some(smallest) = &mut smallest {
+                prepared.restore_operations(&mut smallest.operations);
+                smallest.needed =
+                    smallest.needed.iter().filter_map(|call| prepared.position(*call)).collect();
+            }
+            _ = updates.send((CheckerResult { smallest, ..restored(&judgement) }, part));
         }
     }
 }

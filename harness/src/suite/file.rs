@@ -15,7 +15,8 @@ use toml::Spanned;
 
 use super::limits::{MAX_CASES, MAX_PATTERNS, MAX_RUNS, Size, within};
 use super::matrix::WrittenMatrix;
-use crate::cli::args::{Cli, Command, RunArgs};
+use crate::cli::CommandLine;
+use crate::cli::args::{Command, RunArgs};
 use crate::plan::{Plan, PlanError};
 
 /// How many runs show a rate, if nothing is said.
@@ -323,8 +324,8 @@ fn words(source: &Source<'_>, text: &Spanned<String>) -> Result<(Vec<String>, Ch
 /// Plans a run as it will be planned, and says what is missing for it.
 pub(super) fn check(words: &[String]) -> Result<Checked, PlanError> {
     let typed = ["stormglass", "run"].into_iter().chain(words.iter().map(String::as_str));
-    let args = match Cli::try_parse_from(typed) {
-        Ok(Cli { command: Command::Run(args) }) => args,
+    let (args, options) = match CommandLine::try_parse_from(typed) {
+        Ok(CommandLine { command: Command::Run(args), run, .. }) => (args, run),
         Ok(_) => return Err(PlanError::Bad("this is no run".to_owned())),
         Err(error) => {
             let text = error.to_string();
@@ -340,7 +341,7 @@ pub(super) fn check(words: &[String]) -> Result<Checked, PlanError> {
     // Each part bounds itself; this is for a run that does not.
     let longest = args.time_limit * 2 + args.recovery_limit + args.check_limit + AT_MOST_AROUND;
     let seconds = args.time_limit.as_secs_f64() + AROUND_THE_LOAD;
-    match Plan::new(&args, "stormglass", 1) {
+    match Plan::new(&args, "stormglass", 1).and_then(|plan| plan.with_options(&args, &options)) {
         Ok(_) => Ok(Checked { missing: None, seconds, longest }),
         Err(PlanError::Missing(reason)) => Ok(Checked { missing: Some(reason), seconds, longest }),
         Err(error) => Err(error),

@@ -6,6 +6,7 @@
 //! | [`program`] | starts the program, watches it, looks for what it left |
 //! | `arguments` | what is typed wrong is explained |
 //! | `check` | histories in files |
+//! | `check_options` | options of `check`, initial states, and what `check` stores |
 //! | `listings` | `list` and `doctor` |
 //! | `suite` | what runs are like on every backend |
 //! | `hostile` | text that could fool a reader |
@@ -24,6 +25,7 @@ mod arguments;
 mod campaign;
 mod check;
 mod check_limits;
+mod check_options;
 mod deaths;
 mod documentation;
 mod endpoints;

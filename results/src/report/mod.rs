@@ -80,8 +80,6 @@ pub fn render(input: &ReportInput<'_>) -> String {
 /// # Errors
 /// What the operating system says, with the path.
 pub fn write(run: &RunDir, results: &RunResults, history: &History) -> Result<(), StoreError> {
-    let schedule =
-        fs::read(run.join(file::SCHEDULE)).ok().and_then(|text| serde_json::from_slice(&text).ok());
     let mut files = Vec::new();
     for name in [
         file::HISTORY,
@@ -97,13 +95,22 @@ pub fn write(run: &RunDir, results: &RunResults, history: &History) -> Result<()
             files.push(name.to_owned());
         }
     }
-    let found = node_files(run);
-    let logs: Vec<String> = found.iter().filter(|path| path.ends_with(".log")).cloned().collect();
-    let logs = logs::read(run, &logs, results.headline.as_ref().and_then(|headline| headline.time));
     let room = FILES_LINKED.saturating_sub(files.len());
-    files.extend(found.into_iter().take(room));
-    let input = ReportInput { results, history, schedule: schedule.as_ref(), logs, files };
-    run.write_file(file::REPORT, render(&input).as_bytes())
+    files.extend(node_files(run).into_iter().take(room));
+    run.write_file(file::REPORT, render_run(run, results, history, files).as_bytes())
+}
+
+/// The page of a run for a place outside its folder: with its schedule and logs, without links to its files.
+pub fn render_detached(run: &RunDir, results: &RunResults, history: &History) -> String {
+    render_run(run, results, history, Vec::new())
+}
+
+fn render_run(run: &RunDir, results: &RunResults, history: &History, files: Vec<String>) -> String {
+    let schedule =
+        fs::read(run.join(file::SCHEDULE)).ok().and_then(|text| serde_json::from_slice(&text).ok());
+    let logs: Vec<String> = node_files(run).into_iter().filter(|path| path.ends_with(".log")).collect();
+    let logs = logs::read(run, &logs, results.headline.as_ref().and_then(|headline| headline.time));
+    render(&ReportInput { results, history, schedule: schedule.as_ref(), logs, files })
 }
 
 /// Files under `nodes/<name>/`, relative to the run, two floors deep, in order.

@@ -71,20 +71,45 @@ fn plural(count: usize) -> &'static str {
     if count == 1 { "is" } else { "are" }
 }
 
+fn optional<T>(
+    read: Result<Option<T>, StoreError>,
+    unreadable: &mut Vec<StoreError>,
+) -> Result<Option<T>, StoreError> {
+    match read {
+        Err(error @ (StoreError::Damaged { .. } | StoreError::Io { .. })) => {
+            unreadable.push(error);
+            Ok(None)
+        }
+        other => other,
+    }
+}
+
 impl RunDir {
     /// Reads everything there is.
     ///
     /// # Errors
     /// Of a file that is there and cannot be read, is damaged, or is of a newer format.
     pub fn load(&self) -> Result<StoredRun, StoreError> {
+        let (run, unreadable) = self.load_for_judging()?;
+        unreadable.into_iter().next().map_or(Ok(run), Err)
+    }
+
+    /// As [`load`](Self::load), but a schedule or results that cannot be read are left out, and their errors are
+    /// returned beside the run. A verdict needs neither.
+    ///
+    /// # Errors
+    /// The history or the plan cannot be read, or a file is of a newer format.
+    pub fn load_for_judging(&self) -> Result<(StoredRun, Vec<StoreError>), StoreError> {
         let (history, torn_bytes) = self.read_history()?.map_or((None, 0), |(h, torn)| (Some(h), torn));
-        Ok(StoredRun {
+        let mut unreadable = Vec::new();
+        let run = StoredRun {
             plan: self.read_json(file::PLAN)?,
-            schedule: self.read_json(file::SCHEDULE)?,
+            schedule: optional(self.read_json(file::SCHEDULE), &mut unreadable)?,
             history,
             torn_bytes,
-            results: self.read_results()?,
-        })
+            results: optional(self.read_results(), &mut unreadable)?,
+        };
+        Ok((run, unreadable))
     }
 
     /// Reads `results.json`; `None` if there is none.

@@ -7,6 +7,7 @@
 //! | `stormglass.log` | while it goes on, appended | [`RunDir::create_log`] |
 //! | `nodes/<name>/…` | at teardown | [`RunDir::node_dir`] |
 //! | `results.json`, `report.html`, `summary.md` | afterwards, whole | [`RunDir::write_results`], [`RunDir::write_file`] |
+//! | `checks/<time>/…` | by later checks with other options | [`RunDir::create_check`] |
 
 mod atomic;
 mod error;
@@ -50,6 +51,8 @@ pub mod file {
     pub const LOG_TIMES: &str = "log-times.jsonl";
     /// A folder with a folder per node.
     pub const NODES: &str = "nodes";
+    /// A folder with a folder per judgement that was stored later.
+    pub const CHECKS: &str = "checks";
     /// The link to the youngest run.
     pub const LATEST: &str = "latest";
 }
@@ -146,6 +149,16 @@ impl RunDir {
         let path = self.join(file::NODES).join(safe_name(node));
         fs::create_dir_all(&path).at("create the folder", &path)?;
         Ok(path)
+    }
+
+    /// Makes a new folder `checks/<time>` for a judgement beside the run's own.
+    ///
+    /// # Errors
+    /// What the operating system says, with the path.
+    pub fn create_check(&self, now: SystemTime) -> Result<PathBuf, StoreError> {
+        let parent = self.join(file::CHECKS);
+        fs::create_dir_all(&parent).at("create the folder", &parent)?;
+        Ok(claim(&parent, &time::stamp(now))?.1)
     }
 
     /// Writes `plan.json`.

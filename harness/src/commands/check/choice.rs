@@ -1,6 +1,6 @@
 //! From what a user names to the checkers that shall judge.
 
-use checkers::promises::{Bank, LongFork};
+use checkers::promises::{Bank, LongFork, PerKey};
 use checkers::registry::{self, CHECKERS, MODELS, OBJECT_CONSISTENCY};
 use checkers::sequential::Scope;
 use checkers::transactions::consistency::{Anomaly, Model};
@@ -8,198 +8,250 @@ use checkers::transactions::history::Holds;
 use checkers::transactions::{ClosedPredicate, Isolation, Level, ListAppend, Promise, RwRegister};
 use checkers::{Checker, History, Staleness};
 use serde_json::Value as Json;
+use workloads::Workload;
 
 use super::decided::Decided;
+use super::flags::{self, Group};
 use crate::cli::args::CheckArgs;
+use crate::cli::options::CheckOptions;
 use crate::plan::{PlanError, workload_by_name};
 
 type Checkers = Vec<Box<dyn Checker>>;
 
-/// The transactions that a checker infers the order of.
-const TRANSACTIONS: [(&str, Holds); 2] = [("list-append", Holds::Lists), ("rw-register", Holds::Registers)];
+const PER_KEY: &str = "per-key-";
 
-/// The checkers that `args` name, of which each understands the history. For want of anything else a run is
-/// held to what its `plan` says that it was held to.
-pub fn choose(
-    history: &History,
-    args: &CheckArgs,
-    plan: Option<&Json>,
-) -> Result<Checkers, Box<dyn std::error::Error>> {
-    let workload = plan.and_then(|plan| plan["workload"].as_str());
-    let (chosen, checkers) = match (&args.model, &args.checker, args.workload.as_deref()) {
-        (Some(model), ..) => (format!("model `{model}`"), of_model(model, args)?),
-        (_, Some(checker), _) => (format!("checker `{checker}`"), of_checker(checker, args)?),
-        (_, _, Some(workload)) => (format!("workload `{workload}`"), of_workload(workload, args)?),
-        (None, None, None) if workload.is_some() => {
-            let name = workload.unwrap_or_default();
-            refuse_consistency(args, name)?;
-            (format!("workload `{name}`"), of_plan(name, plan)?)
-        }
-        (None, None, None) => {
-            return Err("say which promise to check: --workload NAME, --model NAME or --checker NAME \
-                        (see `stormglass list workloads`, `list models` and `list checkers`)"
-                .into());
-        }
-    };
-    // What nobody understands is bad input, not a matter of doubt.
-    for checker in &checkers {
-        checker
-            .understands(history)
-            .map_err(|error| format!("the {chosen} does not understand this history: {error}"))?;
-    }
-    Ok(checkers)
+/// The checkers that were asked for.
+pub(super) struct Chosen {
+    /// What a message calls them: model `register`.
+    pub(super) name: String,
+    pub(super) checkers: Checkers,
 }
 
-/// A model is linearizable, unless something else is asked for. The names of checkers are taken as
-/// well: to Elle and Knossos those are models too.
-fn of_model(model: &str, args: &CheckArgs) -> Result<Checkers, PlanError> {
-    let unknown = || {
-        let known: Vec<&str> = MODELS.iter().chain(CHECKERS).map(|listed| listed.name).collect();
-        PlanError::unknown("model", model, &known)
-    };
-    if registry::model_by_name(model).is_none() {
-        return of_checker(model, args).map_err(|error| match error {
-            PlanError::Unknown { .. } if by_name(model, args).is_none() => unknown(),
-            other => other,
-        });
+impl Chosen {
+    /// A history that a checker does not understand is bad input, not a reason for `unknown`.
+    pub(super) fn understands(&self, history: &History) -> Result<(), PlanError> {
+        self.checkers.iter().try_for_each(|checker| {
+            checker.understands(history).map_err(|error| {
+                let line =
+                    history.line(error.position).map(|line| format!("line {line}, ")).unwrap_or_default();
+                // It knows fewer functions than the model that it was chosen with.
+                let name = if checker.name() == "staleness" {
+                    "checker `staleness` (reads and writes only)"
+                } else {
+                    &self.name
+                };
+                PlanError::Bad(format!("the {name} does not understand this history: {line}{error}"))
+            })
+        })
     }
-    if !args.anomalies.is_empty() {
+}
+
+/// The checkers that the flags name, or else those of the run with this `plan`. A flag that none of them takes is
+/// refused.
+pub(super) fn choose(args: &CheckArgs, options: &CheckOptions, plan: &Json) -> Result<Chosen, PlanError> {
+    let mut choice = Choice { args, options, taken: vec![Group::General] };
+    let (name, checkers) = match (&args.model, &args.checker, &args.workload, plan["workload"].as_str()) {
+        (Some(model), ..) => (format!("model `{model}`"), choice.of_model(model)?),
+        (_, Some(checker), ..) => (format!("checker `{checker}`"), choice.of_checker(checker)?),
+        (_, _, Some(workload), _) => (format!("workload `{workload}`"), choice.of_workload(workload)?),
+        (.., Some(workload)) => (format!("workload `{workload}`"), choice.of_plan(workload, plan)?),
+        (None, None, None, None) => {
+            return Err(PlanError::Bad(
+                "say which promise to check: --workload NAME, --model NAME or --checker NAME \
+                 (see `stormglass list workloads`, `list models` and `list checkers`)"
+                    .to_owned(),
+            ));
+        }
+    };
+    if let Some(flag) = flags::given(args, options).iter().find(|flag| !choice.taken.contains(&flag.group)) {
+        let (flag, purpose) = (flag.name, flag.group.purpose());
         return Err(PlanError::Bad(format!(
-            "--anomalies is for transactions (--workload list-append or rw-register), not for the model `{model}`"
+            "{flag} does not apply to this check of the {name}; it is for {purpose}"
         )));
     }
-    let wanted: Vec<&str> = args.consistency.iter().map(String::as_str).collect();
-    let wanted = if wanted.is_empty() { vec![OBJECT_CONSISTENCY[0].name] } else { wanted };
-    let checker = |name: &str| {
-        match name {
-            "linearizable" => registry::linearizable_by_name(model),
-            "sequential" => registry::sequential_by_name(model, Scope::Whole),
-            "sequential-per-key" => registry::sequential_by_name(model, Scope::PerKey),
-            "staleness" => Some(Box::new(staleness(args)) as Box<dyn Checker>),
-            _ => None,
+    for (flag, value) in [("--max-k", args.max_k), ("--group-size", args.group_size)] {
+        if value == Some(0) {
+            return Err(PlanError::Bad(format!("{flag} 0: no history can meet this; the least is 1")));
         }
-        .ok_or_else(|| {
-            let known: Vec<&str> = OBJECT_CONSISTENCY.iter().map(|listed| listed.name).collect();
-            PlanError::unknown("consistency model of a single object", name, &known)
-        })
-    };
-    wanted.into_iter().map(checker).collect()
-}
-
-/// The run's own workload, with the options that it had: a promise may be among them.
-fn of_plan(name: &str, plan: Option<&Json>) -> Result<Checkers, PlanError> {
-    let mut workload = workload_by_name(name)?;
-    let options = plan.and_then(|plan| plan["workload_options"].as_array()).into_iter().flatten();
-    for (name, value) in options.filter_map(|option| option.as_str()?.split_once('=')) {
-        workload.set(name, value).map_err(|reason| PlanError::Bad(format!("plan.json: {reason}")))?;
     }
-    Ok(workload.checkers())
+    Ok(Chosen { name, checkers })
 }
 
-fn of_workload(workload: &str, args: &CheckArgs) -> Result<Checkers, PlanError> {
-    match workload_by_name(workload) {
-        Ok(workload) => {
-            refuse_consistency(args, workload.name())?;
-            Ok(workload.checkers_of_others())
+/// Builds checkers and records which flags they take.
+struct Choice<'a> {
+    args: &'a CheckArgs,
+    options: &'a CheckOptions,
+    taken: Vec<Group>,
+}
+
+fn is_checker(name: &str) -> bool {
+    registry::checker_by_name(name).is_some() || CHECKERS.iter().any(|listed| listed.name == name)
+}
+
+impl<'a> Choice<'a> {
+    fn take(&mut self, groups: &[Group]) -> &'a CheckArgs {
+        self.taken.extend(groups);
+        self.args
+    }
+
+    /// A model is linearizable, unless something else is asked for. The names of checkers are taken as
+    /// well: to Elle and Knossos those are models too.
+    fn of_model(&mut self, model: &str) -> Result<Checkers, PlanError> {
+        if registry::model_by_name(model).is_none() {
+            let known: Vec<&str> = MODELS.iter().chain(CHECKERS).map(|listed| listed.name).collect();
+            return if is_checker(model) {
+                self.of_checker(model)
+            } else {
+                Err(PlanError::unknown("model", model, &known))
+            };
         }
-        Err(unknown) => of_checker(workload, args).map_err(|error| match error {
-            PlanError::Unknown { .. } if by_name(workload, args).is_none() => unknown,
-            other => other,
-        }),
-    }
-}
-
-fn of_checker(name: &str, args: &CheckArgs) -> Result<Checkers, PlanError> {
-    if let Some((_, holds)) = TRANSACTIONS.iter().find(|(known, _)| *known == name) {
-        return transactions(*holds, args);
-    }
-    if name == "closed-predicate" {
-        let promise = promise(&args.consistency, args)?;
-        return Ok(vec![Box::new(ClosedPredicate { promise })]);
-    }
-    refuse_consistency(args, name)?;
-    let known: Vec<&str> = CHECKERS.iter().map(|listed| listed.name).collect();
-    by_name(name, args)
-        .map(|checker| vec![checker])
-        .ok_or_else(|| PlanError::unknown("checker", name, &known))
-}
-
-/// A checker that is about one promise, with its options.
-fn by_name(name: &str, args: &CheckArgs) -> Option<Box<dyn Checker>> {
-    Some(match name {
-        "bank" => Box::new(Bank {
-            total: args.total_amount,
-            negative_balances: args.negative_balances,
-            ..Bank::default()
-        }),
-        "long-fork" => Box::new(LongFork { group_size: args.group_size }),
-        "staleness" => Box::new(staleness(args)),
-        _ => return registry::checker_by_name(name),
-    })
-}
-
-fn staleness(args: &CheckArgs) -> Staleness {
-    Staleness {
-        max_k: args.max_k,
-        max_stale_ns: args.max_stale.map(|limit| u64::try_from(limit.as_nanos()).unwrap_or(u64::MAX)),
-    }
-}
-
-fn refuse_consistency(args: &CheckArgs, name: &str) -> Result<(), PlanError> {
-    if args.consistency.is_empty() && args.anomalies.is_empty() {
-        return Ok(());
-    }
-    Err(PlanError::Bad(format!(
-        "--consistency and --anomalies are for transactions (list-append, rw-register, closed-predicate) \
-         and --consistency for models; `{name}` is one promise of its own"
-    )))
-}
-
-/// Transactions on lists or registers: one inference for all that is named, and a decision for each
-/// level that can be decided.
-fn transactions(holds: Holds, args: &CheckArgs) -> Result<Checkers, PlanError> {
-    let decided =
-        |name: &&String| Level::by_name(name).is_some_and(|level| level.is_polynomial() || args.prove);
-    let mut levels: Vec<Level> =
-        args.consistency.iter().filter(decided).filter_map(|name| Level::by_name(name)).collect();
-    if args.consistency.is_empty() && args.prove {
-        levels.push(Level::StrictSerializable);
-    }
-    // Of some levels the inference knows no anomaly; whoever asks for those only wants a decision.
-    let inferred: Vec<String> = args
-        .consistency
-        .iter()
-        .filter(|name| match Model::by_name(name) {
-            Some(model) => !model.proscribes().is_empty() || !decided(name),
-            None => !decided(name),
-        })
-        .cloned()
-        .collect();
-    let mut checkers: Checkers = Vec::new();
-    if !inferred.is_empty() || args.consistency.is_empty() {
-        let promise = promise(&inferred, args)?;
-        let inference: Box<dyn Checker> = match holds {
-            Holds::Lists => Box::new(ListAppend { promise }),
-            Holds::Registers => Box::new(RwRegister {
-                promise,
-                wfr_keys: args.wfr_keys,
-                sequential_keys: args.sequential_keys,
-                linearizable_keys: args.linearizable_keys,
-                ..RwRegister::default()
-            }),
+        let wanted: Vec<&str> =
+            self.take(&[Group::Consistency]).consistency.iter().map(String::as_str).collect();
+        let wanted = if wanted.is_empty() { vec![OBJECT_CONSISTENCY[0].name] } else { wanted };
+        let of_registers = ["register", "cas-register", "kv"].contains(&model.trim_start_matches(PER_KEY));
+        let checker = |name: &str| {
+            match name {
+                "linearizable" => registry::linearizable_by_name(model),
+                "sequential" => registry::sequential_by_name(model, Scope::Whole),
+                "sequential-per-key" => registry::sequential_by_name(model, Scope::PerKey),
+                "staleness" if of_registers => Some(self.staleness()),
+                "staleness" => {
+                    return Err(PlanError::Bad(format!(
+                        "-c staleness is for registers, not for the model `{model}`"
+                    )));
+                }
+                _ => None,
+            }
+            .ok_or_else(|| {
+                let known: Vec<&str> = OBJECT_CONSISTENCY.iter().map(|listed| listed.name).collect();
+                PlanError::unknown("consistency model of a single object", name, &known)
+            })
         };
-        let mut promised: Vec<Level> = inferred.iter().filter_map(|name| Level::by_name(name)).collect();
-        if args.consistency.is_empty() && args.anomalies.is_empty() {
-            promised.push(Level::StrictSerializable);
+        wanted.into_iter().map(checker).collect()
+    }
+
+    /// The run's own workload, with the options that it had: a promise may be among them.
+    fn of_plan(&mut self, name: &str, plan: &Json) -> Result<Checkers, PlanError> {
+        let mut workload = workload_by_name(name)?;
+        let options = plan["workload_options"].as_array().into_iter().flatten();
+        for (name, value) in options.filter_map(|option| option.as_str()?.split_once('=')) {
+            workload.set(name, value).map_err(|reason| PlanError::Bad(format!("plan.json: {reason}")))?;
         }
-        promised.retain(|level| !levels.contains(level));
-        let levels = promised.into_iter().map(|level| Isolation::new(level, holds)).collect();
-        checkers.push(Box::new(Decided { inference, levels }));
+        Ok(self.configured(workload)?.checkers())
     }
-    for level in levels {
-        checkers.push(Box::new(Isolation::new(level, holds)));
+
+    fn of_workload(&mut self, name: &str) -> Result<Checkers, PlanError> {
+        match workload_by_name(name) {
+            Ok(workload) => Ok(self.configured(workload)?.checkers_of_others()),
+            Err(_) if is_checker(name) => self.of_checker(name),
+            Err(unknown) => Err(unknown),
+        }
     }
-    Ok(checkers)
+
+    fn configured(&mut self, mut workload: Box<dyn Workload>) -> Result<Box<dyn Workload>, PlanError> {
+        self.take(&[Group::Workload]);
+        for text in &self.options.opt {
+            let set = text.split_once('=').ok_or_else(|| format!("write name=value, not `{text}`"));
+            set.and_then(|(name, value)| workload.set(name, value))
+                .map_err(|reason| PlanError::Bad(format!("--opt: {reason}")))?;
+        }
+        Ok(workload)
+    }
+
+    fn of_checker(&mut self, name: &str) -> Result<Checkers, PlanError> {
+        if !is_checker(name) {
+            let known: Vec<&str> = CHECKERS.iter().map(|listed| listed.name).collect();
+            return Err(PlanError::unknown("checker", name, &known));
+        }
+        if let Some(inner) = name.strip_prefix(PER_KEY) {
+            let lifted = |checker| Box::new(PerKey::new(checker)) as Box<dyn Checker>;
+            return Ok(self.of_checker(inner)?.into_iter().map(lifted).collect());
+        }
+        let checker: Box<dyn Checker> = match name {
+            "list-append" => return self.transactions(Holds::Lists),
+            "rw-register" => return self.transactions(Holds::Registers),
+            "closed-predicate" => {
+                let args = self.take(&[Group::Consistency, Group::Anomalies]);
+                Box::new(ClosedPredicate { promise: promise(&args.consistency, args)? })
+            }
+            "bank" => {
+                let args = self.take(&[Group::Bank]);
+                Box::new(Bank {
+                    total: args.total_amount,
+                    negative_balances: args.negative_balances,
+                    ..Bank::default()
+                })
+            }
+            "long-fork" => Box::new(LongFork { group_size: self.take(&[Group::LongFork]).group_size }),
+            "staleness" => self.staleness(),
+            _ => registry::checker_by_name(name).ok_or_else(|| {
+                PlanError::Bad(format!("`{name}` needs a model; write --model NAME -c {name}"))
+            })?,
+        };
+        Ok(vec![checker])
+    }
+
+    fn staleness(&mut self) -> Box<dyn Checker> {
+        let args = self.take(&[Group::Staleness]);
+        Box::new(Staleness {
+            max_k: args.max_k,
+            max_stale_ns: args.max_stale.map(|limit| u64::try_from(limit.as_nanos()).unwrap_or(u64::MAX)),
+        })
+    }
+
+    /// Transactions on lists or registers: one inference for all that is named, and a decision for each
+    /// level that can be decided.
+    fn transactions(&mut self, holds: Holds) -> Result<Checkers, PlanError> {
+        let args = self.take(&[Group::Consistency, Group::Anomalies]);
+        let decided =
+            |name: &&String| Level::by_name(name).is_some_and(|level| level.is_polynomial() || args.prove);
+        let mut levels: Vec<Level> =
+            args.consistency.iter().filter(decided).filter_map(|name| Level::by_name(name)).collect();
+        if args.consistency.is_empty() && args.prove {
+            levels.push(Level::StrictSerializable);
+        }
+        if !levels.is_empty() {
+            self.take(&[Group::Prove]);
+        }
+        // Of some levels the inference knows no anomaly; whoever asks for those only wants a decision.
+        let inferred: Vec<String> = args
+            .consistency
+            .iter()
+            .filter(|name| match Model::by_name(name) {
+                Some(model) => !model.proscribes().is_empty() || !decided(name),
+                None => !decided(name),
+            })
+            .cloned()
+            .collect();
+        let mut checkers: Checkers = Vec::new();
+        if !inferred.is_empty() || args.consistency.is_empty() || !args.anomalies.is_empty() {
+            if holds == Holds::Registers {
+                self.take(&[Group::KeyOrder]);
+            }
+            let promise = promise(&inferred, args)?;
+            let inference: Box<dyn Checker> = match holds {
+                Holds::Lists => Box::new(ListAppend { promise }),
+                Holds::Registers => Box::new(RwRegister {
+                    promise,
+                    wfr_keys: args.wfr_keys,
+                    sequential_keys: args.sequential_keys,
+                    linearizable_keys: args.linearizable_keys,
+                    ..RwRegister::default()
+                }),
+            };
+            let mut promised: Vec<Level> = inferred.iter().filter_map(|name| Level::by_name(name)).collect();
+            if args.consistency.is_empty() && args.anomalies.is_empty() {
+                promised.push(Level::StrictSerializable);
+            }
+            promised.retain(|level| !levels.contains(level));
+            let levels = promised.into_iter().map(|level| Isolation::new(level, holds)).collect();
+            checkers.push(Box::new(Decided { inference, levels }));
+        }
+        for level in levels {
+            checkers.push(Box::new(Isolation::new(level, holds)));
+        }
+        Ok(checkers)
+    }
 }
 
 fn promise(consistency: &[String], args: &CheckArgs) -> Result<Promise, PlanError> {
@@ -229,4 +281,70 @@ fn promise(consistency: &[String], args: &CheckArgs) -> Result<Promise, PlanErro
         )));
     }
     Ok(Promise { models, anomalies })
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{CommandFactory, Parser};
+
+    use super::*;
+    use crate::cli::CommandLine;
+    use crate::cli::args::Command;
+
+    /// Each flag with the checkers that take it.
+    const FLAGS: [(&str, &str); 12] = [
+        ("--consistency=serializable", "list-append rw-register closed-predicate"),
+        ("--anomalies=G0", "list-append rw-register closed-predicate"),
+        ("--prove", "list-append rw-register"),
+        ("--wfr-keys", "rw-register"),
+        ("--sequential-keys", "rw-register"),
+        ("--linearizable-keys", "rw-register"),
+        ("--total-amount=1", "bank"),
+        ("--negative-balances", "bank"),
+        ("--group-size=2", "long-fork"),
+        ("--max-k=2", "staleness"),
+        ("--max-stale=1s", "staleness"),
+        ("--opt=isolation=serializable", "append"),
+    ];
+
+    fn chosen(words: &str) -> Result<Chosen, PlanError> {
+        let line = CommandLine::try_parse_from(format!("stormglass check file {words}").split(' ')).unwrap();
+        let Command::Check(args) = &line.command else { unreachable!() };
+        choose(args, &line.check, &Json::Null)
+    }
+
+    #[test]
+    fn every_flag_is_taken_by_its_checkers_and_refused_by_all_others() {
+        let checkers = CHECKERS
+            .iter()
+            .flat_map(|listed| [("--checker=", listed.name), ("--checker=per-key-", listed.name)]);
+        let models = MODELS.iter().map(|listed| ("--model=", listed.name));
+        let workloads = workloads::all().iter().map(|entry| ("--workload=", entry.name));
+        for (kind, name) in checkers.chain(models).chain(workloads) {
+            for (flag, takers) in FLAGS {
+                let words = format!("{kind}{name} {flag}");
+                assert_eq!(chosen(&words).is_ok(), takers.split(' ').any(|taker| taker == name), "{words}");
+            }
+        }
+    }
+
+    #[test]
+    fn no_flag_is_missing_from_the_table() {
+        let general = "model workload checker format check-limit report counterexample json initial save out";
+        let program = CommandLine::command();
+        for name in program.find_subcommand("check").unwrap().get_arguments().filter_map(clap::Arg::get_long)
+        {
+            let listed = FLAGS.iter().any(|(flag, _)| flag[2..].split('=').next() == Some(name));
+            assert!(listed || general.split(' ').any(|flag| flag == name), "--{name}");
+        }
+    }
+
+    #[test]
+    fn the_consistency_level_decides_which_flags_apply() {
+        assert!(chosen("--model=register -c sequential --max-k=2").is_err());
+        assert!(chosen("--model=register -c sequential,staleness --max-k=2").is_ok());
+        assert!(chosen("-w rw-register -c repeatable-read --prove").is_err());
+        assert!(chosen("-w rw-register -c causal-memory --wfr-keys").is_err());
+        assert_eq!(chosen("-w rw-register -c causal-memory --anomalies=G0").unwrap().checkers.len(), 2);
+    }
 }

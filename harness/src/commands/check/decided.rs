@@ -5,6 +5,7 @@
 //! are no snapshot isolation. Where a history is small its level is decided as well, and a refutation
 //! counts; whoever wants a proof, or to hear of its absence, says `--prove`.
 
+use checkers::initial::State;
 use checkers::model::DecodeError;
 use checkers::transactions::Isolation;
 use checkers::{Budget, Checker, History, Judgement, Verdict};
@@ -32,6 +33,10 @@ impl Checker for Decided {
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         self.inference.understands(history)
+    }
+
+    fn state(&self) -> Option<State> {
+        self.inference.state()
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {

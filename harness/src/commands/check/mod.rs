@@ -1,125 +1,182 @@
-//! `stormglass check`: judges a stored run, or somebody else's history, again.
+//! `stormglass check`: judges a stored run or a history file.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
+use std::time::Duration;
 
 use checkers::History;
-use results::compose::{Trouble, trouble_told};
+use checkers::formats::Format;
+use checkers::initial::Initial;
+use results::compose::Trouble;
 use results::coverage::Demands;
-use results::report::ReportInput;
 use results::run_results::RunResults;
 use results::store::RunDir;
+use results::text::visible;
 use serde_json::{Value as Json, json};
 
 use crate::cli::args::CheckArgs;
+use crate::cli::options::CheckOptions;
 use crate::commands::complain;
-use crate::commands::run::{lines, say_results, write_results};
+use crate::commands::run::say_results;
 use crate::exit::Exit;
-use crate::judge::{Case, Detail, Judged, Options, judge_with};
+use crate::judge::{Case, Detail, Options, judge_with};
+use crate::plan::initial;
 use crate::{memory, say};
 
 mod choice;
 mod decided;
 pub(super) mod file;
+mod flags;
+mod outputs;
+mod stored;
 
-use choice::choose;
+use choice::{Chosen, choose};
 use file::Found;
+use outputs::Outputs;
 
 type AnyError = Box<dyn std::error::Error>;
 
+/// The field of the results' plan that lists the flags of a check. A run's own results do not have it.
+pub(super) const QUESTION: &str = "check";
+/// The default of `--check-limit`. With less time a check may find less evidence than the run has stored.
+const USUAL_LIMIT: Duration = Duration::from_secs(5 * 60);
+
 /// Judges.
 pub fn check(args: &CheckArgs) -> ExitCode {
+    check_with(args, &CheckOptions::default())
+}
+
+/// As [`check`], with further flags.
+pub fn check_with(args: &CheckArgs, options: &CheckOptions) -> ExitCode {
     memory::guard(args.json);
-    let judged = match file::find(&args.path) {
-        Ok(Found::Run) => check_run(args),
-        Ok(Found::File(path)) => check_file(args, &path),
-        Err(error) => Err(error),
-    };
-    match judged {
-        Ok((results, report)) => {
-            say_results(&results, report.as_deref(), Some(&args.path.display().to_string()), args.json);
-            memory::finish(results.exit_code);
-            ExitCode::from(results.exit_code)
+    let subject = file::find(&args.path).and_then(|found| match found {
+        Found::Run => Subject::of_run(args, options),
+        Found::File(path) => Subject::of_file(args, options, path),
+    });
+    match subject.and_then(|subject| subject.judge(args, options)) {
+        Ok(code) => {
+            memory::finish(code);
+            ExitCode::from(code)
         }
         Err(error) => complain(Exit::BadInput, &error).into(),
     }
 }
 
-/// A run of ours: its own workload, its own demands; the results are written again.
-fn check_run(args: &CheckArgs) -> Result<(RunResults, Option<String>), AnyError> {
-    let dir = RunDir::open(&args.path)?;
-    let stored = dir.load()?;
-    if let Some(sentence) = stored.incomplete() {
-        say::err(format_args!("note: {sentence}"));
+/// What is judged, and by which checkers.
+struct Subject {
+    path: PathBuf,
+    history: History,
+    chosen: Chosen,
+    plan: Json,
+    run: Option<RunDir>,
+    /// The run's own judgement.
+    stored: Option<RunResults>,
+}
+
+impl Subject {
+    fn of_run(args: &CheckArgs, options: &CheckOptions) -> Result<Self, AnyError> {
+        if args.format.is_some_and(|format| format != Format::Jsonl) {
+            return Err("--format is for history files; a run's history is always `jsonl`".into());
+        }
+        let run = RunDir::open(&args.path)?;
+        let (stored, unreadable) = run.load_for_judging()?;
+        let incomplete = stored.incomplete().filter(|_| unreadable.is_empty() || stored.torn_bytes > 0);
+        for note in unreadable.iter().map(ToString::to_string).chain(incomplete) {
+            say::err(format_args!("note: {}", visible(&note)));
+        }
+        let history =
+            stored.history.ok_or("there is no history.jsonl in this run, so nothing can be judged")?;
+        let plan = stored.plan.unwrap_or_default();
+        let chosen = choose(args, options, &plan)?;
+        Ok(Subject { path: args.path.clone(), history, chosen, plan, run: Some(run), stored: stored.results })
     }
-    let history = stored.history.ok_or("there is no history.jsonl in this run, so nothing can be judged")?;
-    let plan = stored.plan.unwrap_or(Json::Null);
-    let checkers = choose(&history, args, Some(&plan))?;
-    let classes = plan["faults"].as_array().into_iter().flatten().filter_map(Json::as_str);
-    let history = Arc::new(history);
-    let options = Options { shared: Some(history.clone()), detail: Detail::Full };
-    let judged = judge_with(
-        &options,
-        Case {
+
+    fn of_file(args: &CheckArgs, options: &CheckOptions, path: PathBuf) -> Result<Self, AnyError> {
+        let history = file::fit_keys(file::read(&path, args.format)?, args)?;
+        let plan = json!({"file": path.file_name().map(|name| name.to_string_lossy())});
+        let chosen = choose(args, options, &plan)?;
+        Ok(Subject { path, history, chosen, plan, run: None, stored: None })
+    }
+
+    /// The state that was typed, or else the run's, once it and the history are known to fit the checkers.
+    fn validated_initial(&self, options: &CheckOptions) -> Result<Initial, AnyError> {
+        let Chosen { name, checkers } = &self.chosen;
+        let given = if options.initial.is_empty() {
+            initial::recorded(&self.plan)?
+        } else {
+            let typed = initial::parse(&options.initial)?;
+            initial::validate(&typed, checkers, name)?;
+            typed
+        };
+        self.chosen.understands(&self.history)?;
+        let first = checkers.iter().find_map(|checker| Some((checker, checker.state()?)));
+        if let Some((checker, state)) = first.filter(|_| !given.is_empty()) {
+            given.prepare(checker.as_ref(), &self.history).map_err(initial::bad)?;
+            if let [key, others @ ..] = &given.unused_keys(&state, &self.history)[..] {
+                let more =
+                    if others.is_empty() { String::new() } else { format!(" or {} more", others.len()) };
+                say::err(format_args!(
+                    "warning: --initial: no operation uses the key `{}`{more}",
+                    visible(key)
+                ));
+            }
+        }
+        Ok(given)
+    }
+
+    /// Judges, writes and prints; returns the exit code.
+    fn judge(self, args: &CheckArgs, options: &CheckOptions) -> Result<u8, AnyError> {
+        let initial = self.validated_initial(options)?;
+        let Subject { path, history, chosen, plan, run, stored } = self;
+        let outputs = Outputs { args, options, run: run.as_ref() };
+        outputs.validate(&path)?;
+        let question: Vec<String> = flags::given(args, options).iter().map(flags::Flag::typed).collect();
+        let is_own_question = question.is_empty() && args.check_limit >= USUAL_LIMIT && !outputs.has_folder();
+        let detail =
+            if is_own_question || args.json || outputs.any() { Detail::Full } else { Detail::Summary };
+
+        let history = Arc::new(history);
+        let classes = plan["faults"].as_array().into_iter().flatten().filter_map(Json::as_str);
+        // Older histories do not record that the harness failed.
+        let failure = stored.as_ref().and_then(RunResults::harness_failure);
+        let case = Case {
             history: &history,
-            checkers,
-            demands: Demands::of_run(classes),
-            is_run: true,
-            // What went wrong with us then is not in the history. An interrupted or killed run is a
-            // prefix of a run, and judged for what it shows.
-            trouble: match &stored.results {
-                Some(results) if results.exit_code == Exit::HarnessFailure.code() => {
-                    Trouble::Failed(trouble_told(&results.reason).to_owned())
-                }
-                _ => Trouble::None,
-            },
+            checkers: chosen.checkers,
+            demands: if run.is_some() { Demands::of_run(classes) } else { Demands::of_file() },
+            is_run: run.is_some(),
+            trouble: failure.map_or(Trouble::None, |reason| Trouble::Failed(reason.to_owned())),
             limit: args.check_limit,
             seed: plan["seed"].as_u64(),
-            plan,
-        },
-    );
-    write_results(&dir, &judged, &history)?;
-    let report = dir.join(results::store::file::REPORT).display().to_string();
-    Ok((judged.results, Some(report)))
+            plan: initial::record(&initial, plan),
+        };
+        let mut judged = judge_with(&Options { shared: Some(history.clone()), detail, initial }, case);
+        if !is_own_question && let plan @ (Json::Null | Json::Object(_)) = &mut judged.results.plan {
+            plan[QUESTION] = json!(question);
+        }
+
+        let mut own_report = None;
+        match &run {
+            Some(run) if is_own_question => {
+                own_report = stored::refresh(run, stored.as_ref(), &judged, &history)
+            }
+            Some(_) if !outputs.has_folder() => stored::note_unchanged(stored.as_ref()),
+            _ => {}
+        }
+        Ok(announce(
+            args,
+            &judged.results,
+            outputs.write(&judged, &history).map(|report| report.or(own_report)),
+        ))
+    }
 }
 
-/// A file: whatever checkers the user names.
-fn check_file(args: &CheckArgs, path: &Path) -> Result<(RunResults, Option<String>), AnyError> {
-    let history = file::fit_keys(file::read(path, args.format)?, args)?;
-    let checkers = choose(&history, args, None)?;
-    if let Some(page) = args.report.as_deref() {
-        // Asked before the verdict, which may take minutes and would be lost.
-        let opened = std::fs::OpenOptions::new().create(true).append(true).open(page);
-        opened.map_err(|error| format!("cannot write {}: {error}", page.display()))?;
+/// Prints the verdict even if a requested file was not written. That error replaces only the exit code 0.
+fn announce(args: &CheckArgs, results: &RunResults, written: Result<Option<PathBuf>, AnyError>) -> u8 {
+    let report = written.as_ref().ok().and_then(Option::as_deref).map(Path::to_string_lossy);
+    say_results(results, report.as_deref(), Some(&args.path.to_string_lossy()), args.json);
+    match written.map_err(|error| complain(Exit::BadInput, &error)) {
+        Err(exit) if results.exit_code == Exit::Valid.code() => exit.code(),
+        _ => results.exit_code,
     }
-    let history = Arc::new(history);
-    let shows_detail = args.json || args.report.is_some() || args.counterexample.is_some();
-    let detail = if shows_detail { Detail::Full } else { Detail::Summary };
-    let options = Options { shared: Some(history.clone()), detail };
-    let Judged { results, counterexample } = judge_with(
-        &options,
-        Case {
-            history: &history,
-            checkers,
-            demands: Demands::of_file(),
-            is_run: false,
-            trouble: Trouble::None,
-            limit: args.check_limit,
-            plan: path.file_name().map_or(Json::Null, |name| json!({"file": name.to_string_lossy()})),
-            seed: None,
-        },
-    );
-    if let Some((file, part)) = args.counterexample.as_deref().zip(counterexample.as_ref()) {
-        let written = lines(part).and_then(|lines| std::fs::write(file, lines));
-        written.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
-    }
-    let report = args.report.as_deref().map(|page| write_report(page, &results, &history)).transpose()?;
-    Ok((results, report))
-}
-
-fn write_report(page: &Path, results: &RunResults, history: &History) -> Result<String, AnyError> {
-    let text = results::report::render(&ReportInput::of_history(results, history));
-    std::fs::write(page, text).map_err(|error| format!("cannot write {}: {error}", page.display()))?;
-    Ok(page.display().to_string())
 }

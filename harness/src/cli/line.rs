@@ -1,0 +1,77 @@
+//! The whole command line: the one definition behind parsing, help, man pages and completions.
+//!
+//! The structs in [`args`](super::args) can be built by literals, so a new field would break their users. New flags
+//! go into the `#[non_exhaustive]` structs of [`options`](super::options), which this module adds to the commands.
+
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
+
+use super::args::{Cli, Command};
+use super::options::{CheckOptions, RunOptions};
+
+/// A parsed command line. The options of the commands that were not chosen have their defaults.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct CommandLine {
+    /// The command with its arguments.
+    pub command: Command,
+    /// Further flags of `run`.
+    pub run: RunOptions,
+    /// Further flags of `check`.
+    pub check: CheckOptions,
+}
+
+fn with_options(program: clap::Command) -> clap::Command {
+    program.mut_subcommands(|command| match command.get_name() {
+        "run" => add::<RunOptions>(command),
+        "check" => add::<CheckOptions>(command),
+        _ => command,
+    })
+}
+
+fn add<O: Args>(command: clap::Command) -> clap::Command {
+    // Clap would replace the command's description with the struct's doc comment.
+    let about = command.get_about().cloned().unwrap_or_default();
+    O::augment_args(command).about(about).long_about(None)
+}
+
+fn options<O: FromArgMatches + Default>(matches: &ArgMatches, command: &str) -> Result<O, clap::Error> {
+    matches.subcommand_matches(command).map_or_else(|| Ok(O::default()), O::from_arg_matches)
+}
+
+impl CommandFactory for CommandLine {
+    fn command() -> clap::Command {
+        with_options(Cli::command())
+    }
+
+    fn command_for_update() -> clap::Command {
+        Self::command()
+    }
+}
+
+impl FromArgMatches for CommandLine {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Ok(CommandLine {
+            command: Cli::from_arg_matches(matches)?.command,
+            run: options(matches, "run")?,
+            check: options(matches, "check")?,
+        })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+impl Parser for CommandLine {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn options_do_not_change_the_list_of_commands() {
+        CommandLine::command().debug_assert();
+        assert_eq!(CommandLine::command().render_long_help(), Cli::command().render_long_help());
+    }
+}

@@ -1,0 +1,88 @@
+//! The flags of `check` that only some checkers take. A flag that no chosen checker takes is refused.
+
+use crate::cli::args::CheckArgs;
+use crate::cli::options::CheckOptions;
+
+/// Flags that are taken together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Group {
+    Consistency,
+    Anomalies,
+    Prove,
+    KeyOrder,
+    Bank,
+    LongFork,
+    Staleness,
+    Workload,
+    /// Always taken, or validated elsewhere.
+    General,
+}
+
+impl Group {
+    /// What the flags are for, in a message.
+    pub(super) fn purpose(self) -> &'static str {
+        match self {
+            Group::Consistency => "models and transactions (list-append, rw-register, closed-predicate)",
+            Group::Anomalies => "transactions (list-append, rw-register, closed-predicate)",
+            Group::Prove => {
+                "list-append and rw-register at a level that can be decided (see `stormglass list consistency`)"
+            }
+            Group::KeyOrder => "rw-register at a level whose anomalies are inferred, such as serializable",
+            Group::Bank => "the checker `bank`",
+            Group::LongFork => "the checker `long-fork`",
+            Group::Staleness => "the checker `staleness`, or a register with `-c staleness`",
+            Group::Workload => "workloads (see `stormglass list workloads`)",
+            Group::General => "every checker",
+        }
+    }
+}
+
+/// A flag that was given.
+pub(super) struct Flag {
+    pub(super) name: &'static str,
+    pub(super) group: Group,
+    value: String,
+}
+
+impl Flag {
+    /// As it could be typed.
+    pub(super) fn typed(&self) -> String {
+        if self.value.is_empty() { self.name.to_owned() } else { format!("{}={}", self.name, self.value) }
+    }
+}
+
+/// The given flags that change what is asked of the history.
+pub(super) fn given(args: &CheckArgs, options: &CheckOptions) -> Vec<Flag> {
+    fn texts<T: ToString>(values: impl IntoIterator<Item = T>) -> Vec<String> {
+        values.into_iter().map(|value| value.to_string()).collect()
+    }
+    // Without `..`, so that a new flag cannot be forgotten here.
+    let CheckOptions { initial, opt, save: _, out: _ } = options;
+    let switch = |on: bool| texts(on.then_some(""));
+    let all = [
+        ("--model", Group::General, texts(&args.model)),
+        ("--workload", Group::General, texts(&args.workload)),
+        ("--checker", Group::General, texts(&args.checker)),
+        ("--initial", Group::General, texts(initial)),
+        ("--opt", Group::Workload, texts(opt)),
+        ("--consistency", Group::Consistency, texts(&args.consistency)),
+        ("--anomalies", Group::Anomalies, texts(&args.anomalies)),
+        ("--prove", Group::Prove, switch(args.prove)),
+        ("--wfr-keys", Group::KeyOrder, switch(args.wfr_keys)),
+        ("--sequential-keys", Group::KeyOrder, switch(args.sequential_keys)),
+        ("--linearizable-keys", Group::KeyOrder, switch(args.linearizable_keys)),
+        ("--total-amount", Group::Bank, texts(args.total_amount)),
+        ("--negative-balances", Group::Bank, switch(args.negative_balances)),
+        ("--group-size", Group::LongFork, texts(args.group_size)),
+        ("--max-k", Group::Staleness, texts(args.max_k)),
+        (
+            "--max-stale",
+            Group::Staleness,
+            texts(args.max_stale.map(|time| format!("{}s", time.as_secs_f64()))),
+        ),
+    ];
+    let each = all
+        .into_iter()
+        .flat_map(|(name, group, values)| values.into_iter().map(move |value| Flag { name, group, value }));
+    each.collect()
+}

@@ -1,0 +1,158 @@
+//! The files that `check` writes on request: `--report`, `--counterexample`, `--save` and `--out`.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use checkers::{History, Verdict};
+use results::report::{self, ReportInput};
+use results::store::{RunDir, file, write_whole};
+use results::summary::Summary;
+
+use super::AnyError;
+use crate::cli::args::CheckArgs;
+use crate::cli::options::CheckOptions;
+use crate::commands::run::lines;
+use crate::judge::Judged;
+use crate::say;
+
+/// The files of a judgement.
+const JUDGEMENT: [&str; 4] = [file::RESULTS, file::REPORT, file::SUMMARY, file::COUNTEREXAMPLE];
+/// The files by which a folder is known to hold a run or a suite.
+const RECORD: [&str; 4] = [file::HISTORY, file::PLAN, file::SCHEDULE, "suite.json"];
+
+/// What was requested.
+pub(super) struct Outputs<'a> {
+    pub(super) args: &'a CheckArgs,
+    pub(super) options: &'a CheckOptions,
+    pub(super) run: Option<&'a RunDir>,
+}
+
+fn unwritable(path: &Path, error: &std::io::Error) -> AnyError {
+    format!("cannot write {}: {error}", path.display()).into()
+}
+
+fn same_file(one: &Path, other: &Path) -> bool {
+    let identity = |path: &Path| fs::metadata(path).ok().map(|file| (file.dev(), file.ino()));
+    identity(one).is_some_and(|one| Some(one) == identity(other))
+}
+
+impl Outputs<'_> {
+    /// Whether the judgement gets a folder of its own.
+    pub(super) fn has_folder(&self) -> bool {
+        self.options.save || self.options.out.is_some()
+    }
+
+    /// Whether any file was requested.
+    pub(super) fn any(&self) -> bool {
+        self.has_folder() || self.args.report.is_some() || self.args.counterexample.is_some()
+    }
+
+    /// Refuses outputs that would replace `input`, or the files of a run or suite.
+    pub(super) fn validate(&self, input: &Path) -> Result<(), AnyError> {
+        if self.options.save && self.run.is_none() {
+            return Err(
+                "--save stores a judgement in a run's folder; for a history file use --out DIR".into()
+            );
+        }
+        let mut written: Vec<PathBuf> =
+            self.args.report.iter().chain(&self.args.counterexample).cloned().collect();
+        if let Some(out) = &self.options.out {
+            if let Some(name) = RECORD.iter().find(|name| out.join(name).exists()) {
+                let out = out.display();
+                return Err(format!(
+                    "--out {out}: this folder has a {name}, as a run or suite does; name another one"
+                )
+                .into());
+            }
+            let earlier = fs::read(out.join(file::RESULTS))
+                .ok()
+                .map(|text| serde_json::from_slice::<serde_json::Value>(&text));
+            if earlier.is_some_and(|results| {
+                !results.is_ok_and(|results| results["plan"][super::QUESTION].is_array())
+            }) {
+                let out = out.display();
+                return Err(format!(
+                    "--out {out}: its results.json was not written by `check`; name another folder"
+                )
+                .into());
+            }
+            written.extend(JUDGEMENT.map(|name| out.join(name)));
+        }
+        let of_run =
+            self.run.iter().flat_map(|run| JUDGEMENT.iter().chain(&RECORD).map(|name| run.join(name)));
+        for kept in of_run.chain([input.to_owned()]) {
+            if let Some(path) = written.iter().find(|path| same_file(path, &kept)) {
+                return Err(format!(
+                    "{} belongs to what is being checked; write to another place",
+                    path.display()
+                )
+                .into());
+            }
+        }
+        if let Some(page) = &self.args.report {
+            // Asked before the check, which may take minutes.
+            fs::OpenOptions::new()
+                .create(true)
+                .append(true)
+                .open(page)
+                .map_err(|error| unwritable(page, &error))?;
+        }
+        Ok(())
+    }
+
+    /// Writes what was requested; returns the path of the report, if there is one.
+    pub(super) fn write(&self, judged: &Judged, history: &History) -> Result<Option<PathBuf>, AnyError> {
+        let page = || match self.run {
+            Some(run) => report::render_detached(run, &judged.results, history),
+            None => report::render(&ReportInput::of_history(&judged.results, history)),
+        };
+        match (&self.args.counterexample, &judged.counterexample) {
+            (Some(path), Some(part)) => {
+                fs::write(path, lines(part)?).map_err(|error| unwritable(path, &error))?
+            }
+            (Some(path), None) if judged.results.verdict == Verdict::Invalid || path.exists() => {
+                say::err(format_args!(
+                    "warning: {} was not written: --counterexample needs a violation of linearizability that is reduced \
+                 within --check-limit; --json and --report have all other evidence",
+                    path.display()
+                ))
+            }
+            _ => {}
+        }
+        if let Some(path) = &self.args.report {
+            fs::write(path, page()).map_err(|error| unwritable(path, &error))?;
+        }
+        let folder = match self.run.filter(|_| self.options.save) {
+            Some(run) => Some(run.create_check(SystemTime::now())?),
+            None => self.options.out.clone(),
+        };
+        if let Some(folder) = &folder {
+            write_folder(folder, judged, &page())?;
+        }
+        Ok(folder.map(|folder| folder.join(file::REPORT)).or_else(|| self.args.report.clone()))
+    }
+}
+
+/// The folder gets no plan and no history, so `serve` does not take it for a run.
+fn write_folder(folder: &Path, judged: &Judged, page: &str) -> Result<(), AnyError> {
+    fs::create_dir_all(folder).map_err(|error| unwritable(folder, &error))?;
+    let earlier = folder.join(file::COUNTEREXAMPLE);
+    match &judged.counterexample {
+        Some(part) => write_whole(folder, file::COUNTEREXAMPLE, &lines(part)?)?,
+        // It belongs to the judgement that this one replaces.
+        None if earlier.exists() && folder.join(file::RESULTS).exists() => {
+            fs::remove_file(&earlier).map_err(|error| unwritable(&earlier, &error))?;
+        }
+        None => {}
+    }
+    let results = &judged.results;
+    write_whole(folder, file::RESULTS, (serde_json::to_string_pretty(results)? + "\n").as_bytes())?;
+    write_whole(folder, file::REPORT, page.as_bytes())?;
+    Ok(write_whole(
+        folder,
+        file::SUMMARY,
+        Summary { results, report: Some(file::REPORT) }.markdown().as_bytes(),
+    )?)
+}

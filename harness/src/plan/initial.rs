@@ -1,0 +1,134 @@
+//! `--initial`: from what was typed to `plan.json`, and back.
+
+use std::collections::BTreeMap;
+
+use checkers::initial::{Initial, State};
+use checkers::{Checker, Value};
+use serde::Deserialize;
+use serde_json::{Value as Json, json};
+
+use super::{Plan, PlanError, shell_words};
+use crate::cli::args::RunArgs;
+use crate::cli::options::RunOptions;
+
+/// The field of `plan.json`.
+const FIELD: &str = "initial";
+
+impl Plan {
+    /// The same plan with the further flags of `run`.
+    pub(crate) fn with_options(mut self, args: &RunArgs, options: &RunOptions) -> Result<Self, PlanError> {
+        if options.initial.is_empty() {
+            return Ok(self);
+        }
+        if args.endpoint.is_empty() && targets::all().iter().any(|target| target.name() == args.target) {
+            return Err(bad(format_args!(
+                "`{}` always starts empty; the option is for target files and --endpoint",
+                args.target
+            )));
+        }
+        self.initial = parse(&options.initial)?;
+        validate(&self.initial, &self.workload.checkers(), &format!("workload `{}`", self.workload.name()))?;
+        let words: Vec<String> = options.initial.iter().map(|text| format!("--initial={text}")).collect();
+        self.rerun = format!("{} {}", self.rerun, shell_words(&words));
+        Ok(self)
+    }
+}
+
+pub(crate) fn bad(problem: impl std::fmt::Display) -> PlanError {
+    PlanError::Bad(format!("--initial: {problem}"))
+}
+
+/// Each text is `VALUE` or `KEY=VALUE`.
+pub(crate) fn parse(typed: &[String]) -> Result<Initial, PlanError> {
+    let mut values = BTreeMap::new();
+    for text in typed {
+        let keyed = text.split_once('=').filter(|_| serde_json::from_str::<Json>(text).is_err());
+        let (key, text) = keyed.map_or((None, text.as_str()), |(key, text)| (Some(key_name(key)), text));
+        if values.insert(key, value(text)?).is_some() {
+            let what =
+                key.map_or_else(|| "a value without a key".to_owned(), |key| format!("the key `{key}`"));
+            return Err(bad(format_args!(
+                "{what} is given twice; write several elements as a list, such as [1,2]"
+            )));
+        }
+    }
+    let all = Initial::of(values.remove(&None).unwrap_or_default());
+    Ok(values.into_iter().fold(all, |all, (key, value)| all.with_key(key.unwrap_or_default(), value)))
+}
+
+/// The readers take the keyword `:x` for the text `x`.
+fn key_name(typed: &str) -> &str {
+    let typed = typed.trim();
+    let quoted = typed.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+    quoted.or_else(|| typed.strip_prefix(':')).unwrap_or(typed)
+}
+
+/// JSON, or a plain word as text. Anything else is more likely a mistake than text.
+fn value(text: &str) -> Result<Value, PlanError> {
+    let word = text.strip_prefix(':').unwrap_or(text);
+    let is_word = word.starts_with(char::is_alphabetic)
+        && word.chars().all(|c| c.is_alphanumeric() || "-_./".contains(c));
+    match serde_json::from_str(text) {
+        Ok(value) => Ok(value),
+        Err(_) if text == "nil" => Ok(Value::Nil),
+        Err(_) if is_word => Ok(word.into()),
+        Err(error) => Err(bad(format_args!(
+            "`{text}` is not JSON ({error}); write 0, [1,2] or '\"some text\"', and --initial KEY=VALUE once per key"
+        ))),
+    }
+}
+
+/// Whether some of the checkers, which a message calls `chosen`, has a state, and the values fit all that do.
+pub(crate) fn validate(
+    initial: &Initial,
+    checkers: &[Box<dyn Checker>],
+    chosen: &str,
+) -> Result<(), PlanError> {
+    let states: Vec<State> = checkers.iter().filter_map(|checker| checker.state()).collect();
+    if states.is_empty() {
+        return Err(bad(format_args!(
+            "the {chosen} has no initial state that can be set; leave the option out"
+        )));
+    }
+    states.iter().try_for_each(|state| initial.fits(state)).map_err(bad)
+}
+
+/// The initial state that a plan records.
+pub(crate) fn recorded(plan: &Json) -> Result<Initial, PlanError> {
+    let initial = Option::<Initial>::deserialize(&plan[FIELD]);
+    Ok(initial
+        .map_err(|error| PlanError::Bad(format!("plan.json: `{FIELD}` is damaged: {error}")))?
+        .unwrap_or_default())
+}
+
+/// The plan with this initial state; an empty one is left out.
+pub(crate) fn record(initial: &Initial, mut plan: Json) -> Json {
+    if let Some(fields) = plan.as_object_mut() {
+        fields.remove(FIELD);
+        fields.extend((!initial.is_empty()).then(|| (FIELD.to_owned(), json!(initial))));
+    }
+    plan
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parsed(texts: &[&str]) -> Result<Initial, PlanError> {
+        parse(&texts.iter().map(ToString::to_string).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn values_and_keys_survive_the_plan() {
+        let initial = parsed(&["\"a=b\"", ":x=-1", "7=free", "y=nil"]).unwrap();
+        assert_eq!(initial, Initial::of("a=b").with_key("x", -1).with_key("7", "free").with_key("y", ()));
+        assert_eq!(recorded(&record(&initial, json!({}))).unwrap(), initial);
+    }
+
+    #[test]
+    fn a_mistake_is_not_taken_for_text() {
+        for texts in [&["[1 2]"][..], &["1,2"], &["x=1,y=2"], &[""], &["x="], &["1", "2"], &["x=1", "x=2"]] {
+            assert!(parsed(texts).is_err(), "{texts:?}");
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! Every option of `check` is honoured or refused, and none of them changes a stored run.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::json;
+
+use crate::program::{Ended, Home, finish, stormglass};
+
+/// One client's operations `f request answer; …` as JSON lines.
+fn serial(operations: &str) -> String {
+    let lines = operations.split("; ").flat_map(|operation| {
+        let words: Vec<&str> = operation.split(' ').collect();
+        [("invoke", words[1]), ("ok", words[2])].map(|(kind, value)| {
+            format!(r#"{{"time":1,"process":0,"type":"{kind}","f":"{}","value":{value}}}"#, words[0])
+        })
+    });
+    lines.collect::<Vec<_>>().join("\n") + "\n"
+}
+
+fn check(home: &Home, words: &str) -> Ended {
+    let mut command = stormglass(["check"].into_iter().chain(words.split(' ')));
+    command.current_dir(home.path());
+    finish(command)
+}
+
+#[track_caller]
+fn assert_says(ended: Ended, code: i32, text: &str) {
+    let Ended { stdout, stderr, .. } = ended.with_code(code);
+    let said = format!("{stdout} {stderr}").split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(said.contains(text), "{said}\nshould contain\n{text}");
+}
+
+#[test]
+fn an_answer_that_lacks_a_requested_write_is_refused_with_its_line() {
+    let home = Home::new();
+    let lines = "; a comment\n{:process 0 :type :invoke :f :txn :value [[:r :k nil] [:w :k 4]]}\n\n\
+                 {:process 0 :type :ok :f :txn :value [[:r :k nil]]}\n";
+    home.file("h.edn", lines);
+    let expected = r#"line 4, event 1: the answer to `txn` lacks the requested ["w","k",4]"#;
+    assert_says(check(&home, "h.edn --workload rw-register"), 254, expected);
+}
+
+#[test]
+fn an_option_that_does_not_fit_is_refused() {
+    let home = Home::new();
+    home.file("h", &serial(r#"txn [["r",1,null]] [["r",1,null]]"#));
+    for (words, text) in [
+        ("-w list-append -c serializable --linearizable-keys", "--linearizable-keys does not apply"),
+        ("--model set -c staleness", "registers"),
+        ("--checker linearizable", "--model NAME -c linearizable"),
+        ("--checker stats --initial 0", "has no initial state"),
+        ("--model register --initial k=0", "a single object"),
+        ("-w list-append --initial 0", "must be a list"),
+        ("-w list-append --save", "use --out"),
+        ("-w list-append --report h", "belongs to what is being checked"),
+    ] {
+        assert_says(check(&home, &format!("h {words}")), 254, text);
+    }
+}
+
+#[test]
+fn options_reach_workloads_and_checkers_per_key() {
+    let home = Home::new();
+    home.file("bank", &serial(r#"read [1,null] [1,{"a":4,"b":6}]"#));
+    check(&home, "bank --checker per-key-bank --total-amount 10").with_code(0);
+    check(&home, "bank --checker per-key-bank --total-amount 11").with_code(1);
+    home.file("set", &serial("add 1 1; read null []; read null [1]"));
+    check(&home, "set -w set").with_code(1);
+    check(&home, "set -w set --opt promise=durable").with_code(0);
+}
+
+#[test]
+fn a_register_may_start_with_a_value() {
+    let home = Home::new();
+    home.file("h", &serial("read null 0; write 1 1; read null 1"));
+    for model in ["register", "cas-register"] {
+        assert_says(check(&home, &format!("h --model {model}")), 1, "--initial");
+        check(&home, &format!("h --model {model} --initial 0 -c linearizable,sequential,staleness"))
+            .with_code(0);
+    }
+    home.file("keys", &serial(r#"read ["a",null] ["a",-1]; read [2,null] [2,5]"#));
+    assert_says(check(&home, "keys -w register --initial -1 --initial 2=5 --initial b=1"), 0, "key `b`");
+
+    home.file("stale", &serial("write 1 1; read null 0"));
+    let results =
+        check(&home, "stale --model register --initial 0 --json --counterexample small").with_code(1).json();
+    assert_eq!(results["headline"]["anomaly"], "stale-read");
+    assert_eq!(results["headline"]["position"], 3);
+    assert_eq!(results["checkers"]["linearizable"]["smallest"]["needed"], json!([0, 2]));
+    let again = check(&home, "small --model register --json").with_code(1).json();
+    assert_eq!(again["headline"]["anomaly"], "stale-read");
+}
+
+/// The folder `run` with a stale read, judged.
+fn invalid_run() -> Home {
+    let home = Home::new();
+    fs::create_dir(home.path().join("run")).unwrap();
+    home.file("run/plan.json", r#"{"format":1,"target":"store","workload":"register"}"#);
+    home.file("run/history.jsonl", &serial("write [0,1] [0,1]; write [0,2] [0,2]; read [0,null] [0,1]"));
+    check(&home, "run").with_code(1);
+    home
+}
+
+fn judgement(folder: &Path) -> [Vec<u8>; 4] {
+    ["results.json", "report.html", "summary.md", "counterexample.jsonl"]
+        .map(|name| fs::read(folder.join(name)).expect(name))
+}
+
+#[test]
+fn another_question_leaves_the_run_as_it_was() {
+    let home = invalid_run();
+    let run = home.path().join("run");
+    let before = judgement(&run);
+    assert_says(check(&home, "run --checker stats"), 2, "unchanged (its verdict is `invalid`)");
+    check(&home, "run --check-limit 1ms");
+    for _ in 0..2 {
+        let saved = check(&home, "run --checker stats --save --json").with_code(2).json();
+        assert_eq!(saved["plan"]["check"], json!(["--checker=stats"]));
+        assert!(Path::new(saved["report"].as_str().unwrap()).exists());
+        check(&home, "run --out other --report page --counterexample small").with_code(1);
+    }
+    assert_eq!(fs::read_dir(run.join("checks")).unwrap().count(), 2);
+    assert_eq!(judgement(&home.path().join("other"))[3], fs::read(home.path().join("small")).unwrap());
+    assert!(fs::read_to_string(home.path().join("page")).unwrap().contains("stale-read"));
+    for words in
+        ["--out run", "--report run/report.html", "--counterexample run/history.jsonl", "--format edn"]
+    {
+        check(&home, &format!("run --checker stats {words}")).with_code(254);
+    }
+    assert!(judgement(&run) == before);
+    let listed = results::catalog::Catalog::new(home.path()).list().runs;
+    assert_eq!(listed.iter().map(|run| run.exit_code).collect::<Vec<_>>(), [Some(1)]);
+}
+
+#[test]
+fn damaged_or_unwritable_results_do_not_prevent_a_verdict() {
+    let home = invalid_run();
+    home.file("run/results.json", r#"{"format":1,"verd"#);
+    assert_says(check(&home, "run"), 1, "results.json is damaged");
+    assert!(!check(&home, "run").stderr.contains("damaged"));
+    home.file("run/results.json", r#"{"format":99}"#);
+    check(&home, "run").with_code(254);
+    // Permissions would not stop root.
+    fs::remove_file(home.path().join("run/results.json")).unwrap();
+    fs::create_dir(home.path().join("run/results.json")).unwrap();
+    assert_says(check(&home, "run"), 1, "not stored");
+    home.file("run/checks", "");
+    assert_eq!(check(&home, "run --save --json").with_code(1).json()["verdict"], "invalid");
+}
+
+const COUNTERS: &str = r#"
+import json, sys
+counters = {}
+for line in sys.stdin:
+    request = json.loads(line)
+    f, value = request["f"], request["value"]
+    if f == "increment":
+        counters[value[0]] = counters.get(value[0], 100) + value[1]
+    if f == "read":
+        value = [value[0], counters.get(value[0], 100)]
+    print(json.dumps({"id": request["id"], "type": "ok", "value": None if f == "hello" else value}), flush=True)
+"#;
+
+const TARGET: &str = r#"
+name = "counters"
+workloads = ["counter"]
+max_nodes = 1
+[node]
+command = "python3"
+args = ["-m", "http.server", "7000"]
+ready = { tcp = "{{ node.client_ip }}:7000" }
+[client]
+protocol = "json-lines"
+address = "{{ node.client_ip }}:7000"
+command = ["python3", "client.py"]
+"#;
+
+#[test]
+fn a_run_records_its_initial_state_for_later_checks() {
+    let home = Home::new();
+    home.file("client.py", COUNTERS);
+    home.file("target.toml", TARGET);
+    let words =
+        "run ./target.toml -c 1 -t 2s --op-timeout 30s --faults none --initial 100 --out stored --json";
+    let mut run = stormglass(words.split(' '));
+    run.current_dir(home.path());
+    let results = finish(run).with_code(0).json();
+    assert!(results["plan"]["rerun"].as_str().unwrap().contains("--initial=100"));
+    check(&home, "stored/latest --initial null").with_code(1);
+    check(&home, "stored/latest").with_code(0);
+    assert_says(finish(stormglass(["run", "raft-kv", "--initial", "1"])), 254, "always starts empty");
+}
