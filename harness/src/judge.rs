@@ -2,6 +2,7 @@
 //! Needs no cluster, so that a stored run can be judged again, by a later version, elsewhere.
 
 mod checking;
+mod clients;
 mod explanation;
 mod hints;
 mod unfinished;
@@ -92,6 +93,10 @@ pub(crate) fn judge_with(options: &Options, case: Case<'_>) -> Judged {
     };
     let mut case = Case { history: before_loss.as_ref().unwrap_or(history), trouble, ..case };
     let (mut answers, counterexample) = checking::run_checkers(&mut case, options, is_over);
+    if let Some(judgement) = clients::judge(case.history) {
+        // First, because it is the cause if other checkers had too little to judge.
+        answers.0.insert(0, entry(clients::NAME, judgement));
+    }
     if let Some(judgement) = judge_replicas(history, &log).filter(|_| before_loss.is_none()) {
         answers.0.push(entry(REPLICAS, judgement));
     }

@@ -12,6 +12,7 @@
 //! | `hostile` | text that could fool a reader |
 //! | `run` | runs that come to their end, and what they store |
 //! | `pacing` | when faults begin, and which of them count |
+//! | `client_programs` | runs with a client program |
 //! | `deaths` | SIGKILL and Ctrl-C in mid-run |
 //! | `servers` | servers that die by themselves |
 //! | `verdicts` | consistent runs that must not be `valid` |
@@ -26,6 +27,7 @@ mod campaign;
 mod check;
 mod check_limits;
 mod check_options;
+mod client_programs;
 mod deaths;
 mod documentation;
 mod endpoints;

@@ -1,0 +1,93 @@
+//! Whole runs with client programs: a real lock library, weaker promises, mistakes in answers.
+
+use std::process::Command;
+
+use crate::program::{Ended, Home, finish, stormglass};
+
+const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/tests/programs");
+/// The interpreter that sees Debian's packages.
+const PYTHON: &str = "/usr/bin/python3";
+
+fn installed() -> bool {
+    let library = Command::new(PYTHON).args(["-c", "import redis"]).output();
+    let found =
+        library.is_ok_and(|ended| ended.status.success()) && targets::target::is_installed("redis-server");
+    if !found {
+        println!("skipped: the packages redis-server and python3-redis are needed");
+    }
+    found
+}
+
+/// A run of one Redis server without faults.
+fn run(home: &Home, program: &str, mode: &str, args: &str) -> Ended {
+    let text = format!(
+        "workloads = ['lock', 'append', 'queue']\nmax_nodes = 1\n[node]\ncommand = 'redis-server'\n\
+         args = ['--bind', '{{{{ node.client_ip }}}}', '--protected-mode', 'no']\n\
+         [client]\nprotocol = 'json-lines'\naddress = '{{{{ node.client_ip }}}}:6379'\n\
+         command = ['{PYTHON}', '{PROGRAMS}/{program}', '{mode}']\n"
+    );
+    let mut command = stormglass(["run", &home.file("own.toml", &text), "--faults", "none", "--seed", "1"]);
+    command.args(args.split(' ')).args(["--op-timeout", "10s", "--out"]).arg(home.out());
+    finish(command)
+}
+
+#[test]
+fn the_lock_of_redis_py_is_valid_unless_its_release_skips_the_owner_check() {
+    if !installed() {
+        return;
+    }
+    let lock = |mode: &str, code: i32| {
+        let args = "-t 5s -r 300 --concurrency 4 --opt stall-one-in=3 --opt crash-one-in=0 --json";
+        run(&Home::new(), "redis_py_lock.py", mode, args).with_code(code).json()
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| lock("checked", 0));
+        assert_eq!(lock("blind", 1)["headline"]["anomaly"], "two-holders");
+    });
+}
+
+#[test]
+fn a_crash_kills_the_program_so_that_a_self_renewing_lock_expires() {
+    if !installed() {
+        return;
+    }
+    let home = Home::new();
+    let args = "-t 1s --concurrency 1 --opt stall-one-in=0 --opt crash-one-in=1 --json";
+    let results = run(&home, "redis_py_lock.py", "watchdog", args).json();
+    for checker in ["lock-safety", "lock-progress"] {
+        assert_eq!(results["checkers"][checker]["verdict"], "valid", "{results}");
+    }
+    assert!(home.history().iter().any(|event| event["f"] == "crash" && event["process"] == 0));
+}
+
+#[test]
+fn a_mistake_of_the_client_is_info_and_is_named_in_terminal_and_report() {
+    if !installed() {
+        return;
+    }
+    let home = Home::new();
+    let args = "-w append -t 500ms --concurrency 1 --recovery-limit 200ms";
+    let ended = run(&home, "serial_store.py", "omits-step", args).with_code(2);
+    let report = std::fs::read_to_string(home.latest().join("report.html")).unwrap();
+    for text in [&ended.stdout, &report] {
+        assert!(text.contains("the answer to `txn`"), "{}", ended.stdout);
+    }
+    assert!(!home.history().iter().any(crate::program::is_ok));
+}
+
+#[test]
+fn run_and_check_judge_a_queue_by_the_same_promise() {
+    if !installed() {
+        return;
+    }
+    let home = Home::new();
+    let args = "-w queue -t 2s -r 300 --concurrency 1 --opt promise=at-least-once --opt settle=0";
+    run(&home, "serial_store.py", "redelivers", args).with_code(0);
+    let stored = home.latest().display().to_string();
+    let file =
+        home.file("copy.jsonl", &std::fs::read_to_string(home.latest().join("history.jsonl")).unwrap());
+    finish(stormglass(["check", &stored])).with_code(0);
+    finish(stormglass(["check", &stored, "--opt", "promise=exactly-once"])).with_code(1);
+    finish(stormglass(["check", &file, "-w", "queue"])).with_code(1);
+    finish(stormglass(["check", &file, "-w", "queue", "--opt", "promise=at-least-once"])).with_code(0);
+}
