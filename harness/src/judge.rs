@@ -102,7 +102,7 @@ pub(crate) fn judge_with(options: &Options, case: Case<'_>) -> Judged {
     }
     let case = Case { history, ..case };
     let mut coverage = Coverage::of(history, &case.demands);
-    if case.is_run && !is_over {
+    if case.is_run && !(is_over && has_final_read(history, &log) == Some(true)) {
         unfinished::retract_unproven(&mut answers);
     }
     judge_course(&case, &log, &mut answers, &mut coverage);
@@ -191,12 +191,18 @@ fn omission(history: &History, log: &NemesisLog, plan: &Json) -> Option<String> 
     if let Some(kind) = kinds.into_iter().find(|kind| !took_effect(kind)) {
         return Some(format!("the fault `{kind}` was requested but never took effect"));
     }
+    (!has_final_read(history, log)?)
+        .then(|| "none of the final reads succeeded, so what became of the writes is unknown".to_owned())
+}
+
+/// Whether a final read succeeded; `None` if the run had no such phase.
+fn has_final_read(history: &History, log: &NemesisLog) -> Option<bool> {
     let finals = log.phases.iter().find(|phase| phase.name == "final-reads")?;
     let read = history
         .events()
         .skip(finals.position)
         .any(|event| !event.process.is_nemesis() && event.event_type == checkers::EventType::Ok);
-    (!read).then(|| "none of the final reads succeeded, so what became of the writes is unknown".to_owned())
+    Some(read)
 }
 
 /// Whether all replicas ended with the same data, where the system can tell.
