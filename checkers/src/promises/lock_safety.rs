@@ -25,7 +25,7 @@
 //! |---|---|
 //! | `two-holders` | an acquire or a renewal was answered while another client certainly held the lock |
 //! | `held-twice` | an acquire was answered to a client that certainly held it, and the lock is not reentrant |
-//! | `renewed-after-loss` | a renewal succeeded although another client had the lock since the previous grant |
+//! | `renewed-after-loss` | a renewal succeeded although another client had the lock since the previous grant (reported if there is no `two-holders`) |
 //! | `token-reused` | two acquires were answered with one token |
 //! | `token-not-increasing` | a token is smaller than one of an acquire that was answered before this one began |
 //! | `stale-token-accepted` | the resource accepted a token after it had accepted a larger one |
@@ -123,7 +123,6 @@ impl LockSafety {
         timed(history)?;
         let mut pace = Pace::new(budget);
         let mut findings = Findings::new(history);
-        // Listed after the other findings, because an overlap is the more direct evidence.
         let mut losses = Findings::new(history);
         let [acquire, renew, release, write, crash] =
             ["acquire", "renew", "release", "write", "crash"].map(|f| history.f_number(f));
@@ -218,7 +217,10 @@ impl LockSafety {
             }
             holds.acquire(call, position, &mut findings);
         }
-        findings.append(losses);
+        // Overlapping holders also renew after each other. One defect should have one name.
+        if findings.count("two-holders") == 0 {
+            findings.append(losses);
+        }
         let acquired = holds.acquired;
         if open_acquires == 0 && !granted.is_empty() {
             for (number, call) in used.iter().filter(|(number, _)| !granted.contains_key(number)) {

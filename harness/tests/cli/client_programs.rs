@@ -36,13 +36,15 @@ fn the_lock_of_redis_py_is_valid_unless_its_release_skips_the_owner_check() {
     if !installed() {
         return;
     }
-    let lock = |mode: &str, code: i32| {
+    let lock = |mode: &str| {
         let args = "-t 5s -r 300 --concurrency 4 --opt stall-one-in=3 --opt crash-one-in=0 --json";
-        run(&Home::new(), "redis_py_lock.py", mode, args).with_code(code).json()
+        run(&Home::new(), "redis_py_lock.py", mode, args)
     };
     std::thread::scope(|scope| {
-        scope.spawn(|| lock("checked", 0));
-        assert_eq!(lock("blind", 1)["headline"]["anomaly"], "two-holders");
+        scope.spawn(|| lock("checked").with_code(0));
+        // The bug shows only if three clients meet, which a short run can miss.
+        let found = (0..4).map(|_| lock("blind").json()).find(|results| results["verdict"] == "invalid");
+        assert_eq!(found.expect("a violation")["headline"]["anomaly"], "two-holders");
     });
 }
 
