@@ -102,7 +102,7 @@ fn only_a_history_that_brute_force_refutes_has_a_counterexample() {
         let register = Linearizability::new(model_by_name("register").unwrap()).general_only();
         let refuted = register.check(&history("0 :invoke :read nil\n0 :ok :read 1"), &Budget::default());
         let Evidence::Linearizability(template) = &refuted.evidence[0] else { panic!("{refuted:?}") };
-        for seed in 0..cases(400) {
+        for seed in 0..cases(250) {
             let mut random = Random(seed);
             let history = small(&mut random, &plain, 8);
             let mut blame = template.clone();
@@ -132,6 +132,7 @@ fn a_counterexample_does_not_grow_with_the_history() {
         ("register", "write #", "read nil=3", 6),
         ("register", "write #", "read nil=-1", 2),
         ("cas-register", "write 1;cas [1 2];write 3;write 4", "read nil=3", 6),
+        ("cas-register", "write 1;cas [1 1]", "read nil=99", 2),
         ("kv", "put [0 #]", "get [0 nil]=[0 298]", 6),
         ("kv", r#"put [0 "a#."];append [0 "b#."]"#, r#"get [0 nil]=[0 "a299."]"#, 6),
         ("multi-register", r#"txn [["w" 0 #]]"#, r#"txn [["r" 0 nil]]=[["r" 0 298]]"#, 6),

@@ -106,7 +106,10 @@ fn an_explanation_keeps_to_the_budget() {
     text += "9 :invoke :dequeue nil\n9 :ok :dequeue 7\n";
     let judge = |max_steps| {
         let budget = Budget { max_steps, ..Budget::default() };
-        let judgement = linearizable_by_name("fifo-queue").unwrap().check(&history(&text), &budget);
+        // The search alone: otherwise the unwritten 7 is found without an explanation by states.
+        let search =
+            Linearizability::new(checkers::registry::model_by_name("fifo-queue").unwrap()).general_only();
+        let judgement = search.check(&history(&text), &budget);
         assert_eq!(judgement.verdict, Verdict::Invalid, "{}", judgement.reason);
         let Evidence::Linearizability(evidence) = &judgement.evidence[0] else { panic!("{judgement:?}") };
         (judgement.details["steps"].as_int().unwrap() as u64, evidence.window_start_states.len())

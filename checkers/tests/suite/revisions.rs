@@ -75,8 +75,9 @@ fn one_unanswered_put_fills_one_gap() {
 fn long_histories_are_decided_in_few_steps() {
     let checker = Linearizability::new(VersionedKv);
     let budget = Budget { max_steps: 200_000, max_bytes: 100 << 20, ..Budget::default() };
-    let local = [Bug::StaleRead, Bug::IgnoredComparison, Bug::RepeatedRevision].map(Some);
-    let others = [None, None, Some(Bug::RefusedComparison), Some(Bug::SkippedRevisions)];
+    let local =
+        [Bug::StaleRead, Bug::IgnoredComparison, Bug::RefusedComparison, Bug::RepeatedRevision].map(Some);
+    let others = [None, None, Some(Bug::SkippedRevisions)];
     for (seed, bug) in (1..).zip(local.into_iter().chain(others)) {
         let history = simulate_etcd(Traffic { bug, seed, applied: 50 + seed % 2 * 50, ..Traffic::of(5_000) });
         let judgement = checker.check(&history, &budget);

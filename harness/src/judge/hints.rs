@@ -23,23 +23,27 @@ pub(super) fn add_hint(judgement: &mut Judgement, checker: &dyn Checker, history
 }
 
 fn hint(evidence: &mut Evidence, checker: &dyn Checker, history: &History) -> Option<()> {
+    // Short enough that the terminal has room for the hint.
+    let restated = |call, key: Option<&Value>| {
+        let value = never_written(history, checker, call, key)?;
+        let QuotedOperation { process, f, .. } = QuotedOperation::at(history, call, false);
+        let (of, event) = (key.map(|key| format!("key {key}: ")).unwrap_or_default(), history.origin(call));
+        Some(format!("{of}process {process}'s {f} (event {event}) found {value}, which was never written"))
+    };
     let (sentence, key, call) = match evidence {
         Evidence::Linearizability(found) => {
-            let value = never_written(history, checker, found.blocked, found.key.as_ref())?;
-            let QuotedOperation { process, f, .. } = QuotedOperation::at(history, found.blocked, false);
-            let of = found.key.as_ref().map(|key| format!("key {key}: ")).unwrap_or_default();
-            let event = history.origin(found.blocked);
-            found.sentence =
-                format!("{of}process {process}'s {f} (event {event}) found {value}, which was never written");
+            found.sentence = restated(found.blocked, found.key.as_ref())?;
             (&mut found.sentence, found.key.as_ref(), found.blocked)
         }
         Evidence::Finding(found) => {
             let call = found.operations.last()?.call;
-            if !UNWRITTEN.contains(&found.problem.as_str())
-                && !found.sentence.ends_with("nothing had written")
-            {
-                let is_alone = found.operations.len() == 1;
-                is_alone.then(|| never_written(history, checker, call, found.key.as_ref()))??;
+            if !UNWRITTEN.contains(&found.problem.as_str()) {
+                match (found.operations.len() == 1).then(|| restated(call, found.key.as_ref()))? {
+                    Some(sentence) => found.sentence = sentence,
+                    // A text made by appends has no single write to look for.
+                    None if found.sentence.ends_with("nothing had written") => {}
+                    None => return None,
+                }
             }
             (&mut found.sentence, found.key.as_ref(), call)
         }

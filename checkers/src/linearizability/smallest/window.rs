@@ -70,7 +70,8 @@ impl<'h> Window<'h> {
         self.changes.push(call);
         match (self.footprint(call), &mut self.by_item) {
             (Some(print), _) if print.written.is_empty() && print.touched.is_empty() => {
-                self.untargeted.push(call)
+                // One that only finds a value, as a cas from 1 to 1 does, changes nothing.
+                self.untargeted.extend(print.found.is_empty().then_some(call));
             }
             (Some(print), Some(by_item)) => {
                 for item in print.written.into_iter().chain(print.touched) {

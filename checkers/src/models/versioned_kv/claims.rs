@@ -129,6 +129,7 @@ impl<'c> Claims<'c> {
                 return Err(Contradiction::new(self.sentence(&text, &[at]), steps));
             }
             self.check_freshness(at, floor)?;
+            self.check_refusal(at)?;
         }
         Ok(())
     }
@@ -156,6 +157,23 @@ impl<'c> Claims<'c> {
                 Some(ret) if ret < call.call => self.reached(replaced, claim.witness, at),
                 _ => self.reached(reached, by, at),
             });
+            return Err(Contradiction::new(self.sentence(&text, &[at]), steps));
+        }
+        Ok(())
+    }
+
+    /// A transaction whose only comparison failed cannot read the revision that it asked for.
+    fn check_refusal(&self, at: usize) -> Result<(), Contradiction> {
+        let StoreCall { input, output, .. } = &self.calls[at];
+        if let ([compare], Some(false)) = (&input.compare[..], input.held(output.as_ref()))
+            && let Some((Act::Get(key), Told::Holds(seen))) = input.results(output.as_ref()).next()
+            && (key, Target::Modified) == (&compare.key, compare.target)
+            && let Some(revision) = seen.modified
+            && compare.relation.holds(&Value::Int(revision), &compare.with)
+        {
+            let text =
+                format!("{{}} failed its comparison, but read revision {revision}, which satisfies it");
+            let steps = self.reason_for(revision).into_iter().collect();
             return Err(Contradiction::new(self.sentence(&text, &[at]), steps));
         }
         Ok(())

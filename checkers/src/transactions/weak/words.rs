@@ -20,6 +20,11 @@ impl Words<'_> {
         }
     }
 
+    /// A transaction without its process, for lines that name many.
+    pub fn short_txn(&self, txn: u32) -> String {
+        self.txns.txns.get(txn as usize).map_or_else(|| self.txn(txn), |known| format!("T{}", known.call))
+    }
+
     /// A key as the history writes it.
     pub fn key(&self, key: u32) -> String {
         self.txns.keys.get(key as usize).map_or_else(|| "?".to_owned(), short)

@@ -10,6 +10,14 @@ const MAX_SHOWN: usize = 8;
 /// Each transaction's name with the kind of its edge to the next.
 pub(super) struct Shape(Vec<(String, &'static str)>);
 
+fn name(explain: &Explain<'_, '_>, node: u32) -> String {
+    explain
+        .committed
+        .txn
+        .get(node as usize)
+        .map_or_else(|| explain.name(node), |txn| explain.words.short_txn(*txn))
+}
+
 impl Shape {
     /// `cycle` holds nodes of the graph; the last one leads to the first.
     pub(super) fn of(explain: &Explain<'_, '_>, keeps: Keeps, graph: &Polygraph, cycle: &[u32]) -> Self {
@@ -30,7 +38,7 @@ impl Shape {
                 // An earlier element of a list that was read.
                 _ => "wr",
             };
-            edges.push((explain.name(from), kind));
+            edges.push((name(explain, from), kind));
         }
         Shape(edges)
     }
@@ -44,7 +52,7 @@ impl Shape {
     ) -> String {
         let mut cases = both.map(|forced| (Shape::of(explain, keeps, graph, &forced.way), forced.after.last));
         cases.sort_by_key(|(shape, _)| !shape.is_write_skew());
-        cases.map(|(shape, first)| format!("{shape} if {} is first", explain.name(first))).join("; ")
+        cases.map(|(shape, first)| format!("{shape} if {} is first", name(explain, first))).join("; ")
     }
 
     fn is_write_skew(&self) -> bool {
