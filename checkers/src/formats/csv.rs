@@ -71,18 +71,21 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
         line_number += 1;
         let first_line = line_number;
         let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line);
-        let mut row = cells(line, table.separator);
-        let is_comment = table.is_comment(line, row.as_ref().map_or(0, Vec::len));
-        let unfinished = matches!(&row, Err((_, reason)) if reason == OPEN_QUOTE).then(|| line.to_vec());
-        source.consume(length);
-        if is_comment {
-            continue;
+        let mut unfinished = None;
+        match cells(line, table.separator) {
+            row if table.is_comment(line, row.as_ref().map_or(0, Vec::len)) => {}
+            Ok(row) => table.row(&row, first_line)?,
+            Err((_, reason)) if reason == OPEN_QUOTE => unfinished = Some(line.to_vec()),
+            Err(wrong) => return Err(syntax(first_line, wrong)),
         }
+        source.consume(length);
         if let Some(mut text) = unfinished {
             read_to_closing_quote(&mut source, &mut text, &mut line_number)?;
-            row = cells(&text, table.separator);
+            table.row(
+                &cells(&text, table.separator).map_err(|wrong| syntax(first_line, wrong))?,
+                first_line,
+            )?;
         }
-        table.row(&row.map_err(|wrong| syntax(first_line, wrong))?, first_line)?;
     }
     table.finish()
 }
@@ -219,7 +222,7 @@ struct Row {
 
 impl Table {
     fn new(header: &[Cell], separator: char) -> Result<Self, String> {
-        let names: Vec<String> = header.iter().map(|(_, name)| name.clone()).collect();
+        let names: Vec<String> = header.iter().map(|(_, name)| name.to_string()).collect();
         let columns: Vec<Column> = names
             .iter()
             .map(|name| match &*name.trim_start_matches(['\u{feff}', ':', '#']).trim().to_ascii_lowercase() {
@@ -283,9 +286,9 @@ impl Table {
 
     fn row(&mut self, cells: &[Cell], line: usize) -> Result<(), FormatError> {
         let at = |wrong| syntax(line, wrong);
-        let texts = || cells.iter().map(|(_, text)| text);
+        let texts = || cells.iter().map(|(_, text)| &**text);
         // Concatenated files repeat the header.
-        if texts().all(String::is_empty) || texts().eq(&self.names) {
+        if texts().all(str::is_empty) || texts().eq(&self.names) {
             return Ok(());
         }
         if cells.len() != self.columns.len() {
@@ -303,7 +306,7 @@ impl Table {
             if self.columns[position] == Column::Value
                 && matches!(&*cell.1, "null" | "NULL" | "None" | "<nil>" | "NaN" | "NA" | "N/A")
             {
-                self.null_word.get_or_insert_with(|| (line, cell.1.clone()));
+                self.null_word.get_or_insert_with(|| (line, cell.1.to_string()));
             }
         }
         if row.f.is_empty() {
@@ -346,7 +349,7 @@ impl Table {
     }
 
     fn cell(&mut self, position: usize, cell: &Cell, row: &mut Cells) -> Result<(), String> {
-        let text = &cell.1;
+        let text = &*cell.1;
         let column = self.columns[position];
         if text.is_empty() && !matches!(column, Column::Key) {
             return Ok(());
@@ -357,6 +360,7 @@ impl Table {
             Column::Value => row.value = self.value(text)?,
             Column::Key => row.key = Some(self.value(text)?),
             Column::Type => row.event_type = Some(event_type(text)?),
+            Column::Time if let Ok(time @ 0..) = text.parse::<i64>() => row.time = Some(time as u64),
             Column::Time => {
                 let (stamp, _) = self.parse_time(text)?;
                 // `start` and `end` order a table of operations.
@@ -365,11 +369,11 @@ impl Table {
             Column::Index => row.index = Some(whole(text)?),
             Column::Start => row.start = Some(self.stamp(text)?),
             Column::End => row.end = Some(self.stamp(text)?),
-            Column::Node => row.node = Some(text.clone()),
-            Column::Error => row.extra.get_or_insert_default().error = Some(text.as_str().into()),
+            Column::Node => row.node = Some(text.to_owned()),
+            Column::Error => row.extra.get_or_insert_default().error = Some(text.into()),
             Column::Other => {
                 let other = &mut row.extra.get_or_insert_default().other;
-                other.insert(self.names[position].clone(), text.as_str().into());
+                other.insert(self.names[position].clone(), text.into());
             }
         }
         Ok(())

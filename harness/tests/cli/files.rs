@@ -162,7 +162,9 @@ fn oversized_counts_are_refused() {
 
 #[test]
 fn bank_balances_may_be_a_list() {
-    for (from, last, code) in [(0, "[3 7]", 0), (0, "[3 6]", 1), (0, "[7 3]", 1), (1, "[3 7]", 0), (0, "ten", 254)] {
+    for (from, last, code) in
+        [(0, "[3 7]", 0), (0, "[3 6]", 1), (0, "[7 3]", 1), (1, "[3 7]", 0), (0, "ten", 254)]
+    {
         let transfer = format!("{{:from {from} :to {} :amount 2}}", from + 1);
         let text = format!("op,value,start,end\nread,[5 5],1,2\ntransfer,{transfer},3,4\nread,{last},5,6\n");
         expect(text, "check input --checker bank", code, "");

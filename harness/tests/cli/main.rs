@@ -7,6 +7,7 @@
 //! | `arguments` | what is typed wrong is explained |
 //! | `check` | histories in files |
 //! | `check_options` | options of `check`, initial states, and what `check` stores |
+//! | `files` | files as users save them, and size limits |
 //! | `listings` | `list` and `doctor` |
 //! | `suite` | what runs are like on every backend |
 //! | `hostile` | text that could fool a reader |
@@ -31,6 +32,7 @@ mod client_programs;
 mod deaths;
 mod documentation;
 mod endpoints;
+mod files;
 mod hostile;
 mod listings;
 mod pacing;

@@ -66,9 +66,15 @@ pub struct Source<'s> {
     pub file: Arc<Path>,
     /// All of it.
     pub text: &'s str,
+    /// Counting lines anew for each field would take quadratic time.
+    line_ends: Vec<usize>,
 }
 
 impl<'s> Source<'s> {
+    pub(super) fn new(file: Arc<Path>, text: &'s str) -> Self {
+        Source { file, text, line_ends: text.match_indices('\n').map(|(at, _)| at).collect() }
+    }
+
     /// The table of the whole file.
     ///
     /// # Errors
@@ -82,7 +88,7 @@ impl<'s> Source<'s> {
     }
 
     fn line(&self, at: usize) -> usize {
-        1 + self.text.as_bytes().iter().take(at).filter(|&&byte| byte == b'\n').count()
+        1 + self.line_ends.partition_point(|end| *end < at)
     }
 
     fn place(&self, span: &Range<usize>, field: &str) -> Place {

@@ -293,7 +293,7 @@ mod tests {
     fn an_answer_means_what_the_file_says_and_nothing_if_it_does_not() {
         let text = "rule = { path = '/', absent = [404], fail = [409], elsewhere = [421], \
                     done = 'json.done', value = 'json.items' }";
-        let source = Source { file: std::path::Path::new("x.toml").into(), text };
+        let source = Source::new(std::path::Path::new("x.toml").into(), text);
         let table = DeTable::parse(text).unwrap();
         let rule = Table::whole(&source, table.get_ref()).field("rule").unwrap();
         let rule = Rule::read(&rule, "GET").unwrap();

@@ -114,7 +114,7 @@ pub fn built_in() -> impl Iterator<Item = FileTarget> {
 
 impl FileTarget {
     fn read(file: Arc<Path>, text: &str, here: PathBuf) -> Result<Self, FileError> {
-        let source = Source { file, text };
+        let source = Source::new(file, text);
         let definition = Definition::read(&source, &source.parse()?, &here)?;
         Ok(FileTarget { definition, templates: Arc::default(), here, started: Mutex::default() })
     }

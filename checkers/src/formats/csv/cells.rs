@@ -1,5 +1,7 @@
 //! Splits a row into its cells.
 
+use std::borrow::Cow;
+
 /// The reason for a row that ends inside quotes. It may continue on the next line.
 pub(super) const OPEN_QUOTE: &str = "this quote is not closed";
 
@@ -10,27 +12,33 @@ const MAX_COLUMNS: usize = 16_384;
 pub(super) type Wrong = (usize, String);
 
 /// Where a cell begins, and what is in it.
-pub(super) type Cell = (usize, String);
+pub(super) type Cell<'a> = (usize, Cow<'a, str>);
 
-pub(super) fn cells(line: &[u8], separator: char) -> Result<Vec<Cell>, Wrong> {
+pub(super) fn cells(line: &[u8], separator: char) -> Result<Vec<Cell<'_>>, Wrong> {
     let text = std::str::from_utf8(line).map_err(|error| {
         (error.valid_up_to(), "this is not UTF-8 text; save the file as UTF-8".to_owned())
     })?;
     let padding = |c: char| c != separator && c.is_whitespace();
-    let mut cells = Vec::new();
+    let mut cells = Vec::with_capacity(8);
     let mut at = 0;
     loop {
         if cells.len() == MAX_COLUMNS {
             return Err((at, format!("a row has more than {MAX_COLUMNS} cells; remove the unused columns")));
         }
-        let start = at + (text[at..].len() - text[at..].trim_start_matches(padding).len());
-        if !text[start..].starts_with('"') {
-            let end = text[at..].find(separator).map_or(text.len(), |length| at + length);
-            cells.push((start.min(end), text[at..end].trim().to_owned()));
+        let start = match line.get(at) {
+            Some(b'!'..=b'~') => at,
+            _ => text.len() - text[at..].trim_start_matches(padding).len(),
+        };
+        if line.get(start) != Some(&b'"') {
+            let end = line[at..]
+                .iter()
+                .position(|byte| *byte == separator as u8)
+                .map_or(text.len(), |length| at + length);
+            cells.push((start.min(end), text[at..end].trim().into()));
             at = end;
         } else {
             let (cell, end) = quoted(text, start)?;
-            cells.push((start, cell));
+            cells.push((start, cell.into()));
             at = end + (text[end..].len() - text[end..].trim_start_matches(padding).len());
         }
         match text.as_bytes().get(at) {
