@@ -11,6 +11,8 @@ want() {
     PATH=$PATH:/usr/sbin:/sbin command -v "$program" >/dev/null || missing+=("$@")
 }
 want cc gcc libc6-dev
+want shellcheck shellcheck
+/usr/bin/python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
 # The report is tested in a real browser.
 want chromium chromium fonts-dejavu-core
 # Systems that clocks, disks and clients are tried on.
