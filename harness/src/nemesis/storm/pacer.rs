@@ -9,8 +9,8 @@ use std::fmt;
 use std::time::Duration;
 
 use super::uptime::Uptime;
-use crate::nemesis::FaultClass;
 use crate::nemesis::schedule::Step;
+use crate::nemesis::{Aim, FaultClass};
 
 /// The load never lasts more than this beyond its time limit.
 pub(crate) const MAX_EXTENSION: Duration = Duration::from_secs(60);
@@ -237,8 +237,15 @@ impl Pacer {
                     .iter()
                     .any(|other| self.is_required(other) && !self.has_begun(other.fault.class()))
         };
+        let provides_moment = || {
+            let mut others = self.running.iter().chain(&self.pending);
+            step.fault.brings_down()
+                && !awaits_moment(step)
+                && others.any(|other| awaits_moment(other) && self.is_required(other))
+        };
         !self.is_required(step)
             && (now >= self.pacing.time_limit || self.is_downtime_used_up(now) || delays_others())
+            && !provides_moment()
     }
 
     fn has_begun(&self, class: FaultClass) -> bool {
@@ -256,13 +263,20 @@ impl Pacer {
         let excludes = |other: &Step| {
             self.pacing.limits_downtime && [class, other.fault.class()].contains(&FaultClass::Membership)
         };
-        if let Some(other) = self.running.iter().find(|other| end_ms(other) <= step.at_ms || excludes(other))
-        {
+        let precedes = |other: &Step| {
+            let may_overlap = aims_at_recovering(step) || awaits_moment(step) && other.fault.class() != class;
+            end_ms(other) <= step.at_ms && !may_overlap
+        };
+        if let Some(other) = self.running.iter().find(|other| precedes(other) || excludes(other)) {
             return Some(Wait::Healing(other.fault.class()));
         }
         let uptime = self.uptime.as_ref()?;
         if !uptime.has_served_since(Duration::ZERO) {
             return Some(Wait::FirstSuccess);
+        }
+        if awaits_moment(step) {
+            let is_limited = self.pacing.limits_downtime && !self.is_required(step);
+            return (is_limited && !uptime.is_mostly_up()).then_some(Wait::Uptime);
         }
         let service = (Duration::from_millis(step.for_ms) / 8).min(MAX_SERVICE_BEFORE_FAULT);
         // Faults that the schedule overlaps or puts back to back are meant to leave no time between them.
@@ -281,6 +295,15 @@ impl Pacer {
         }
         (!uptime.is_mostly_up()).then_some(Wait::Uptime)
     }
+}
+
+/// Whether the step is meant for a moment such as an election or a restart, which is over once the system serves.
+fn awaits_moment(step: &Step) -> bool {
+    step.after.is_some() || aims_at_recovering(step)
+}
+
+fn aims_at_recovering(step: &Step) -> bool {
+    step.fault.aim() == Some(Aim::Recovering)
 }
 
 fn end_ms(step: &Step) -> u64 {

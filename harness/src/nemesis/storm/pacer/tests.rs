@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::nemesis::profile::Profile;
-use crate::nemesis::{Aim, Fault, FaultSpec, Schedule, ScheduleOptions};
+use crate::nemesis::{Fault, FaultSpec, Schedule, ScheduleOptions, Trigger};
 
 const TICK_MS: u64 = 20;
 
@@ -140,4 +140,25 @@ fn every_profile_injects_every_class_and_leaves_the_system_up_for_half_of_the_lo
             }
         }
     }
+}
+
+fn pause(at_ms: u64, aim: Aim, after: Option<Trigger>) -> Step {
+    Step { id: 9, at_ms, for_ms: 500, after, fault: Fault::Pause { aim, nodes: None } }
+}
+
+#[test]
+fn a_fault_for_a_restart_or_an_election_does_not_wait_until_that_is_over() {
+    let slow = System { first_success_ms: 0, restart_ms: 3000, election_ms: 1000 };
+    for step in [pause(2000, Aim::Recovering, None), pause(2000, Aim::One, Some(Trigger::NewPrimary))] {
+        for limits_downtime in [false, true] {
+            let steps = [kills(&[(1000, 800)]), vec![step.clone()]].concat();
+            assert_eq!(starts(&simulate(steps, 15, limits_downtime, slow)), [1000, 2000]);
+        }
+    }
+}
+
+#[test]
+fn a_kill_is_not_left_out_while_a_required_fault_needs_its_restart() {
+    let steps = [kills(&[(1000, 800), (3000, 800)]), vec![pause(3500, Aim::Recovering, None)]].concat();
+    assert_eq!(simulate(steps, 5, false, System { restart_ms: 7000, ..INSTANT }).steps.len(), 3);
 }
