@@ -147,6 +147,10 @@ impl ClientDefinition {
         }
     }
 
+    pub(super) fn is_program(&self) -> bool {
+        matches!(self.speaks, Speaks::Program { .. })
+    }
+
     /// Whether its protocol tells who is primary.
     pub fn tells_primary(&self) -> bool {
         !matches!(self.speaks, Speaks::Http(_) | Speaks::Program { .. })

@@ -111,7 +111,7 @@ impl Definition {
             },
             nodes,
             nodes_place,
-            independent_servers: independent_servers(source, &top)?,
+            independent_servers: independent_servers(source, &top, &client)?,
             packages: top.each("packages", |name, field| Ok((name.to_owned(), field.text()?)))?,
             ports: top.each("ports", port)?,
             options: top.each("options", choice)?,
@@ -127,8 +127,9 @@ impl Definition {
     }
 }
 
-/// Unless the file says otherwise, servers are independent if it gives them no way to find each other.
-fn independent_servers(source: &Source, top: &Table) -> Result<bool, FileError> {
+/// Unless the file says otherwise, servers are independent if they are all alike, it names no peers, and the client
+/// is a program, since no built-in client combines several servers. A wrong `true` disables partitions of remote nodes.
+fn independent_servers(source: &Source, top: &Table, client: &ClientDefinition) -> Result<bool, FileError> {
     if let Some(field) = top.field("independent_servers") {
         return field.flag();
     }
@@ -137,8 +138,9 @@ fn independent_servers(source: &Source, top: &Table) -> Result<bool, FileError> 
     });
     let mut words =
         expressions.flat_map(|expression| expression.split(|c: char| !c.is_alphanumeric() && c != '_'));
-    let names_peers = words.any(|word| ["ip", "nodes", "peers"].contains(&word));
-    Ok(!names_peers && top.field("primary").is_none())
+    let may_replicate = words.any(|word| ["ip", "nodes", "peers", "name", "index"].contains(&word))
+        || ["primary", "nodes"].into_iter().any(|table| top.field(table).is_some());
+    Ok(client.is_program() && !may_replicate)
 }
 
 /// How many nodes there can be, and where that is said.

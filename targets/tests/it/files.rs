@@ -227,3 +227,25 @@ fn a_file_that_is_not_there_and_a_value_that_is_no_choice() {
         redis.validate(&TargetOptions { options, nodes: 1, ..TargetOptions::default() }).unwrap_err();
     assert_eq!(refused.to_string(), "--opt appendfsync=maybe: there are always, everysec, no");
 }
+
+#[test]
+fn servers_that_may_replicate_are_not_taken_for_independent() {
+    const PROGRAM: &str = "protocol = 'json-lines'\ncommand = ['client']";
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("store.toml");
+    for (top, argument, client, is_independent) in [
+        ("", "{{ node.client_ip }}", PROGRAM, true),
+        ("", "--join=db1,db2", "protocol = 'etcd'", false),
+        ("", "--id={{ node.index }}", PROGRAM, false),
+        ("nodes.n1.args = ['--bootstrap']", "--join=db1", PROGRAM, false),
+        ("independent_servers = false", "--join=db1", PROGRAM, false),
+        ("independent_servers = true", "{{ node.ip }}", PROGRAM, true),
+    ] {
+        let text = format!(
+            "{top}\n[node]\ncommand = 'store'\nargs = ['{argument}']\n\
+             [client]\naddress = '{{{{ node.client_ip }}}}:7000'\n{client}"
+        );
+        fs::write(&path, &text).unwrap();
+        assert_eq!(load(&path).unwrap().has_independent_servers(), is_independent, "{text}");
+    }
+}
