@@ -96,15 +96,28 @@ fn of_store(op: &Op, answer: Option<&Value>) -> Result<Value, Expected> {
         }
         // Null in a request stands for what is to be read.
         _ => match op.value.as_pair() {
+            // Protocol 1 allows a bare null for a key that was never written.
+            Some((_, Value::Nil)) if answer.is_some_and(Value::is_nil) => Ok(op.value.clone()),
             Some((key, Value::Nil)) => {
                 let has_key = |found: &Value| found.as_pair().is_some_and(|(other, _)| other == key);
                 require(answer, has_key, "[key, value] with the key of the request")
             }
             _ if op.value.is_nil() => require(answer, |_| true, "a value"),
-            // The protocol ignores the value in the answer to a plain change.
+            Some((key, _)) if answer.is_some_and(|answer| names_another_key(answer, key)) => {
+                Err("no value, or the key of the request")
+            }
+            // Protocol 1 allows any other answer to a plain change, such as the old value or the new sum.
             _ => Ok(op.value.clone()),
         },
     }
+}
+
+/// Whether the answer is a pair with another key of the workload. Those differ only in their number.
+fn names_another_key(answer: &Value, key: &Value) -> bool {
+    let other = answer.as_pair().and_then(|(other, _)| other.as_str());
+    other.zip(key.as_str()).is_some_and(|(other, key)| {
+        other != key && other.trim_end_matches(char::is_numeric) == key.trim_end_matches(char::is_numeric)
+    })
 }
 
 fn is_step(step: &Value) -> bool {
@@ -179,6 +192,9 @@ mod tests {
         for (f, asked, answer, recorded) in [
             ("read", r#"["k",null]"#, r#"["k",5]"#, r#"["k",5]"#),
             ("write", r#"["k",5]"#, r#""OK""#, r#"["k",5]"#),
+            ("read", r#"["k",null]"#, "null", r#"["k",null]"#),
+            ("write", r#"["r1",5]"#, r#"["OK",1]"#, r#"["r1",5]"#),
+            ("increment", r#"["c1",5]"#, r#"["c1",12]"#, r#"["c1",5]"#),
             ("write", "5", "17", "17"),
             ("write", r#"{"token":1,"value":2}"#, "", r#"{"token":1,"value":2}"#),
             ("txn", TXN, read, read),
@@ -204,7 +220,9 @@ mod tests {
     #[test]
     fn answers_that_do_not_fit_are_mistakes_of_the_client() {
         for (f, asked, answers) in [
-            ("read", r#"["k",null]"#, &["", "null", "5", r#"["other",5]"#][..]),
+            ("read", r#"["k",null]"#, &["", "5", r#"["other",5]"#][..]),
+            ("write", r#"["r1",5]"#, &[r#"["r2",5]"#, r#"["r10",5]"#]),
+            ("cas", r#"["r1",[1,2]]"#, &[r#"["r2",[1,2]]"#]),
             ("read", "null", &["", "null", "5"]),
             ("txn", TXN, &["", "[[1],null]", r#"[["r","a",1],["append","a",2]]"#]),
             ("dequeue", "null", &[""]),
