@@ -20,13 +20,17 @@ fn installed() -> bool {
 
 /// A run of one Redis server without faults.
 fn run(home: &Home, program: &str, mode: &str, args: &str) -> Ended {
+    run_servers(home, program, mode, &format!("-n 1 --faults none {args}"))
+}
+
+fn run_servers(home: &Home, program: &str, mode: &str, args: &str) -> Ended {
     let text = format!(
-        "workloads = ['lock', 'append', 'queue']\nmax_nodes = 1\n[node]\ncommand = 'redis-server'\n\
+        "workloads = ['lock', 'append', 'queue']\n[node]\ncommand = 'redis-server'\n\
          args = ['--bind', '{{{{ node.client_ip }}}}', '--protected-mode', 'no']\n\
          [client]\nprotocol = 'json-lines'\naddress = '{{{{ node.client_ip }}}}:6379'\n\
          command = ['{PYTHON}', '{PROGRAMS}/{program}', '{mode}']\n"
     );
-    let mut command = stormglass(["run", &home.file("own.toml", &text), "--faults", "none", "--seed", "1"]);
+    let mut command = stormglass(["run", &home.file("own.toml", &text), "--seed", "1"]);
     command.args(args.split(' ')).args(["--op-timeout", "10s", "--out"]).arg(home.out());
     finish(command)
 }
@@ -92,4 +96,22 @@ fn run_and_check_judge_a_queue_by_the_same_promise() {
     finish(stormglass(["check", &stored, "--opt", "promise=exactly-once"])).with_code(1);
     finish(stormglass(["check", &file, "-w", "queue"])).with_code(1);
     finish(stormglass(["check", &file, "-w", "queue", "--opt", "promise=at-least-once"])).with_code(0);
+}
+
+#[test]
+fn a_partition_finds_a_quorum_that_counts_only_reachable_servers() {
+    if !installed() {
+        return;
+    }
+    let safety = |mode: &str| {
+        // Holders that stall keep the lock for its whole lease, so the holds of two sides overlap.
+        let args = "-n 3 -c 3 -t 3s -r 100 --faults partition:one --fault-interval 2s --recovery-limit 1s \
+                    --opt stall-one-in=1 --opt crash-one-in=0 --json";
+        run_servers(&Home::new(), "quorum_lock.py", mode, args).json()["checkers"]["lock-safety"]["verdict"]
+            .take()
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| assert_eq!(safety("all"), "valid"));
+        assert!((0..4).any(|_| safety("reachable") == "invalid"));
+    });
 }

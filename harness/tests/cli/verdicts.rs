@@ -60,17 +60,30 @@ fn successes_after_the_last_healing_do_not_count() {
 fn final_reads_from_a_deposed_primary_prove_nothing() {
     let Some(home) = home_with_redis() else { return };
     let fault = json!({"class": "partition", "kind": "custom", "grudge": {"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]}});
-    home.file("late.json", &schedule(&[json!({"id": 0, "at_ms": 300, "for_ms": 3000, "fault": fault})]));
-    let ended =
-        run(&home, "redis", "-n 3 -t 3s --schedule late.json --opt down-after=300ms --recovery-limit 2s");
-    let history = home.history();
-    let mut claims = history.iter().filter(|event| event["f"] == "primaries");
-    // On a busy machine the sentinels may not get to a failover, and then nothing is lost.
-    let failed_over = claims.any(|event| event["value"].as_object().is_some_and(|nodes| nodes.len() > 1));
-    if failed_over && ended.status.code() != Some(1) {
-        ended.with_code(2);
-        assert_reason(&home, "did not settle");
-    }
+    // On a busy machine the sentinels may need longer for a failover, without which nothing is lost.
+    let after_failover = [3000, 8000, 20_000].into_iter().find_map(|ms| {
+        home.file("late.json", &schedule(&[json!({"id": 0, "at_ms": 300, "for_ms": ms, "fault": fault})]));
+        let options =
+            format!("-n 3 -t {ms}ms --schedule late.json --opt down-after=300ms --recovery-limit 2s");
+        let ended = run(&home, "redis", &options);
+        let mut claims = home.history().into_iter().filter(|event| event["f"] == "primaries");
+        claims.any(|event| event["value"].as_object().is_some_and(|nodes| nodes.len() > 1)).then_some(ended)
+    });
+    let ended = after_failover.expect("a failover");
+    assert!(matches!(ended.status.code(), Some(1 | 2)), "{}", ended.stdout);
+}
+
+#[test]
+fn a_second_primary_that_stays_makes_the_run_unknown() {
+    let Some(home) = home_with_redis() else { return };
+    let text = r#"
+        node = { command = 'redis-server', args = ['--protected-mode', 'no'] }
+        client = { protocol = 'redis', address = '{{ node.client_ip }}:6379' }
+        primary.command = ['sh', '-c', 'test {{ node.name }} = n1 || grep -q invoke runs/latest/history.jsonl']"#;
+    let options = "-n 2 -c 1 -w set -t 1s --faults none --recovery-limit 1s";
+    run(&home, &home.file("two.toml", text), options).with_code(2);
+    let doubt = home.json("results.json")["checkers"]["run"]["reason"].to_string();
+    assert!(doubt.contains("did not settle"), "{doubt}");
 }
 
 #[test]

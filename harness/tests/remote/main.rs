@@ -33,6 +33,7 @@ const TESTS: &[(&str, Test)] = &[
     ("a_cluster_of_hosts_serves_and_suffers", ssh::cluster),
     ("a_run_on_hosts_is_like_any_other", storms::weathered),
     ("a_verdict_stands_when_files_cannot_be_fetched", storms::housekeeping),
+    ("a_suite_keeps_a_violation_when_a_host_is_lost", storms::lost),
     ("a_host_tells_what_can_happen_there", storms::examined),
     ("a_host_behind_a_router_that_translates_serves", storms::translated),
     ("nothing_survives_a_controller_in_mid_storm", storms::cut_off),

@@ -3,6 +3,9 @@
 use std::fs;
 use std::process::{Command, Stdio};
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
 use crate::Skip;
 use crate::deaths::tables;
 use crate::place::{processes, wait_until};
@@ -165,6 +168,43 @@ pub fn cut_off() -> Result<(), Skip> {
     let killed = std::time::Instant::now();
     nothing_is_left(&servers);
     println!("     nothing was left {} ms after SIGKILL", killed.elapsed().as_millis());
+    Ok(())
+}
+
+/// Two servers that do not replicate break a counter at once. The load would last ten minutes.
+pub fn lost() -> Result<(), Skip> {
+    if !targets::target::is_installed("redis-server") {
+        return Err(Skip("there is no redis-server".to_owned()));
+    }
+    let servers = Servers::start(2)?;
+    let dir = servers.dir();
+    let target = "node = { command = 'redis-server', args = ['--protected-mode', 'no'] }\n\
+                  client = { protocol = 'redis', address = '{{ node.client_ip }}:6379' }";
+    fs::write(dir.join("store.toml"), target).expect("a file");
+    let hosts = [0, 1].map(|machine| servers.host(machine, "root").typed());
+    let case = typed(&servers, &["./store.toml -w counter --faults none -t 10m -r 100"], &hosts);
+    let words: Vec<_> = case.get_args().map(|word| word.to_string_lossy()).collect();
+    let text = format!(
+        "title = 'Hosts'\n[[case]]\nname = 'lost'\nrun = '{}'\nexpect = 'valid'\nruns = 1",
+        words.join(" ")
+    );
+    fs::write(dir.join("suite.toml"), text).expect("a file");
+    let mut command = Command::new(case.get_program());
+    command.args(["suite", "suite.toml", "--json", "--out", "out"]).env("HOME", dir.join("user"));
+    command.current_dir(dir).stdout(fs::File::create(dir.join("printed")).expect("a file"));
+    let mut suite = InMidStorm(command.spawn().expect("the program starts"));
+    // The checkers see the history up to the host's last heartbeat.
+    wait_until("operations that span several heartbeats", || {
+        let history = fs::read_to_string(dir.join("out/suite-suite/runs/latest/history.jsonl"));
+        history.is_ok_and(|text| text.lines().count() > 600)
+    });
+    let agent = processes(" --name n2 --lease ").into_iter().max().expect("an agent");
+    kill(Pid::from_raw(agent), Signal::SIGKILL).expect("an agent");
+    wait_until("the end of the suite", || suite.0.try_wait().expect("a child").is_some());
+    let printed = fs::read_to_string(dir.join("printed")).expect("a file");
+    assert_eq!(suite.0.wait().expect("a child").code(), Some(1), "{printed}");
+    assert!(printed.contains("The harness failed later: the host or container of n2 was lost"), "{printed}");
+    nothing_is_left(&servers);
     Ok(())
 }
 

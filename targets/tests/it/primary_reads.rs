@@ -78,3 +78,20 @@ async fn a_postgres_standby_is_not_read() {
     let mut client = cluster.client(0, Duration::from_millis(100)).await;
     assert!(matches!(register(&mut *client, "read", Value::Nil).await, Outcome::Fail(_)));
 }
+
+#[tokio::test]
+async fn a_redis_replica_is_not_read() {
+    if !have("redis-server", "redis-server") {
+        return;
+    }
+    // n1 is a replica that never receives a change.
+    let text = "[node]\ncommand = 'redis-server'\nargs = ['redis.conf']\n\
+        files.'redis.conf' = \"\"\"bind {{ node.ip }}\nport 7000\nprotected-mode no\n\
+        {% if node.index == 1 %}replicaof {{ node.ip }} 7001{% endif %}\"\"\"\n\
+        [client]\nprotocol = 'redis'\naddress = '{{ node.ip }}:7000'\nreads = 'primary'\n";
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::new(target(dir.path(), text), 2, &[]);
+    cluster.start_all().await;
+    assert_eq!(register(&mut *cluster.client(1, PATIENCE).await, "write", 1).await, holds(1));
+    assert_eq!(register(&mut *cluster.client(0, PATIENCE).await, "read", Value::Nil).await, holds(1));
+}
