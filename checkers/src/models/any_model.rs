@@ -286,8 +286,7 @@ impl<M: Model + 'static> Erased for Behind<M> {
     }
 
     fn footprint(&self, input: &Thing, output: Option<&Thing>) -> Option<Footprint> {
-        with_types!(input, output, None);
-        self.0.footprint(input, output)
+        self.0.footprint(input.get::<M::Input>()?, output.and_then(|output| output.get::<M::Output>()))
     }
 
     fn unwritten(&self, calls: &[AnyCall]) -> Option<usize> {
