@@ -75,10 +75,10 @@ pub fn compare(
     checkers.iter().try_for_each(|checker| checker.compare_answer(f, request, answer))
 }
 
-/// The answer repeats the request, or is null.
+/// The answer repeats the request, or only acknowledges it.
 #[inline]
 pub(crate) fn repeated(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
-    if answer == request || answer.is_nil() {
+    if answer == request || answer.is_nil() || matches!(answer.as_short_text(), Some(b"ok" | b"OK")) {
         return Ok(());
     }
     Err(Mismatch::breaks("repeat the value or have null", f, request, answer))

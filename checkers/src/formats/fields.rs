@@ -2,7 +2,7 @@
 
 use super::FormatError;
 use super::source::shortened;
-use crate::event::EventType;
+use crate::event::{EventRef, EventType};
 use crate::history::History;
 use crate::value::Value;
 
@@ -27,7 +27,8 @@ const MAX_NAMED: usize = 12;
 /// Moves keys into the values and warns of the fields that remain.
 pub(super) fn interpret(history: &mut History) -> Result<(), FormatError> {
     if has_separate_keys(history) {
-        move_keys_into_values(history)?;
+        let only_nil = only_nil_lacks_keys(history);
+        move_keys_into_values(history, only_nil)?;
     }
     let warning = ignored_fields(history);
     history.file.warnings.extend(warning);
@@ -44,16 +45,37 @@ fn has_separate_keys(history: &History) -> bool {
     history.client_extras().any(|(position, extra)| {
         let Some(key) = extra.other.get(KEY).filter(|key| !key.is_nil()) else { return false };
         let request = history.event(history.partner(position).map_or(position, |other| other.min(position)));
-        // The pair of a `cas` is [from, to], and `from` may equal the key by chance.
-        let repeats_key = request.value.as_pair().is_some_and(|(first, second)| {
-            first == *key && (request.f != "cas" || second.as_list().is_some())
-        });
         // The steps of a transaction name their own keys.
-        !repeats_key && request.f != "txn"
+        !names_key(request, key) && request.f != "txn"
     })
 }
 
-fn move_keys_into_values(history: &mut History) -> Result<(), FormatError> {
+fn names_key(event: EventRef<'_>, key: &Value) -> bool {
+    // The pair of a `cas` is [from, to], and `from` may equal the key by chance.
+    let paired = event
+        .value
+        .as_pair()
+        .is_some_and(|(first, second)| first == *key && (event.f != "cas" || second.as_list().is_some()));
+    paired || (matches!(event.f.as_str(), "get" | "delete") && event.is_invoke() && event.value == *key)
+}
+
+/// Many logs name the key only once per operation.
+fn key_of_operation(history: &History, position: usize) -> Option<&Value> {
+    key_at(history, position).or_else(|| key_at(history, history.partner(position)?))
+}
+
+/// Whether the values already are `[key, value]`, except for nil, as in the request of a read.
+fn only_nil_lacks_keys(history: &History) -> bool {
+    let mut in_request = false;
+    let all = history.events().enumerate().all(|(position, event)| {
+        let key = key_of_operation(history, position).filter(|_| !event.value.is_nil());
+        in_request |= key.is_some() && event.is_invoke();
+        key.is_none_or(|key| names_key(event, key))
+    });
+    all && in_request
+}
+
+fn move_keys_into_values(history: &mut History, only_nil: bool) -> Result<(), FormatError> {
     for (position, _) in history.client_extras() {
         if history.brief(position).event_type != EventType::Invoke
             && let Some(answered) = key_at(history, position)
@@ -70,9 +92,7 @@ fn move_keys_into_values(history: &mut History) -> Result<(), FormatError> {
     }
     let rewritten = history.rewrite_values(|history, position, writer| {
         let value = history.brief(position).value;
-        // Many logs name the key only once per operation.
-        let Some(key) = key_at(history, position).or_else(|| key_at(history, history.partner(position)?))
-        else {
+        let Some(key) = key_of_operation(history, position).filter(|_| !only_nil || value.is_nil()) else {
             writer.copy(value);
             return Ok(());
         };

@@ -40,7 +40,9 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
         }
         source.consume(length);
     }
-    events.finish(source.into_lines())
+    let mut history = events.finish(source.into_lines())?;
+    history.file.zero_is_unwritten = true;
+    Ok(history)
 }
 
 /// Whether a line is the one that describes the whole.

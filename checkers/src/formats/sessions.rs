@@ -121,6 +121,7 @@ impl Sessions {
         }
         let mut history = builder.finish();
         history.file.lines = lines;
+        history.file.zero_is_unwritten = zero == Zero::IsInitial;
         Ok(history)
     }
 

@@ -10,6 +10,8 @@ pub(crate) struct FileFacts {
     pub(crate) lines: Lines,
     pub(crate) warnings: Vec<String>,
     pub(crate) key_field: bool,
+    /// Whether the format writes 0 for a key that was never written, which the reader turns into nil.
+    pub(crate) zero_is_unwritten: bool,
 }
 
 /// The line of each event. Most files have one event per line, so consecutive lines are stored as one run.

@@ -42,6 +42,11 @@ impl<'a> Prepared<'a> {
         let unchanged =
             Prepared { checker, recorded, history, state: None, process: Process::NEMESIS, lost: Vec::new() };
         let Some(state) = checker.state().filter(|_| !initial.is_empty()) else { return Ok(unchanged) };
+        let by_key = initial.by_key();
+        if recorded.file.zero_is_unwritten && by_key.values().any(|value| value.as_int() == Some(0)) {
+            let problem = "every key already starts at 0 in this file format; give only other initial values";
+            return Err(InitialError(problem.to_owned()));
+        }
         let setup = setup::operations(&state, initial, &setup::exchanges(recorded))?;
         // The setup alone must not make a history valid; and errors must name recorded events.
         if recorded.operations().all(|operation| operation.fate() != Fate::Ok)
@@ -56,7 +61,6 @@ impl<'a> Prepared<'a> {
         let mut reads = Reads { history: recorded, lost: Vec::new() };
         let of_transactions =
             matches!(state.innermost(), State::TransactionLists | State::TransactionRegisters);
-        let by_key = initial.by_key();
         for (position, event) in recorded.events().enumerate() {
             origins.push(recorded.origin(position) as u32);
             let pushed = if of_transactions && !event.process.is_nemesis() {
@@ -183,9 +187,10 @@ impl<'a> Prepared<'a> {
         }
     }
 
-    /// The setup has no events and no process that a reader could look up.
+    /// The setup has no events and no process that a reader could look up, and the state was already given.
     fn restore_text(&self, text: &str) -> String {
         let text = text
+            .replace("say so with --initial", "correct the value of --initial")
             .replace(&format!("events {SETUP}-{SETUP}"), "at the start")
             .replace(&format!("event {SETUP}"), "the start");
         let process = format!("process {}", self.process);

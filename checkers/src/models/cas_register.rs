@@ -59,10 +59,13 @@ impl Model for CasRegister {
             ("write", _) => register::write(operation).map(Some),
             ("cas", fate) => {
                 let Some((from, to)) = operation.argument.as_pair() else {
-if let Some(key) = operation.key {
-return Err(operation.bad_call(format!(
-"a `cas` needs the value [key, [from, to]], not [{key}, {}]; with one register, choose `cas-register`", operation.argument)));
-}
+                    if let Some(key) = operation.key {
+                        return Err(operation.bad_call(format!(
+                            "a `cas` needs the value [key, [from, to]], not [{key}, {}]; \
+                             with one register, choose `cas-register`",
+                            operation.argument
+                        )));
+                    }
                     return Err(operation.bad_call(format!(
                         "a `cas` needs the value [from, to], not {}; with several keys, choose `per-key-cas-register`",
                         operation.argument

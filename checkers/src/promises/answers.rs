@@ -1,5 +1,7 @@
 //! What the answers of each promise's operations must have in common with their requests.
 
+use std::collections::HashSet;
+
 use super::findings::shorten;
 use super::shape::{Key, field, word};
 use crate::answers::{Mismatch, repeated, transaction};
@@ -164,6 +166,11 @@ pub(super) fn kafka(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Com
                 request,
                 answer,
             )
+        }
+        // A client may list the partitions in its own order.
+        ("assign" | "subscribe", Some(asked), Some(answered)) => {
+            let same = asked.collect::<HashSet<_>>() == answered.collect();
+            keeps(same, "name the same partitions", f, request, answer)
         }
         ("assign" | "subscribe", ..) => repeated(f, request, answer),
         _ => Ok(()),

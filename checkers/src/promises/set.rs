@@ -62,6 +62,10 @@ impl Checker for Set {
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        // Clients read null before the set exists. Only final reads are judged, and those need a list.
+        if answer.is_nil() {
+            return Ok(());
+        }
         super::answers::collection(f, request, answer)
     }
 

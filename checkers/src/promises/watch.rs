@@ -178,9 +178,9 @@ impl Watch {
                 // Watches come in the order of their invocations, so a later source is a write.
                 if source > *ret {
                     findings.add("future-read", &[answer.call, source], || {
-let (ended, began) = (history.origin(*ret), history.origin(source));
-format!("the watch that ended at event {ended} has revision {revision}, whose write began at event {began}")
-});
+                        let (ended, began) = (history.origin(*ret), history.origin(source));
+                        format!("the watch that ended at event {ended} has revision {revision}, whose write began at event {began}")
+                    });
                 }
             }
         }

@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 
 use checkers::evidence::QuotedOperation;
+use checkers::history::Fate;
+use checkers::initial::State;
 use checkers::linearizability::never_written;
 use checkers::tape::View;
 use checkers::{Checker, Evidence, History, Judgement, Value, ValueRef};
@@ -17,7 +19,7 @@ const INITIAL: &str = "if it was there at the start, say so with --initial";
 pub(super) fn add_hint(judgement: &mut Judgement, checker: &dyn Checker, history: &History) {
     let Some(evidence) = judgement.evidence.first_mut() else { return };
     let before = evidence.sentence().to_owned();
-    if hint(evidence, checker, history).is_some() {
+    if hint(evidence, checker, history).or_else(|| counter_hint(evidence, checker, history)).is_some() {
         judgement.reason = judgement.reason.replacen(&before, evidence.sentence(), 1);
     }
 }
@@ -57,6 +59,24 @@ fn hint(evidence: &mut Evidence, checker: &dyn Checker, history: &History) -> Op
     let hint = other_type(history, call, key).or_else(initial)?;
     *sentence = format!("{}; {hint}", sentence.trim_end_matches(INITIAL).trim_end_matches(['.', ';', ' ']));
     Some(())
+}
+
+/// A counter computes its values, so the sign of another initial value is that its first read is wrong.
+fn counter_hint(evidence: &mut Evidence, checker: &dyn Checker, history: &History) -> Option<()> {
+    checker.state().filter(|state| [State::Counter, State::Counter.per_key()].contains(state))?;
+    let (sentence, key, call) = match evidence {
+        Evidence::Linearizability(found) => (&mut found.sentence, &found.key, found.blocked),
+        Evidence::Finding(found) => (&mut found.sentence, &found.key, found.operations.last()?.call),
+        _ => return None,
+    };
+    let first = history.operations().find(|operation| {
+        let of = operation.invocation.value.as_pair().map(|(of, _)| of.to_value());
+        operation.invocation.f == "read" && operation.fate() == Fate::Ok && of == *key
+    })?;
+    (first.call == call && !sentence.contains("--initial")).then(|| {
+        let stated = sentence.trim_end_matches('.');
+        *sentence = format!("{stated}; if the counter started at another value, say so with --initial");
+    })
 }
 
 /// Names a value in the answer to `call` that requests only contain with the other type.

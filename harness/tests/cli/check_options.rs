@@ -92,6 +92,72 @@ fn a_register_may_start_with_a_value() {
     assert_eq!(again["headline"]["anomaly"], "stale-read");
 }
 
+#[test]
+fn the_hint_at_an_initial_state_fits_the_model_and_the_flags() {
+    let home = Home::new();
+    home.file("h", &serial("read null 5"));
+    assert_says(check(&home, "h --model counter"), 1, "say so with --initial");
+    assert_says(check(&home, "h --model register --initial 4"), 1, "correct the value of --initial");
+    home.file("later", &serial("read null 0; read null 5"));
+    assert!(!check(&home, "later --model counter").with_code(1).stdout.contains("--initial"));
+}
+
+#[test]
+fn a_format_that_starts_at_zero_takes_only_other_initial_values() {
+    let home = Home::new();
+    home.file("plume", "r(1,0,1,1)\nr(2,7,1,1)\nw(1,1,1,1)\nr(1,1,2,2)\n");
+    assert_says(check(&home, "plume -w rw-register --initial 0"), 254, "already starts at 0");
+    check(&home, "plume -w rw-register -c read-committed --initial 2=7").with_code(0);
+}
+
+#[test]
+fn staleness_per_key_refuses_an_operation_without_a_key() {
+    let home = Home::new();
+    for operations in ["read null [1,null]; write [1,2] [1,2]", "write 2 2; read [1,null] [1,2]"] {
+        home.file("h", &serial(operations));
+        assert_says(check(&home, "h --model per-key-register -c staleness"), 254, "has no key");
+    }
+}
+
+#[test]
+fn a_key_that_the_value_names_is_not_added_twice() {
+    let home = Home::new();
+    for (model, operations, code) in [
+        ("per-key-register", "read null [1,null]; write [1,2] [1,2]; read null [1,2]", 0),
+        ("per-key-register", "write [1,2] null; read null [1,null]", 1),
+        ("per-key-set", "add [1,2] [1,2]; read null [[1,2]]", 0),
+        ("versioned-kv", r#"put [1,2] {"revision":2}; get 1 [1,2]"#, 0),
+    ] {
+        home.file("h", &serial(operations).replace(r#""value""#, r#""key":1,"value""#));
+        check(&home, &format!("h --model {model}")).with_code(code);
+    }
+}
+
+#[test]
+fn answers_that_do_not_contradict_their_requests_are_judged() {
+    let home = Home::new();
+    let messages = r#"send [["send",1,5]] [["send",1,[0,5]]]; poll [["poll"]] [["poll",{"1":[[0,5]]}]]"#;
+    for (checker, operations, code) in [
+        ("set", "read null null; add 1 1; read null [1]", 0),
+        ("set", "add 1 1; read null null", 2),
+        ("set-full", r#"add 1 "OK"; read null [1]"#, 0),
+        ("set-full", r#"add 1 "OK"; read null [1]; read null []"#, 1),
+        ("kafka", &format!("assign [2,1] [1,2]; {messages}"), 0),
+        ("kafka", &format!("assign [2,1] [1,3]; {messages}"), 254),
+    ] {
+        home.file("h", &serial(operations));
+        check(&home, &format!("h --checker {checker}")).with_code(code);
+    }
+}
+
+#[test]
+fn warnings_about_the_file_are_part_of_the_results() {
+    let home = Home::new();
+    home.file("h", &serial("write 1 1; read null 1").replace("time", "t"));
+    let results = check(&home, "h --model register --json").with_code(0).json();
+    assert!(results["plan"]["warnings"][0].as_str().unwrap().contains("`t` (if it means `time`"));
+}
+
 /// The folder `run` with a stale read, judged.
 fn invalid_run() -> Home {
     let home = Home::new();

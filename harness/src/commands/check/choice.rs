@@ -1,5 +1,7 @@
 //! From what a user names to the checkers that shall judge.
 
+use checkers::history::Operation;
+use checkers::model::DecodeError;
 use checkers::promises::{Bank, LongFork, PerKey};
 use checkers::registry::{self, CHECKERS, MODELS, OBJECT_CONSISTENCY};
 use checkers::sequential::Scope;
@@ -25,13 +27,19 @@ pub(super) struct Chosen {
     /// What a message calls them: model `register`.
     pub(super) name: String,
     pub(super) checkers: Checkers,
+    /// Whether the chosen model has keys.
+    keyed: bool,
 }
 
 impl Chosen {
     /// A history that a checker does not understand is bad input, not a reason for `unknown`.
     pub(super) fn understands(&self, history: &History) -> Result<(), PlanError> {
         self.checkers.iter().try_for_each(|checker| {
-            checker.understands(history).map_err(|error| {
+            let mut understood = checker.understands(history);
+            if self.keyed && checker.name() == "staleness" {
+                understood = missing_key(history, understood.is_ok()).map_or(understood, Err);
+            }
+            understood.map_err(|error| {
                 let line =
                     history.line(error.position).map(|line| format!("line {line}, ")).unwrap_or_default();
                 // It knows fewer functions than the model that it was chosen with.
@@ -44,6 +52,18 @@ impl Chosen {
             })
         })
     }
+}
+
+/// `staleness` takes all keys for one register if any operation lacks its key. That is right only for a history
+/// that has no keys at all and is `understood` without them.
+fn missing_key(history: &History, understood: bool) -> Option<DecodeError> {
+    let has_key = |operation: &Operation<'_>| operation.invocation.value.as_pair().is_some();
+    let without = history.operations().find(|operation| !has_key(operation))?;
+    (!understood || history.operations().any(|operation| has_key(&operation))).then(|| DecodeError {
+        position: without.call,
+        problem: "this operation has no key; write its value as [key, value], or [key, null] for a read"
+            .to_owned(),
+    })
 }
 
 /// The checkers that the flags name, or else those of the run with this `plan`. A flag that none of them takes is
@@ -74,7 +94,8 @@ pub(super) fn choose(args: &CheckArgs, options: &CheckOptions, plan: &Json) -> R
             return Err(PlanError::Bad(format!("{flag} 0: no history can meet this; the least is 1")));
         }
     }
-    Ok(Chosen { name, checkers })
+    let keyed = args.model.as_ref().is_some_and(|model| model.starts_with(PER_KEY) || model == "kv");
+    Ok(Chosen { name, checkers, keyed })
 }
 
 /// Builds checkers and records which flags they take.

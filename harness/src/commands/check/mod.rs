@@ -94,14 +94,17 @@ impl Subject {
 
     fn of_file(args: &CheckArgs, options: &CheckOptions, path: PathBuf) -> Result<Self, AnyError> {
         let history = file::fit_keys(file::read(&path, args.format)?, args)?;
-        let plan = json!({"file": path.file_name().map(|name| name.to_string_lossy())});
+        let mut plan = json!({"file": path.file_name().map(|name| name.to_string_lossy())});
+        if !history.warnings().is_empty() {
+            plan["warnings"] = json!(history.warnings());
+        }
         let chosen = choose(args, options, &plan)?;
         Ok(Subject { path, history, chosen, plan, run: None, stored: None })
     }
 
     /// The state that was typed, or else the run's, once it and the history are known to fit the checkers.
     fn validated_initial(&self, options: &CheckOptions) -> Result<Initial, AnyError> {
-        let Chosen { name, checkers } = &self.chosen;
+        let Chosen { name, checkers, .. } = &self.chosen;
         let given = if options.initial.is_empty() {
             initial::recorded(&self.plan)?
         } else {
