@@ -41,6 +41,28 @@ fn a_fault_waits_for_a_server_that_starts_slowly() {
 }
 
 #[test]
+fn a_server_that_exits_after_its_fault_has_ended_is_restarted() {
+    let home = Home::new();
+    // Redis exits at the first failed write, and its shell follows after the healing.
+    let slow_exit =
+        SLOW_START.replace("sleep 1; exec ", "").replace("yes", "yes --appendfsync always; sleep 2");
+    let target = home.file("slow.toml", &slow_exit);
+    let fault = json!({"class": "disk", "kind": "write-error", "aim": "one", "nodes": ["n1"],
+                       "disk": {"conditions": {"write-error": 1.0}}});
+    let steps =
+        home.file("steps.json", &schedule(&[json!({"id": 0, "at_ms": 100, "for_ms": 1000, "fault": fault})]));
+    let mut command = stormglass(["run", &target, "-t", "2s", "-r", "300", "--schedule", &steps]);
+    command.args(["--require-faults", "--out"]).arg(home.out());
+    let ended = finish(command);
+    if ended.stderr.contains("cannot happen here") {
+        return eprintln!("skipped: {}", ended.stderr);
+    }
+    let history = home.history();
+    let heal = history.iter().rfind(|event| event["f"] == "disk").unwrap();
+    assert!(heal["evidence"]["died_of_it"]["nodes"][0]["answers_after_ms"].is_u64(), "{heal}");
+}
+
+#[test]
 fn the_default_interval_fits_a_short_time_limit() {
     let home = Home::new();
     finish(home.raft(&["--nodes", "3", "-t", "2s", "--seed", "1"])).with_code(0);

@@ -16,6 +16,8 @@ use crate::nodes::{Answer, Cluster, Task};
 
 /// How long a server may take to die of what has just ended.
 const SETTLES: Duration = Duration::from_millis(200);
+/// The same for a server that no longer answers. PostgreSQL takes 5 s to exit after a failed recovery.
+const SHUTDOWN_LIMIT: Duration = Duration::from_secs(8);
 
 /// The afflictions of all steps in force.
 pub(super) struct Afflictions {
@@ -100,6 +102,8 @@ impl Afflictions {
         }
         if affliction.suffering.deadly.is_some() {
             tokio::time::sleep(SETTLES).await;
+            let outcomes = futures_all(affliction.nodes.keys().map(|name| self.answers_or_exits(name)));
+            let _ = tokio::time::timeout(SHUTDOWN_LIMIT, outcomes).await;
             self.excuses.end(id);
             let mut dead = Vec::new();
             for name in affliction.nodes.keys().filter(|name| !self.processes.is_held_down(name)) {
@@ -115,6 +119,19 @@ impl Afflictions {
             }
         }
         healing
+    }
+
+    /// Waits while a server runs and does not answer: it may be about to exit, and then needs a restart.
+    async fn answers_or_exits(&self, name: &str) {
+        let Some(address) = self.cluster.addresses().iter().find(|address| address.name.as_str() == name)
+        else {
+            return;
+        };
+        while self.cluster.look(name).await.is_ok_and(|look| look.running && !look.stopped)
+            && self.cluster.target().status(address).await.is_err()
+        {
+            tokio::time::sleep(SETTLES).await;
+        }
     }
 
     /// Cures everything, and says what would not be cured. Servers that died are not looked after, but
