@@ -74,11 +74,8 @@ impl Storm {
         }
         let address = self.cluster.addresses().iter().find(|address| address.name.as_str() == name.as_str());
         let address = address.ok_or_else(|| format!("there is no node `{name}`"))?;
-        if let Err(reason) = self.cluster.target().arm(address, point).await {
-            // It may have heard us all the same.
-            self.disarm(name, address).await?;
-            return Err(reason);
-        }
+        // A busy server can reach the failpoint before it confirms the order, so it is watched after an error too.
+        let unconfirmed = self.cluster.target().arm(address, point).await.err();
         let died = |now: &Look| match &now.end {
             _ if now.pid != Some(pid) => Some(Err(ELSEWISE.to_owned())),
             Some(_) if now.ended_by_us => Some(Err(ELSEWISE.to_owned())),
@@ -99,7 +96,7 @@ impl Storm {
         // It may have died while it was being told not to.
         match died(&look().await?) {
             Some(Ok(death)) => Ok(death),
-            _ => Err(format!("the server did not pass `{point}` in time")),
+            _ => Err(unconfirmed.unwrap_or_else(|| format!("the server did not pass `{point}` in time"))),
         }
     }
 
