@@ -29,6 +29,7 @@ mod check;
 mod check_limits;
 mod check_options;
 mod client_programs;
+mod compatibility;
 mod deaths;
 mod documentation;
 mod endpoints;
