@@ -5,7 +5,7 @@
 //! (read atomic), 4.0 s (causal).
 
 use checkers::transactions::history::{Holds, TxnHistory};
-use checkers::transactions::weak::{Isolation, Level};
+use checkers::transactions::isolation::{Isolation, Level};
 use checkers::{Budget, Checker, Event, EventType, History, Process, Value};
 
 #[path = "../tests/suite/isolation_database.rs"]

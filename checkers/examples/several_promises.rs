@@ -3,7 +3,7 @@
 //! `cargo run -p checkers --example several_promises`
 
 use checkers::formats::{self, Format};
-use checkers::promises::{Composition, PerKey};
+use checkers::invariants::{Composition, PerKey};
 use checkers::{Budget, Checker, SetFull, registry};
 
 /// Two sets, `[key, value]`; of set 2 the acknowledged element 7 is never read again.

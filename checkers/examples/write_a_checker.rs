@@ -4,7 +4,7 @@
 
 use checkers::evidence::Finding;
 use checkers::{
-    Budget, Checker, Event, EventType, Evidence, Fate, History, Judgement, Process, check_guarded,
+    Budget, CheckResult, Checker, Event, EventType, Evidence, History, OpStatus, Process, check_guarded,
 };
 
 /// Every answered operation was answered in time.
@@ -17,11 +17,11 @@ impl Checker for Prompt {
         "prompt"
     }
 
-    fn check(&self, history: &History, _: &Budget<'_>) -> Judgement {
+    fn check(&self, history: &History, _: &Budget<'_>) -> CheckResult {
         let algorithm = "latencies";
         let mut answered = 0_u64;
         let mut late = Vec::new();
-        for operation in history.operations().filter(|operation| operation.fate() == Fate::Ok) {
+        for operation in history.operations().filter(|operation| operation.status() == OpStatus::Ok) {
             answered += 1;
             let Some(completion) = operation.completion_event() else { continue };
             let took = completion.time.saturating_sub(operation.invocation.time);
@@ -32,9 +32,9 @@ impl Checker for Prompt {
         }
         // Nothing to judge is never `valid`.
         let judgement = match (answered, late.is_empty()) {
-            (0, _) => Judgement::unknown(algorithm, "no operation was answered"),
-            (_, true) => Judgement::valid(algorithm),
-            (_, false) => Judgement::invalid(algorithm, late.into_iter().map(Evidence::Finding).collect()),
+            (0, _) => CheckResult::unknown(algorithm, "no operation was answered"),
+            (_, true) => CheckResult::valid(algorithm),
+            (_, false) => CheckResult::invalid(algorithm, late.into_iter().map(Evidence::Finding).collect()),
         };
         judgement.with("answered", answered)
     }

@@ -2,7 +2,7 @@
 //!
 //! `cargo run -p checkers --example write_a_model`
 
-use checkers::history::Fate;
+use checkers::history::OpStatus;
 use checkers::model::{DecodeError, Decoded, Model, Recorded};
 use checkers::{Budget, Checker, Event, EventType, History, Linearizability, Process, Value};
 
@@ -39,10 +39,10 @@ impl Model for Switch {
             return Err(operation.bad_call(format!("a switch has `toggle`, not `{}`", operation.f)));
         }
         let output = match (operation.fate, operation.result.and_then(|result| result.as_bool())) {
-            (Fate::Fail, _) => return Ok(None), // it did not happen
-            (Fate::Info, _) => None,            // it may have happened, and nobody knows the answer
-            (Fate::Ok, Some(on)) => Some(on),
-            (Fate::Ok, None) => return Err(operation.bad_completion("`toggle` answers true or false")),
+            (OpStatus::Fail, _) => return Ok(None), // it did not happen
+            (OpStatus::Info, _) => None,            // it may have happened, and nobody knows the answer
+            (OpStatus::Ok, Some(on)) => Some(on),
+            (OpStatus::Ok, None) => return Err(operation.bad_completion("`toggle` answers true or false")),
         };
         Ok(Some(Decoded { key: None, input: Toggle, output }))
     }

@@ -7,11 +7,11 @@
 use std::fmt;
 
 use crate::checker::Checker;
+use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::Process;
-use crate::history::Fate;
+use crate::history::OpStatus;
+use crate::invariants::shorten;
 use crate::model::{DecodeError, Model, Recorded};
-use crate::promises::shorten;
-use crate::tape::{ValueRef, ValueWriter};
 use crate::value::Value;
 
 /// Why an answer does not belong to its request, in one sentence.
@@ -98,7 +98,7 @@ pub(crate) fn by_model(
         f,
         argument: request,
         result: Some(answer),
-        fate: Fate::Ok,
+        fate: OpStatus::Ok,
         key: None,
     };
     match model.decode(&operation) {

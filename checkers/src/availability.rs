@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::history::{Fate, History};
+use crate::history::{History, OpStatus};
 
 /// How available a system was to its clients.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -98,7 +98,7 @@ impl Availability {
                 unanswered += 1;
                 continue;
             };
-            let ok = operation.fate() == Fate::Ok;
+            let ok = operation.status() == OpStatus::Ok;
             seconds.entry(completion.time / 1_000_000_000).or_default().add(ok);
             if let Some(node) = &completion.node {
                 nodes.entry(node).or_default().add(ok);

@@ -3,11 +3,11 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::answers::Mismatch;
+use crate::encoding::ValueRef;
 use crate::history::{History, Operation};
 use crate::initial::State;
 use crate::model::{DecodeError, Footprint};
-use crate::tape::ValueRef;
-use crate::verdict::Judgement;
+use crate::verdict::CheckResult;
 
 /// Judges one promise from a history alone.
 pub trait Checker: Send + Sync {
@@ -64,18 +64,18 @@ pub trait Checker: Send + Sync {
     }
 
     /// The judgement. Must return within the budget, with `unknown` if it ends first.
-    fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement;
+    fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult;
 }
 
 /// Runs a checker; a panic in it is `unknown`, never a verdict about the system under test.
-pub fn check_guarded(checker: &dyn Checker, history: &History, budget: &Budget<'_>) -> Judgement {
+pub fn check_guarded(checker: &dyn Checker, history: &History, budget: &Budget<'_>) -> CheckResult {
     catch_unwind(AssertUnwindSafe(|| checker.check(history, budget))).unwrap_or_else(|panic| {
         let message = panic
             .downcast_ref::<&str>()
             .map(|text| (*text).to_owned())
             .or_else(|| panic.downcast_ref::<String>().cloned())
             .unwrap_or_else(|| "no message".to_owned());
-        Judgement::unknown("none", format!("the checker `{}` itself failed: {message}", checker.name()))
+        CheckResult::unknown("none", format!("the checker `{}` itself failed: {message}", checker.name()))
     })
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::tape::ValueRef;
+use crate::encoding::ValueRef;
 use crate::value::Value;
 
 /// A short name that occurs again and again: a function (`read`) or a node (`n2`).

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::encoding::ValueRef;
 use crate::event::EventType;
-use crate::history::{Fate, History};
-use crate::tape::ValueRef;
+use crate::history::{History, OpStatus};
 use crate::value::Value;
 
 /// A proof that a promise was broken.
@@ -120,9 +120,9 @@ impl QuotedOperation {
         let completion =
             completion.or(invocation.filter(|event| !event.is_invoke()).map(|event| (call, event)));
         let fate = match completion.map(|(_, event)| event.event_type) {
-            Some(EventType::Ok) => Fate::Ok,
-            Some(EventType::Fail) => Fate::Fail,
-            _ => Fate::Info,
+            Some(EventType::Ok) => OpStatus::Ok,
+            Some(EventType::Fail) => OpStatus::Fail,
+            _ => OpStatus::Info,
         };
         let unkey = |value: ValueRef<'_>| match value.as_pair() {
             Some((_, inner)) if keyed => inner.to_value(),
@@ -131,11 +131,11 @@ impl QuotedOperation {
         let process = invocation.and_then(|event| event.process.number()).unwrap_or(u32::MAX);
         let f = invocation.map(|event| event.f.to_string()).unwrap_or_default();
         let input = invocation.map(|event| unkey(event.value)).unwrap_or_default();
-        let output = completion.filter(|_| fate == Fate::Ok).map(|(_, event)| unkey(event.value));
+        let output = completion.filter(|_| fate == OpStatus::Ok).map(|(_, event)| unkey(event.value));
         let shown = output.as_ref().filter(|output| !output.is_nil() || input.is_nil()).unwrap_or(&input);
         QuotedOperation {
             call,
-            ret: completion.filter(|_| fate != Fate::Info).map(|(at, _)| at),
+            ret: completion.filter(|_| fate != OpStatus::Info).map(|(at, _)| at),
             process,
             text: format!("process {process}: {f} {shown}"),
             f,
@@ -143,7 +143,7 @@ impl QuotedOperation {
             output,
             fate: fate.as_str().to_owned(),
             call_time: invocation.map_or(0, |event| event.time),
-            ret_time: completion.filter(|_| fate != Fate::Info).map(|(_, event)| event.time),
+            ret_time: completion.filter(|_| fate != OpStatus::Info).map(|(_, event)| event.time),
         }
     }
 }

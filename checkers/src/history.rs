@@ -3,8 +3,8 @@
 
 use std::borrow::Borrow;
 
+use crate::encoding::ValueRef;
 use crate::event::{Event, EventRef, EventType, Extra, Name, Process};
-use crate::tape::ValueRef;
 
 mod builder;
 mod file;
@@ -13,6 +13,9 @@ mod rules;
 pub use builder::{EventHead, HistoryBuilder, NameId};
 pub(crate) use file::Lines;
 pub use rules::{HistoryError, HistoryProblem, Rules};
+
+#[doc(hidden)]
+pub use crate::compat::history::*;
 
 /// Marks a position without a partner in [`History::partners`].
 const NONE: u32 = u32::MAX;
@@ -28,7 +31,7 @@ const OFFSET: u64 = HAS_EXTRA - 1;
 /// Built from [`Event`]s by [`History::new`], or event by event by a [`HistoryBuilder`]; what breaks
 /// the [`Rules`] is an error, never a verdict.
 ///
-/// Kept densely: an event is 28 bytes and its value on a tape (see [`crate::tape`]), so that a
+/// Kept densely: an event is 28 bytes and its value on a tape (see [`crate::encoding`]), so that a
 /// history of ten million transactions fits in the memory of a small machine.
 #[derive(Clone, Debug, Default)]
 pub struct History {
@@ -207,7 +210,7 @@ impl History {
 
 /// What became of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Fate {
+pub enum OpStatus {
     /// It happened, between invocation and completion.
     Ok,
     /// It did not happen.
@@ -216,13 +219,13 @@ pub enum Fate {
     Info,
 }
 
-impl Fate {
+impl OpStatus {
     /// The word in which histories and evidence say it.
     pub fn as_str(self) -> &'static str {
         match self {
-            Fate::Ok => "ok",
-            Fate::Fail => "fail",
-            Fate::Info => "info",
+            OpStatus::Ok => "ok",
+            OpStatus::Fail => "fail",
+            OpStatus::Info => "info",
         }
     }
 }
@@ -239,12 +242,12 @@ pub struct Operation<'h> {
 }
 
 impl<'h> Operation<'h> {
-    /// What became of it. An operation that the history leaves open is [`Fate::Info`].
-    pub fn fate(&self) -> Fate {
+    /// What became of it. An operation that the history leaves open is [`OpStatus::Info`].
+    pub fn status(&self) -> OpStatus {
         match self.completion.map(|(_, event)| event.event_type) {
-            Some(EventType::Ok) => Fate::Ok,
-            Some(EventType::Fail) => Fate::Fail,
-            Some(EventType::Info | EventType::Invoke) | None => Fate::Info,
+            Some(EventType::Ok) => OpStatus::Ok,
+            Some(EventType::Fail) => OpStatus::Fail,
+            Some(EventType::Info | EventType::Invoke) | None => OpStatus::Info,
         }
     }
 

@@ -3,12 +3,12 @@
 //! Pure: no threads but those of a check, no clock, no files. A reader takes any
 //! [`BufRead`](std::io::BufRead), a check takes a [`History`] and a [`Budget`].
 //!
-//! Start at [`History`], then [`Checker`] and [`Judgement`].
+//! Start at [`History`], then [`Checker`] and [`CheckResult`].
 //!
 //! | module | what lives there |
 //! |---|---|
 //! | [`event`], [`value`] | one line of a history |
-//! | [`tape`] | how a history stores values |
+//! | [`encoding`] | how a history stores values |
 //! | [`history`] | events, validated and paired |
 //! | [`jsonl`] | the `history.jsonl` format |
 //! | [`formats`] | other people's histories, read and written |
@@ -20,7 +20,7 @@
 //! | [`linearizability`] | whether there is an order that explains everything |
 //! | [`sequential`] | whether there is one that keeps what each process did |
 //! | [`staleness`] | by how many writes and milliseconds reads are behind |
-//! | [`promises`] | sets, banks, queues, counters, logs, locks, elections: a checker for each |
+//! | [`invariants`] | sets, banks, queues, counters, logs, locks, elections: a checker for each |
 //! | [`stats`], [`availability`] | how much was answered, how fast, when and where |
 //! | [`registry`] | checkers, models, consistency levels and formats by name |
 //!
@@ -38,36 +38,40 @@
 pub mod answers;
 pub mod availability;
 pub mod checker;
+mod compat;
+pub mod encoding;
 pub mod event;
 pub mod evidence;
 pub mod formats;
 mod hash;
 pub mod history;
 pub mod initial;
+pub mod invariants;
 #[cfg(feature = "jsonl")]
 pub mod jsonl;
 pub mod linearizability;
 pub mod model;
 pub mod models;
-pub mod promises;
 pub mod registry;
 pub mod sequential;
 pub mod staleness;
 pub mod stats;
-pub mod tape;
 pub mod transactions;
 pub mod value;
 pub mod verdict;
 
 pub use checker::{Budget, Checker, check_guarded};
+pub use encoding::ValueRef;
 pub use event::{Event, EventRef, EventType, Extra, Name, Process};
 pub use evidence::Evidence;
-pub use history::{Fate, History, HistoryError, HistoryProblem, Operation};
+pub use history::{History, HistoryError, HistoryProblem, OpStatus, Operation};
+pub use invariants::{SetFull, SetPromise};
 pub use linearizability::Linearizability;
-pub use promises::{SetFull, SetPromise};
 pub use sequential::Sequential;
 pub use staleness::Staleness;
 pub use stats::StatsChecker;
-pub use tape::ValueRef;
 pub use value::Value;
-pub use verdict::{Judgement, Verdict};
+pub use verdict::{CheckResult, Verdict};
+
+#[doc(hidden)]
+pub use crate::compat::root::*;

@@ -10,11 +10,11 @@ use std::hash::Hash;
 use std::sync::Arc;
 
 use crate::checker::Budget;
+use crate::encoding::ValueRef;
 use crate::event::Process;
-use crate::history::{Fate, History, Operation};
+use crate::history::{History, OpStatus, Operation};
 use crate::linearizability::special::Special;
 use crate::models::FailedCas;
-use crate::tape::ValueRef;
 use crate::value::Value;
 
 pub use footprint::{Footprint, Item};
@@ -278,7 +278,7 @@ pub struct Recorded<'h> {
     /// Value of the completion, of an `ok` only.
     pub result: Option<ValueRef<'h>>,
     /// What became of it.
-    pub fate: Fate,
+    pub fate: OpStatus,
     /// The key that was taken off argument and result, if there was one.
     pub key: Option<ValueRef<'h>>,
 }
@@ -286,14 +286,14 @@ pub struct Recorded<'h> {
 impl<'h> Recorded<'h> {
     /// The operation as the history has it.
     pub fn new(operation: &Operation<'h>) -> Self {
-        let fate = operation.fate();
+        let fate = operation.status();
         Recorded {
             call: operation.call,
             completion: operation.completion.map(|(at, _)| at),
             process: operation.process(),
             f: operation.invocation.f,
             argument: operation.invocation.value,
-            result: operation.completion_event().filter(|_| fate == Fate::Ok).map(|event| event.value),
+            result: operation.completion_event().filter(|_| fate == OpStatus::Ok).map(|event| event.value),
             fate,
             key: None,
         }

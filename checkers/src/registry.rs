@@ -2,15 +2,15 @@
 //! whoever chooses them on a command line: the one place from which they are listed.
 
 use crate::checker::Checker;
+use crate::invariants::{self, SetPromise};
 use crate::linearizability::Linearizability;
 use crate::models::{CasRegister, PerKey};
-use crate::promises::{self, SetPromise};
 use crate::sequential::{Scope, Sequential};
 use crate::staleness::Staleness;
 use crate::stats::StatsChecker;
 use crate::transactions;
 use crate::transactions::history::Holds;
-use crate::transactions::weak::{Isolation, Level};
+use crate::transactions::isolation::{Isolation, Level};
 
 mod anomalies;
 mod consistency;
@@ -98,39 +98,39 @@ pub fn checker_by_name(name: &str) -> Option<Box<dyn Checker>> {
     if let Some(inner) = name.strip_prefix("per-key-") {
         // Once: a key of keys is a key.
         let inner = checker_by_name(inner).filter(|_| !inner.starts_with("per-key-"))?;
-        return Some(Box::new(promises::PerKey::new(inner)));
+        return Some(Box::new(invariants::PerKey::new(inner)));
     }
     Some(match name {
         "stats" => Box::new(StatsChecker),
         "staleness" => Box::new(Staleness::default()),
-        "set-full" => Box::new(promises::SetFull { promise: SetPromise::Durable }),
-        "set-full-per-element" => Box::new(promises::SetFull { promise: SetPromise::PerElement }),
-        "set-full-linearizable" => Box::new(promises::SetFull { promise: SetPromise::Linearizable }),
+        "set-full" => Box::new(invariants::SetFull { promise: SetPromise::Durable }),
+        "set-full-per-element" => Box::new(invariants::SetFull { promise: SetPromise::PerElement }),
+        "set-full-linearizable" => Box::new(invariants::SetFull { promise: SetPromise::Linearizable }),
         "list-append" => Box::new(transactions::ListAppend::default()),
         "rw-register" => Box::new(transactions::RwRegister::default()),
         "closed-predicate" => Box::new(transactions::ClosedPredicate::default()),
-        "set" => Box::new(promises::Set),
-        "queue" => Box::new(promises::Queue),
-        "total-queue" => Box::new(promises::TotalQueue::default()),
-        "counter" => Box::new(promises::Counter::default()),
-        "unique-ids" => Box::new(promises::UniqueIds),
-        "bank" => Box::new(promises::Bank::default()),
-        "long-fork" => Box::new(promises::LongFork::default()),
-        "causal" => Box::new(promises::Causal),
-        "causal-reverse" => Box::new(promises::CausalReverse::CAUSAL_REVERSE),
-        "comments" => Box::new(promises::CausalReverse::COMMENTS),
-        "adya-g2" => Box::new(promises::AdyaG2),
-        "monotonic" => Box::new(promises::Monotonic::default()),
-        "sequential-writes" => Box::new(promises::SequentialWrites),
-        "kafka" => Box::new(promises::Kafka::default()),
-        "lock-safety" => Box::new(promises::LockSafety::default()),
-        "lock-progress" => Box::new(promises::LockProgress::default()),
-        "lock-waits" => Box::new(promises::LockWaits),
-        "leader-election" => Box::new(promises::LeaderElection::default()),
-        "convergence" => Box::new(promises::Convergence::default()),
-        "durability" => Box::new(promises::Durability),
-        "atomic-commit" => Box::new(promises::AtomicCommit),
-        "watch" => Box::new(promises::Watch::default()),
+        "set" => Box::new(invariants::Set),
+        "queue" => Box::new(invariants::Queue),
+        "total-queue" => Box::new(invariants::TotalQueue::default()),
+        "counter" => Box::new(invariants::Counter::default()),
+        "unique-ids" => Box::new(invariants::UniqueIds),
+        "bank" => Box::new(invariants::Bank::default()),
+        "long-fork" => Box::new(invariants::LongFork::default()),
+        "causal" => Box::new(invariants::Causal),
+        "causal-reverse" => Box::new(invariants::CausalReverse::CAUSAL_REVERSE),
+        "comments" => Box::new(invariants::CausalReverse::COMMENTS),
+        "adya-g2" => Box::new(invariants::AdyaG2),
+        "monotonic" => Box::new(invariants::Monotonic::default()),
+        "sequential-writes" => Box::new(invariants::SequentialWrites),
+        "kafka" => Box::new(invariants::Kafka::default()),
+        "lock-safety" => Box::new(invariants::LockSafety::default()),
+        "lock-progress" => Box::new(invariants::LockProgress::default()),
+        "lock-waits" => Box::new(invariants::LockWaits),
+        "leader-election" => Box::new(invariants::LeaderElection::default()),
+        "convergence" => Box::new(invariants::Convergence::default()),
+        "durability" => Box::new(invariants::Durability),
+        "atomic-commit" => Box::new(invariants::AtomicCommit),
+        "watch" => Box::new(invariants::Watch::default()),
         _ => return None,
     })
 }

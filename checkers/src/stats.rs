@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::checker::{Budget, Checker};
 use crate::event::EventRef;
-use crate::history::{Fate, History, Operation};
+use crate::history::{History, OpStatus, Operation};
 use crate::value::Value;
-use crate::verdict::Judgement;
+use crate::verdict::CheckResult;
 
 /// Which algorithm answers.
 const ALGORITHM: &str = "counting";
@@ -136,7 +136,7 @@ struct Tally {
 
 impl Tally {
     fn add(&mut self, operation: &Operation<'_>) {
-        let fate = operation.fate() as usize;
+        let fate = operation.status() as usize;
         self.counts[fate] += 1;
         if let Some(completion) = operation.completion_event() {
             self.latencies[fate].push(completion.time.saturating_sub(operation.invocation.time));
@@ -144,11 +144,11 @@ impl Tally {
     }
 
     fn outcomes(mut self) -> Outcomes {
-        let mut of = |fate: Fate| Outcome {
+        let mut of = |fate: OpStatus| Outcome {
             count: self.counts[fate as usize],
             latency: Latency::of(&mut self.latencies[fate as usize]),
         };
-        let (ok, fail, info) = (of(Fate::Ok), of(Fate::Fail), of(Fate::Info));
+        let (ok, fail, info) = (of(OpStatus::Ok), of(OpStatus::Fail), of(OpStatus::Info));
         Outcomes { count: ok.count + fail.count + info.count, ok, fail, info }
     }
 }
@@ -156,13 +156,13 @@ impl Tally {
 /// Errors by function, fate and text.
 #[derive(Default)]
 struct Errors<'h> {
-    groups: BTreeMap<(&'h str, Fate, String), ErrorGroup>,
+    groups: BTreeMap<(&'h str, OpStatus, String), ErrorGroup>,
     omitted: usize,
 }
 
 impl<'h> Errors<'h> {
     fn add(&mut self, operation: &Operation<'h>, at: usize, completion: EventRef<'_>, error: &Value) {
-        let (f, fate) = (operation.invocation.f.as_str(), operation.fate());
+        let (f, fate) = (operation.invocation.f.as_str(), operation.status());
         let full = self.groups.len() >= MAX_KINDS;
         let group = match self.groups.entry((f, fate, cut(error))) {
             Entry::Occupied(known) => known.into_mut(),
@@ -254,7 +254,7 @@ impl Checker for StatsChecker {
         "stats"
     }
 
-    fn check(&self, history: &History, _budget: &Budget<'_>) -> Judgement {
+    fn check(&self, history: &History, _budget: &Budget<'_>) -> CheckResult {
         let stats = Stats::of(history);
         let succeeded = |f: &str| stats.by_f.get(f).is_some_and(|outcomes| outcomes.ok.count > 0);
         let is_dispensable = |f: &str, tries: usize| match f {
@@ -268,11 +268,11 @@ impl Checker for StatsChecker {
             .map(|(f, outcomes)| format!("none of {} operations `{f}`", outcomes.count))
             .collect();
         if stats.all.count == 0 {
-            Judgement::unknown(ALGORITHM, "no client invoked anything")
+            CheckResult::unknown(ALGORITHM, "no client invoked anything")
         } else if without.is_empty() {
-            Judgement::valid(ALGORITHM)
+            CheckResult::valid(ALGORITHM)
         } else {
-            Judgement::unknown(ALGORITHM, format!("{} was answered with ok", without.join(", and ")))
+            CheckResult::unknown(ALGORITHM, format!("{} was answered with ok", without.join(", and ")))
         }
     }
 }

@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 use crate::evidence::Evidence;
 use crate::value::{Value, to_value};
 
+#[doc(hidden)]
+pub use crate::compat::verdict::*;
+
 /// What a history shows of a promise. The order is the rule of composition: the worst one wins,
 /// and a doubt is worse than a proof that all is well.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -40,7 +43,7 @@ impl std::fmt::Display for Verdict {
 
 /// A checker's whole answer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Judgement {
+pub struct CheckResult {
     /// The verdict.
     pub verdict: Verdict,
     /// Which algorithm answered.
@@ -56,7 +59,7 @@ pub struct Judgement {
     pub details: BTreeMap<String, Value>,
 }
 
-impl Judgement {
+impl CheckResult {
     /// The promise was kept.
     pub fn valid(algorithm: impl Into<Cow<'static, str>>) -> Self {
         Self::new(Verdict::Valid, algorithm, String::new())
@@ -70,7 +73,7 @@ impl Judgement {
     /// The promise was broken. The reason is the first piece of evidence's sentence.
     pub fn invalid(algorithm: impl Into<Cow<'static, str>>, evidence: Vec<Evidence>) -> Self {
         let reason = evidence.first().map(|e| e.sentence().to_owned()).unwrap_or_default();
-        Judgement { evidence, ..Self::new(Verdict::Invalid, algorithm, reason) }
+        CheckResult { evidence, ..Self::new(Verdict::Invalid, algorithm, reason) }
     }
 
     /// Adds a detail.
@@ -81,7 +84,7 @@ impl Judgement {
     }
 
     fn new(verdict: Verdict, algorithm: impl Into<Cow<'static, str>>, reason: String) -> Self {
-        Judgement {
+        CheckResult {
             verdict,
             algorithm: algorithm.into(),
             reason,

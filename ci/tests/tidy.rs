@@ -161,7 +161,7 @@ fn whatever_checkers_report_is_listed_with_its_meaning() {
     let listed: BTreeSet<&str> =
         first_arguments(text("checkers/src/registry/anomalies.rs"), "listed(").collect();
     let mut reported = 0;
-    for (path, text) in sources.iter().filter(|(path, _)| path.starts_with("checkers/src/promises")) {
+    for (path, text) in sources.iter().filter(|(path, _)| path.starts_with("checkers/src/invariants")) {
         for name in first_arguments(text, ".add(").chain(first_arguments(text, ".add_about(")) {
             reported += 1;
             assert!(listed.contains(name), "{} reports `{name}`, which has no meaning", path.display());

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use checkers::evidence::Finding;
 use checkers::initial::Initial;
-use checkers::{Checker, Evidence, History, Judgement, Verdict};
+use checkers::{CheckResult, Checker, Evidence, History, Verdict};
 use results::compose::{Trouble, compose};
 use results::coverage::{Coverage, Demands};
 use results::headline::Headline;
@@ -124,7 +124,7 @@ pub(crate) fn judge_with(options: &Options, case: Case<'_>) -> Judged {
     Judged { results, counterexample }
 }
 
-fn entry(name: &str, judgement: Judgement) -> (String, CheckerResult) {
+fn entry(name: &str, judgement: CheckResult) -> (String, CheckerResult) {
     (name.to_owned(), CheckerResult::new(judgement, Duration::ZERO))
 }
 
@@ -133,7 +133,7 @@ fn judge_course(case: &Case<'_>, log: &NemesisLog, answers: &mut CheckerResults,
     let mut found: Vec<_> =
         judge_servers(log).map(|judgement| entry(SERVERS, judgement)).into_iter().collect();
     if case.is_run {
-        let doubt = |reason| entry(RUN, Judgement::unknown("phases", reason));
+        let doubt = |reason| entry(RUN, CheckResult::unknown("phases", reason));
         let unfinished = shortfall(log, &case.plan);
         let omitted = unfinished.is_none().then(|| omission(case.history, log, &case.plan)).flatten();
         found.extend(unfinished.map(doubt));
@@ -153,7 +153,7 @@ fn judge_course(case: &Case<'_>, log: &NemesisLog, answers: &mut CheckerResults,
 pub(crate) fn note_failure(answers: &mut CheckerResults, reason: &str) {
     let is_invalid = answers.0.iter().any(|(_, result)| result.verdict == Verdict::Invalid);
     if is_invalid && answers.0.iter().all(|(name, _)| name != HARNESS) {
-        answers.0.push(entry(HARNESS, Judgement::unknown("none", reason)));
+        answers.0.push(entry(HARNESS, CheckResult::unknown("none", reason)));
     }
 }
 
@@ -206,7 +206,7 @@ fn has_final_read(history: &History, log: &NemesisLog) -> Option<bool> {
 }
 
 /// Whether all replicas ended with the same data, where the system can tell.
-fn judge_replicas(history: &History, log: &NemesisLog) -> Option<Judgement> {
+fn judge_replicas(history: &History, log: &NemesisLog) -> Option<CheckResult> {
     let mark = log.marks.iter().rev().find(|mark| mark.f == "replicas")?;
     let told = serde_json::json!(mark.value);
     let told = told.as_object()?;
@@ -220,14 +220,14 @@ fn judge_replicas(history: &History, log: &NemesisLog) -> Option<Judgement> {
             let sentence =
                 format!("{one} and {other} hold different data when all is over: {here} against {there}");
             let finding = Finding::new(history, "diverged", sentence, &[]);
-            Judgement::invalid("digests", vec![Evidence::Finding(finding)])
+            CheckResult::invalid("digests", vec![Evidence::Finding(finding)])
         }
         _ => match told.iter().find(|(_, replica)| digest(replica).is_none()) {
             Some((node, replica)) => {
                 let why = replica["missing"].as_str().unwrap_or("it does not tell");
-                Judgement::unknown("digests", format!("what {node} holds is unknown: {why}"))
+                CheckResult::unknown("digests", format!("what {node} holds is unknown: {why}"))
             }
-            None => Judgement::valid("digests"),
+            None => CheckResult::valid("digests"),
         },
     };
     Some(judgement.with("replicas", told))
@@ -235,7 +235,7 @@ fn judge_replicas(history: &History, log: &NemesisLog) -> Option<Judgement> {
 
 /// A server that dies without our doing breaks no promise that the checkers know; but a run in
 /// which one did is not `valid`. A fault in force may be a reason to die, such as a full disk.
-fn judge_servers(log: &NemesisLog) -> Option<Judgement> {
+fn judge_servers(log: &NemesisLog) -> Option<CheckResult> {
     let crashes: Vec<_> = log.crashes.iter().filter(|crash| crash.excuse.is_none()).collect();
     let first = crashes.first()?;
     let others = match crashes.len() {
@@ -247,7 +247,7 @@ fn judge_servers(log: &NemesisLog) -> Option<Judgement> {
         .iter()
         .map(|crash| serde_json::json!({"node": crash.node, "status": crash.status, "log_tail": crash.log_tail}))
         .collect();
-    Some(Judgement::unknown("exit status", reason).with("crashes", crashes))
+    Some(CheckResult::unknown("exit status", reason).with("crashes", crashes))
 }
 
 /// What the run recorded of the recovery.

@@ -32,6 +32,7 @@ pub mod agent;
 pub mod cli;
 pub mod clock;
 pub mod commands;
+mod compat;
 pub mod disk;
 pub mod doctor;
 pub mod exit;

@@ -155,16 +155,16 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    use checkers::Judgement;
+    use checkers::CheckResult;
     use checkers::evidence::{Evidence, SetElementEvidence};
 
     use crate::coverage::OperationCounts;
     use crate::run_results::CheckerResult;
 
-    fn answer(verdict: Verdict) -> Judgement {
+    fn answer(verdict: Verdict) -> CheckResult {
         match verdict {
-            Verdict::Valid => Judgement::valid("a"),
-            Verdict::Unknown => Judgement::unknown("a", "out of steps"),
+            Verdict::Valid => CheckResult::valid("a"),
+            Verdict::Unknown => CheckResult::unknown("a", "out of steps"),
             Verdict::Invalid => {
                 let evidence = SetElementEvidence {
                     element: 1.into(),
@@ -172,7 +172,7 @@ mod tests {
                     sentence: "element 1 was lost".to_owned(),
                     operations: Vec::new(),
                 };
-                Judgement::invalid("a", vec![Evidence::SetElement(evidence)])
+                CheckResult::invalid("a", vec![Evidence::SetElement(evidence)])
             }
         }
     }

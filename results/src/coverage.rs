@@ -3,7 +3,7 @@
 //! A run whose faults never took effect, or whose clients got almost nothing through, says
 //! nothing about the system, however valid its history.
 
-use checkers::{Fate, History};
+use checkers::{History, OpStatus};
 use serde::{Deserialize, Serialize};
 
 use crate::nemesis::{Attempt, NemesisLog, Outcome};
@@ -37,10 +37,10 @@ impl OperationCounts {
     pub fn of(history: &History) -> Self {
         let mut counts = Self::default();
         for operation in history.operations() {
-            match operation.fate() {
-                Fate::Ok => counts.ok += 1,
-                Fate::Fail => counts.fail += 1,
-                Fate::Info => counts.info += 1,
+            match operation.status() {
+                OpStatus::Ok => counts.ok += 1,
+                OpStatus::Fail => counts.fail += 1,
+                OpStatus::Info => counts.info += 1,
             }
         }
         counts

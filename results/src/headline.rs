@@ -164,7 +164,7 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    use checkers::{Judgement, evidence::Finding};
+    use checkers::{CheckResult, evidence::Finding};
 
     use crate::run_results::CheckerResult;
     use crate::testing::history;
@@ -182,8 +182,8 @@ mod tests {
         );
         let finding = Finding::new(&history, "stale-read", "it was old".to_owned(), &[3]);
         let finding = finding.about(&history, "k".into(), true);
-        let judgement = Judgement::invalid("a", vec![Evidence::Finding(finding)]);
-        let valid = CheckerResult::new(Judgement::valid("a"), Duration::ZERO);
+        let judgement = CheckResult::invalid("a", vec![Evidence::Finding(finding)]);
+        let valid = CheckerResult::new(CheckResult::valid("a"), Duration::ZERO);
         let invalid = CheckerResult::new(judgement, Duration::ZERO);
         let checkers =
             CheckerResults(vec![("stats".to_owned(), valid), ("linearizable".to_owned(), invalid)]);

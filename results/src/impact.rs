@@ -1,6 +1,6 @@
 //! What each fault did to the clients: how much was answered while it was in force, and how long it took afterwards.
 
-use checkers::{Fate, History};
+use checkers::{History, OpStatus};
 use serde::{Deserialize, Serialize};
 
 use crate::lanes::Lanes;
@@ -85,7 +85,7 @@ impl Served {
             let Some(completion) = operation.completion_event() else { continue };
             served.end = served.end.max(completion.time);
             served.completed.push(completion.time);
-            if operation.fate() != Fate::Ok {
+            if operation.status() != OpStatus::Ok {
                 continue;
             }
             served.ok.push(completion.time);

@@ -25,7 +25,7 @@
 //! ```
 //! use std::time::Duration;
 //!
-//! use checkers::{Judgement, jsonl::{self, TornTail}};
+//! use checkers::{CheckResult, jsonl::{self, TornTail}};
 //! use results::compose::{Trouble, compose};
 //! use results::coverage::{Coverage, Demands};
 //! use results::report::{ReportInput, render};
@@ -38,7 +38,7 @@
 //! "#;
 //! let history = jsonl::read(&lines[..], TornTail::Refuse)?.history;
 //!
-//! let judgement = CheckerResult::new(Judgement::valid("wgl"), Duration::from_millis(3));
+//! let judgement = CheckerResult::new(CheckResult::valid("wgl"), Duration::from_millis(3));
 //! let checkers = CheckerResults(vec![("linearizable".to_owned(), judgement)]);
 //! let coverage = Coverage::of(&history, &Demands::of_file());
 //! let recovery = Recovery::default();

@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use checkers::evidence::QuotedOperation;
-use checkers::{Evidence, Judgement, Verdict};
+use checkers::{CheckResult, Evidence, Verdict};
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
@@ -172,8 +172,8 @@ pub struct SmallestPart {
 
 impl CheckerResult {
     /// A judgement and the time that it took.
-    pub fn new(judgement: Judgement, took: Duration) -> Self {
-        let Judgement { verdict, algorithm, reason, evidence, details } = judgement;
+    pub fn new(judgement: CheckResult, took: Duration) -> Self {
+        let CheckResult { verdict, algorithm, reason, evidence, details } = judgement;
         let millis = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
         let details = details.iter().map(|(name, value)| (name.clone(), serde_json::json!(value))).collect();
         CheckerResult {
@@ -253,7 +253,7 @@ mod tests {
         let history = history(&writes(30, 0, 0));
         let checkers: CheckerResults = ["zebra", "aardvark"]
             .map(|name| {
-                (name.to_owned(), CheckerResult::new(Judgement::valid("a"), Duration::from_millis(7)))
+                (name.to_owned(), CheckerResult::new(CheckResult::valid("a"), Duration::from_millis(7)))
             })
             .into_iter()
             .collect();

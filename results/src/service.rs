@@ -9,7 +9,7 @@ mod windows;
 
 use std::collections::BTreeMap;
 
-use checkers::{History, Judgement};
+use checkers::{CheckResult, History};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
@@ -85,10 +85,10 @@ impl Service {
     }
 
     /// `valid` or `unknown`, with the counts as details.
-    pub fn judgement(&self) -> Judgement {
+    pub fn judgement(&self) -> CheckResult {
         let judgement = match &self.gap {
-            Some(gap) => Judgement::unknown("counting", gap),
-            None => Judgement::valid("counting"),
+            Some(gap) => CheckResult::unknown("counting", gap),
+            None => CheckResult::valid("counting"),
         };
         judgement
             .with("load", self.load)

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use checkers::jsonl::{self, TornTail};
-use checkers::{Checker, Event, EventType, History, Judgement, Process};
+use checkers::{CheckResult, Checker, Event, EventType, History, Process};
 use results::compose::{Trouble, compose};
 use results::coverage::{Coverage, Demands};
 use results::report::{Log, ReportInput, render};
@@ -59,7 +59,7 @@ fn dump(browser: &Path, folder: &Path, name: &str, page: &str, hash: &str) -> St
 
 fn results(
     history: &History,
-    judgement: Judgement,
+    judgement: CheckResult,
     demands: &Demands,
     plan: serde_json::Value,
 ) -> RunResults {
@@ -145,7 +145,7 @@ fn a_report_can_be_used() {
     };
     let folder = tempfile::tempdir().expect("a folder");
     let sample = sample_run::sample(2_000, 3);
-    let judgement = Judgement::invalid("wgl", vec![sample.evidence]);
+    let judgement = CheckResult::invalid("wgl", vec![sample.evidence]);
     let found = results(&sample.history, judgement, &Demands::of_run(["kill"]), json!(null));
     let log = |node: &str, lines: [&str; 2], times| Log {
         node: node.to_owned(),
@@ -248,7 +248,7 @@ fn reports_work_in_a_browser() {
     };
 
     let sample = sample_run::sample(5_000, 3);
-    let judgement = Judgement::invalid("wgl", vec![sample.evidence]);
+    let judgement = CheckResult::invalid("wgl", vec![sample.evidence]);
     let demands = Demands::of_run(["partition", "kill"]);
     let plan =
         json!({"target": "raft-kv", "workload": "register", "rerun": "stormglass run raft-kv --seed 7"});
@@ -285,11 +285,11 @@ fn reports_work_in_a_browser() {
         History::new(vec![event(1, EventType::Invoke), event(2, EventType::Fail)]).expect("a history");
     let plan =
         json!({"target": evil, "rerun": evil, "__proto__": evil, "versions": {evil: evil}, evil: [evil]});
-    let found = results(&history, Judgement::unknown("a", evil), &Demands::of_run([evil]), plan);
+    let found = results(&history, CheckResult::unknown("a", evil), &Demands::of_run([evil]), plan);
     let dom = load("hostile", &found, &history, "#op=0");
     assert!(!root(&dom).contains("data-owned") && !dom.contains("<img"), "a string became markup");
 
-    let nothing = results(&History::default(), Judgement::valid("a"), &Demands::of_file(), json!(null));
+    let nothing = results(&History::default(), CheckResult::valid("a"), &Demands::of_file(), json!(null));
     let dom = load("empty", &nothing, &History::default(), "#t=1s");
     assert!(dom.contains("Unknown: the run tried too little") && !dom.contains("id=\"timeline\""));
 
@@ -299,7 +299,7 @@ fn reports_work_in_a_browser() {
 {"time":0,"process":1,"type":"invoke","f":"txn","value":[["r",1,null]]}
 "#;
     let history = jsonl::read(lines.as_bytes(), TornTail::Refuse).expect("a history").history;
-    let untimed = results(&history, Judgement::valid("a"), &Demands::of_file(), json!(null));
+    let untimed = results(&history, CheckResult::valid("a"), &Demands::of_file(), json!(null));
     let dom = load("untimed", &untimed, &history, "#op=3");
     assert!(dom.contains("never answered") && !dom.contains("id=\"charts\""));
 }

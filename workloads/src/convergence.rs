@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use checkers::promises;
+use checkers::invariants;
 use checkers::stats::StatsChecker;
 use checkers::{Checker, Name, Value};
 use rand::Rng;
@@ -87,15 +87,15 @@ impl Workload for Convergence {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        let each = promises::PerKey::new(Box::new(promises::Convergence {
+        let each = invariants::PerKey::new(Box::new(invariants::Convergence {
             finals_only: true,
-            ..promises::Convergence::default()
+            ..invariants::Convergence::default()
         }));
         vec![Box::new(each), Box::new(StatsChecker)]
     }
 
     fn checkers_of_others(&self) -> Vec<Box<dyn Checker>> {
-        let each = promises::PerKey::new(Box::new(promises::Convergence::default()));
+        let each = invariants::PerKey::new(Box::new(invariants::Convergence::default()));
         vec![Box::new(each), Box::new(StatsChecker)]
     }
 }

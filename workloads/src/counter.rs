@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use checkers::promises;
+use checkers::invariants;
 use checkers::stats::StatsChecker;
 use checkers::{Checker, Name, Value};
 use rand::Rng;
@@ -62,7 +62,7 @@ impl Workload for Counter {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        let each = promises::PerKey::new(Box::new(promises::Counter::default()));
+        let each = invariants::PerKey::new(Box::new(invariants::Counter::default()));
         vec![Box::new(each), Box::new(StatsChecker)]
     }
 }

@@ -5,7 +5,7 @@
 //! Raft's term, Sentinel's configuration epoch. Where a system does not tell that of its own leader, as etcd
 //! and ZooKeeper, clients elect one of themselves with its help, and the term is the revision of that.
 
-use checkers::promises::LeaderElection;
+use checkers::invariants::LeaderElection;
 use checkers::stats::StatsChecker;
 use checkers::{Checker, Value};
 

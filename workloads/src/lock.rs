@@ -23,7 +23,7 @@ pub(crate) mod ending;
 
 use std::time::Duration;
 
-use checkers::promises::{LockProgress, LockSafety};
+use checkers::invariants::{LockProgress, LockSafety};
 use checkers::stats::StatsChecker;
 use checkers::{Checker, Event, EventType, Name, Value};
 use rand::Rng;

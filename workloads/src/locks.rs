@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use checkers::promises::{LockSafety, LockWaits, PerKey};
+use checkers::invariants::{LockSafety, LockWaits, PerKey};
 use checkers::stats::StatsChecker;
 use checkers::{Checker, Event, EventType, Value};
 use rand::Rng;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use checkers::promises;
+use checkers::invariants;
 use checkers::stats::StatsChecker;
 use checkers::{Checker, Event, EventType, Name, Value};
 use rand::Rng;
@@ -74,11 +74,11 @@ impl Default for ConfigurableQueue {
 
 impl ConfigurableQueue {
     /// Both checkers reject elements that were never enqueued.
-    fn checkers_with(&self, losses: promises::TotalQueue) -> Vec<Box<dyn Checker>> {
+    fn checkers_with(&self, losses: invariants::TotalQueue) -> Vec<Box<dyn Checker>> {
         match self.delivery {
-            Delivery::Exactly => vec![Box::new(promises::Queue), Box::new(losses), Box::new(StatsChecker)],
+            Delivery::Exactly => vec![Box::new(invariants::Queue), Box::new(losses), Box::new(StatsChecker)],
             Delivery::AtLeast => vec![Box::new(losses), Box::new(StatsChecker)],
-            Delivery::AtMost => vec![Box::new(promises::Queue), Box::new(StatsChecker)],
+            Delivery::AtMost => vec![Box::new(invariants::Queue), Box::new(StatsChecker)],
         }
     }
 }
@@ -136,11 +136,11 @@ impl Workload for ConfigurableQueue {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        self.checkers_with(promises::TotalQueue { tells_empty: true, ..promises::TotalQueue::default() })
+        self.checkers_with(invariants::TotalQueue { tells_empty: true, ..invariants::TotalQueue::default() })
     }
 
     fn checkers_of_others(&self) -> Vec<Box<dyn Checker>> {
-        self.checkers_with(promises::TotalQueue::default())
+        self.checkers_with(invariants::TotalQueue::default())
     }
 }
 

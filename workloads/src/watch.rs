@@ -6,7 +6,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use checkers::promises;
+use checkers::invariants;
 use checkers::stats::StatsChecker;
 use checkers::{Checker, Event, EventType, Name, Value};
 
@@ -57,11 +57,11 @@ impl Workload for Watch {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(promises::Watch { to_the_end: true }), Box::new(StatsChecker)]
+        vec![Box::new(invariants::Watch { to_the_end: true }), Box::new(StatsChecker)]
     }
 
     fn checkers_of_others(&self) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(promises::Watch::default()), Box::new(StatsChecker)]
+        vec![Box::new(invariants::Watch::default()), Box::new(StatsChecker)]
     }
 }
 

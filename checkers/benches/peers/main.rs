@@ -13,7 +13,7 @@ use std::process::Command;
 use checkers::formats::{self, Format};
 use checkers::models::{CasRegister, PerKey};
 use checkers::transactions::history::Holds;
-use checkers::transactions::weak::{Isolation, Level};
+use checkers::transactions::isolation::{Isolation, Level};
 use checkers::{Budget, Checker, EventType, History, Linearizability};
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;

@@ -45,10 +45,10 @@ use super::events::{Events, Fields, Who};
 use super::operation::Syntax;
 use super::source::{MAX_EVENT_BYTES, Source, shortened, too_large};
 use super::stamp::{Stamp, Unit};
+use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::{EventType, Process};
 use crate::hash::FastHash;
 use crate::history::{History, Lines};
-use crate::tape::{ValueRef, ValueWriter};
 
 mod cells;
 mod processes;

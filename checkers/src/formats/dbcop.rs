@@ -27,9 +27,9 @@ use super::FormatError;
 use super::json::text::{Cursor, Dialect};
 use super::sessions::{Access, Sessions, TransactionId, Zero, number};
 use super::source::{Parse, Source, Stop, shortened, wrong};
+use crate::encoding::{ValueRef, ValueWriter};
 use crate::hash::FastHash;
 use crate::history::History;
-use crate::tape::{ValueRef, ValueWriter};
 
 /// Reads a history in JSON.
 ///

@@ -7,12 +7,12 @@ use super::FormatError;
 use super::order::Times;
 use super::source::Source;
 use super::stamp::Stamp;
+use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::{EventType, Extra, Process};
 use crate::hash::FastHash;
 use crate::history::{
     EventHead, History, HistoryBuilder, HistoryError, HistoryProblem, Lines, NameId, Rules,
 };
-use crate::tape::{ValueRef, ValueWriter};
 
 /// Function of an operation that names none and whose value is a list: a transaction. Elle's
 /// examples have such.

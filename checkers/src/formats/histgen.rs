@@ -16,9 +16,9 @@ use super::events::{Events, Fields, Who};
 use super::json::text::{Cursor, Dialect};
 use super::operation::encoded;
 use super::source::{Parse, Source, wrong};
+use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::{EventType, Process};
 use crate::history::History;
-use crate::tape::{ValueRef, ValueWriter};
 
 /// Reads a history.
 ///

@@ -17,9 +17,9 @@ use super::edn::text::Cursor;
 use super::events::{Events, Fields, Who};
 use super::operation::{Syntax, encoded};
 use super::source::{Parse, Source, Stop, Wrong, wrong};
+use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::{EventType, Process};
 use crate::history::History;
-use crate::tape::{ValueRef, ValueWriter};
 use crate::value::Value;
 
 /// Reads a history.

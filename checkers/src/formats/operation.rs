@@ -9,9 +9,9 @@ use super::events::{Events, Fields, Who};
 use super::json::text::utf8;
 use super::source::{Parse, Source, Stop, shortened, wrong};
 use super::stamp::Stamp;
+use crate::encoding::{EncodeError, ValueRef, ValueWriter, View};
 use crate::event::{EventType, Extra, Process};
 use crate::history::{History, NameId};
-use crate::tape::{EncodeError, ValueRef, ValueWriter, View};
 
 /// A syntax in which maps can be written: EDN and JSON.
 pub(crate) trait Syntax<'a> {

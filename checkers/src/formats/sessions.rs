@@ -6,10 +6,10 @@
 use std::collections::HashSet;
 
 use super::FormatError;
+use crate::encoding::ValueWriter;
 use crate::event::{EventType, Process};
 use crate::hash::FastHash;
 use crate::history::{EventHead, History, HistoryBuilder, Lines, Rules};
-use crate::tape::ValueWriter;
 
 /// Whether reading 0 is reading what nobody wrote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,7 +127,7 @@ impl Sessions {
 
     fn write(&self, writer: &mut ValueWriter<'_>, access: &Access, value: Option<i64>) -> Result<(), String> {
         let list = writer.begin();
-        let text = |error: crate::tape::EncodeError| error.to_string();
+        let text = |error: crate::encoding::EncodeError| error.to_string();
         writer.str(if access.write { "w" } else { "r" }).map_err(text)?;
         match self.names.get(access.key as usize).filter(|_| access.key >= 0) {
             Some(name) => writer.str(name).map_err(text)?,

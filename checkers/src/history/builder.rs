@@ -5,10 +5,10 @@ use std::collections::HashMap;
 use super::{
     HAS_EXTRA, Head, History, HistoryError, HistoryProblem, NO_NAME, NONE, OFFSET, Rules, TYPE_SHIFT,
 };
+use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::{Event, EventType, Extra, Name, Process};
 use crate::formats::shortened;
 use crate::hash::FastHash;
-use crate::tape::{ValueRef, ValueWriter};
 
 enum Doing {
     Idle,

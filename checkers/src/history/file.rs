@@ -1,8 +1,8 @@
 //! What a history records about the file that it was read from, and the rewrites that readers apply.
 
 use super::{HAS_EXTRA, Head, History, NONE, OFFSET};
+use crate::encoding::{EncodeError, ValueWriter};
 use crate::event::Extra;
-use crate::tape::{EncodeError, ValueWriter};
 
 /// Facts about the file. Empty for a history that was built in memory.
 #[derive(Clone, Debug, Default)]

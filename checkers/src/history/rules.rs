@@ -3,8 +3,8 @@
 use std::fmt;
 
 use super::{NO_NAME, NONE};
+use crate::encoding::EncodeError;
 use crate::event::Process;
-use crate::tape::EncodeError;
 
 /// The rules that events must keep to be a history. One outstanding operation per process, and
 /// completions of the function that was invoked, are demanded of everybody.

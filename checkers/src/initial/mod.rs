@@ -31,10 +31,10 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::checker::{Budget, Checker};
+use crate::encoding::ValueRef;
 use crate::history::History;
-use crate::tape::ValueRef;
 use crate::value::Value;
-use crate::verdict::Judgement;
+use crate::verdict::CheckResult;
 
 mod prepared;
 mod reads;
@@ -114,10 +114,10 @@ impl Initial {
     }
 
     /// The judgement of a history that began in this state; `unknown` if the state does not fit.
-    pub fn check(&self, checker: &dyn Checker, history: &History, budget: &Budget<'_>) -> Judgement {
+    pub fn check(&self, checker: &dyn Checker, history: &History, budget: &Budget<'_>) -> CheckResult {
         match self.prepare(checker, history) {
             Ok(prepared) => prepared.restore(prepared.check(budget)),
-            Err(error) => Judgement::unknown("none", error.0),
+            Err(error) => CheckResult::unknown("none", error.0),
         }
     }
 

@@ -7,12 +7,12 @@ use super::reads::Reads;
 use super::setup::{self, Setup};
 use super::{Initial, InitialError, SETUP, State};
 use crate::checker::{Budget, Checker, check_guarded};
+use crate::encoding::{ValueRef, View};
 use crate::event::{Event, EventRef, EventType, Process};
 use crate::evidence::{Evidence, QuotedOperation};
 use crate::hash::FastHash;
-use crate::history::{EventHead, Fate, History, HistoryBuilder, HistoryError, Rules};
-use crate::tape::{ValueRef, View};
-use crate::verdict::{Judgement, Verdict};
+use crate::history::{EventHead, History, HistoryBuilder, HistoryError, OpStatus, Rules};
+use crate::verdict::{CheckResult, Verdict};
 
 const ALGORITHM: &str = "initial-state";
 
@@ -49,7 +49,7 @@ impl<'a> Prepared<'a> {
         }
         let setup = setup::operations(&state, initial, &setup::exchanges(recorded))?;
         // The setup alone must not make a history valid; and errors must name recorded events.
-        if recorded.operations().all(|operation| operation.fate() != Fate::Ok)
+        if recorded.operations().all(|operation| operation.status() != OpStatus::Ok)
             || checker.understands(recorded).is_err()
         {
             return Ok(unchanged);
@@ -84,9 +84,9 @@ impl<'a> Prepared<'a> {
     }
 
     /// The judgement, with evidence about [`history`](Self::history).
-    pub fn check(&self, budget: &Budget<'_>) -> Judgement {
+    pub fn check(&self, budget: &Budget<'_>) -> CheckResult {
         if !self.lost.is_empty() {
-            return Judgement::invalid(ALGORITHM, self.lost.clone());
+            return CheckResult::invalid(ALGORITHM, self.lost.clone());
         }
         let judgement = check_guarded(self.checker, &self.history, budget);
         // The setup had to invent these numbers, so a contradiction may come from the setup.
@@ -102,7 +102,7 @@ impl<'a> Prepared<'a> {
                  if the keys were created just before the history: {}",
                 judgement.reason
             );
-            return Judgement::unknown(judgement.algorithm, reason);
+            return CheckResult::unknown(judgement.algorithm, reason);
         }
         judgement
     }
@@ -132,7 +132,7 @@ impl<'a> Prepared<'a> {
     }
 
     /// The same judgement about the recorded history.
-    pub fn restore(&self, mut judgement: Judgement) -> Judgement {
+    pub fn restore(&self, mut judgement: CheckResult) -> CheckResult {
         if self.state.is_none() || !self.lost.is_empty() {
             return judgement;
         }

@@ -2,11 +2,11 @@
 //! initial elements.
 
 use super::{Initial, InitialError, State};
+use crate::encoding::ValueRef;
 use crate::event::EventType;
 use crate::evidence::{Evidence, Finding};
 use crate::history::History;
-use crate::promises::shorten;
-use crate::tape::ValueRef;
+use crate::invariants::shorten;
 use crate::value::Value;
 
 const MAX_FINDINGS: usize = 16;

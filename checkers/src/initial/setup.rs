@@ -3,10 +3,10 @@
 use std::collections::{HashMap, HashSet};
 
 use super::{Initial, InitialError, State};
+use crate::encoding::ValueRef;
 use crate::event::{EventType, Process};
 use crate::hash::FastHash;
-use crate::history::{Fate, History};
-use crate::tape::ValueRef;
+use crate::history::{History, OpStatus};
 use crate::value::Value;
 
 /// A long list for each of many keys would otherwise fill the memory.
@@ -42,7 +42,7 @@ pub(super) struct Exchange<'h> {
 
 pub(super) fn exchanges(history: &History) -> Vec<Exchange<'_>> {
     let all = history.operations().map(|operation| {
-        let answer = operation.completion_event().filter(|_| operation.fate() == Fate::Ok);
+        let answer = operation.completion_event().filter(|_| operation.status() == OpStatus::Ok);
         let answer = answer.map_or(ValueRef::NIL, |event| event.value);
         Exchange { f: operation.invocation.f, request: operation.invocation.value, answer }
     });

@@ -2,7 +2,7 @@
 
 use super::smallest::is_of_key;
 use crate::checker::{Budget, Checker, check_guarded};
-use crate::history::{Fate, History, HistoryBuilder, Rules};
+use crate::history::{History, HistoryBuilder, OpStatus, Rules};
 use crate::value::Value;
 use crate::verdict::Verdict;
 
@@ -18,7 +18,7 @@ pub fn possible_answers(
 ) -> Vec<Value> {
     let Some(end) = history.partner(read) else { return Vec::new() };
     let operations =
-        history.operations().filter(|operation| operation.call < end && operation.fate() != Fate::Fail);
+        history.operations().filter(|operation| operation.call < end && operation.status() != OpStatus::Fail);
     let mut events: Vec<usize> = operations
         .filter(|operation| is_of_key(operation.invocation.value, key))
         .flat_map(|operation| [Some(operation.call), operation.completion.map(|(at, _)| at)])

@@ -12,13 +12,13 @@ use super::solve::{Answer, SEARCH};
 use super::special::{Special, register};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
+use crate::encoding::ValueRef;
 use crate::hash::FastHash;
-use crate::history::{Fate, History, Operation};
+use crate::history::{History, OpStatus, Operation};
 use crate::initial::State;
 use crate::model::{Call, Calls, DecodeError, Decoded, Footprint, Model, Recorded, footprint};
-use crate::tape::ValueRef;
 use crate::value::Value;
-use crate::verdict::Judgement;
+use crate::verdict::CheckResult;
 
 /// Of a history of completions alone.
 const TIMELESS: &str = "the history has no invocations, so it does not say what came before what";
@@ -150,9 +150,9 @@ impl<M: Model> Checker for Linearizability<M> {
         crate::answers::by_model(&self.model, f, request, answer)
     }
 
-    fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {
+    fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         if history.completions_only() {
-            return Judgement::unknown(SEARCH, TIMELESS);
+            return CheckResult::unknown(SEARCH, TIMELESS);
         }
         let family = self.model.register_family();
         match family.and_then(|family| registers::decode(history, family, budget.threads)) {
@@ -167,7 +167,7 @@ impl<M: Model> Linearizability<M> {
         if self.general_only { WhenHard::KeepSearching } else { WhenHard::LookForUnwritten }
     }
 
-    fn check_registers(&self, history: &History, all: &Registers<'_>, budget: &Budget<'_>) -> Judgement {
+    fn check_registers(&self, history: &History, all: &Registers<'_>, budget: &Budget<'_>) -> CheckResult {
         let first = if self.general_only { SEARCH } else { ZONES };
         if let Some(unknown) = nothing_to_judge(first, all.answered, all.observed) {
             return unknown;
@@ -195,12 +195,12 @@ impl<M: Model> Linearizability<M> {
             .with("model", self.model.name())
     }
 
-    fn check_objects(&self, history: &History, budget: &Budget<'_>) -> Judgement {
+    fn check_objects(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         let objects = match self.objects(history) {
             Ok(objects) => objects,
-            Err(error) => return Judgement::unknown(SEARCH, error.to_string()),
+            Err(error) => return CheckResult::unknown(SEARCH, error.to_string()),
         };
-        let answered = history.operations().any(|operation| operation.fate() == Fate::Ok);
+        let answered = history.operations().any(|operation| operation.status() == OpStatus::Ok);
         let observed = objects.iter().any(|object| self.model.observes(&object.calls));
         if let Some(unknown) = nothing_to_judge(SEARCH, answered, observed) {
             return unknown;
@@ -251,7 +251,7 @@ fn search_the_rest<M: Model>(
     asked: Vec<Asked<M>>,
     budget: &Budget<'_>,
     when_hard: WhenHard,
-) -> Judgement {
+) -> CheckResult {
     let mut left: Vec<Calls<M>> = Vec::new();
     let mut answers: Vec<Option<OneAnswer<M>>> = Vec::with_capacity(asked.len());
     for asked in asked {
@@ -302,12 +302,12 @@ fn search_the_rest<M: Model>(
         .with("steps", steps)
 }
 
-fn nothing_to_judge(algorithm: &'static str, answered: bool, observed: bool) -> Option<Judgement> {
+fn nothing_to_judge(algorithm: &'static str, answered: bool, observed: bool) -> Option<CheckResult> {
     // A cas that failed may be an answer, and then it says something.
     let reason = match (answered || observed, observed) {
         (false, _) => UNANSWERED,
         (true, false) => UNOBSERVED,
         (true, true) => return None,
     };
-    Some(Judgement::unknown(algorithm, reason))
+    Some(CheckResult::unknown(algorithm, reason))
 }

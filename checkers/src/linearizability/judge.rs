@@ -10,7 +10,7 @@ use crate::evidence::Evidence;
 use crate::history::History;
 use crate::model::Model;
 use crate::value::Value;
-use crate::verdict::Judgement;
+use crate::verdict::CheckResult;
 
 /// How many objects' evidence a judgement carries, and how many open ones it names.
 const MAX_OBJECTS_TOLD: usize = 8;
@@ -50,7 +50,7 @@ pub(super) fn judge<M: Model>(
     history: &History,
     algorithm: Cow<'static, str>,
     outcomes: &[Outcome<M>],
-) -> Judgement {
+) -> CheckResult {
     let mut refuted: Vec<(usize, &Outcome<M>)> = Vec::new();
     let mut open = Vec::new();
     for outcome in outcomes {
@@ -81,19 +81,19 @@ pub(super) fn judge<M: Model>(
         refuted.sort_by_key(|(at, _)| *at);
         let told = refuted.iter().take(MAX_OBJECTS_TOLD);
         let evidence = told.filter_map(|(_, outcome)| evidence(model, history, outcome)).collect();
-        Judgement::invalid(algorithm, evidence).with("objects_invalid", refuted.len())
+        CheckResult::invalid(algorithm, evidence).with("objects_invalid", refuted.len())
     } else if let Some((outcome, reason, longest_prefix)) = open.first() {
         let after = match longest_prefix {
             0 => String::new(),
             n => format!(" after a linearizable prefix of {n} of {} operations", outcome.operations),
         };
         let which = outcome.key.as_ref().map(|key| format!("key {key}: ")).unwrap_or_default();
-        Judgement::unknown(
+        CheckResult::unknown(
             algorithm,
             format!("{which}{reason}{after}; {done} of {} objects are linearizable", outcomes.len()),
         )
     } else {
-        return Judgement::valid(algorithm);
+        return CheckResult::valid(algorithm);
     };
     judgement.with("objects_linearizable", done).with("objects_open", open.len()).with("open", still_open)
 }

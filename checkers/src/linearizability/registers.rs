@@ -12,12 +12,12 @@ use std::sync::{Mutex, PoisonError};
 use super::rounds::map;
 use super::special::register::{Act, INITIAL, RegisterOp};
 use super::special::{NEVER, Span};
+use crate::encoding::ValueRef;
 use crate::event::EventType;
 use crate::hash::FastHash;
 use crate::history::{Brief, History};
 use crate::model::RegisterFamily;
 use crate::models::FailedCas;
-use crate::tape::ValueRef;
 use crate::value::Value;
 
 /// Below this many events a thread costs more than it gains.

@@ -3,7 +3,7 @@
 use super::explain::Refutation;
 use super::special::Contradiction;
 use crate::evidence::{Finding, LinearizabilityEvidence, QuotedOperation};
-use crate::history::{Fate, History};
+use crate::history::{History, OpStatus};
 use crate::model::{Call, Model};
 use crate::value::Value;
 
@@ -105,7 +105,7 @@ fn quote<M: Model>(
     let mut quoted = QuotedOperation::at(history, call.call, key.is_some());
     let what = model.describe(&call.input, call.output.as_ref());
     quoted.text = format!("process {}: {what}", quoted.process);
-    if quoted.fate == Fate::Info.as_str() {
+    if quoted.fate == OpStatus::Info.as_str() {
         quoted.text.push_str(" (may or may not have happened)");
     }
     quoted
@@ -118,7 +118,7 @@ fn say(history: &History, key: Option<&Value>, call: usize) -> String {
         Some(output) if !output.is_nil() || quoted.input.is_nil() => output,
         _ => &quoted.input,
     };
-    let info = quoted.fate == Fate::Info.as_str();
+    let info = quoted.fate == OpStatus::Info.as_str();
     let fate = if info { " (which may or may not have happened)" } else { "" };
     format!("process {}'s {} {value}{fate}", quoted.process, quoted.f)
 }

@@ -1,8 +1,8 @@
 //! Single signs of what went wrong with a register, in words.
 
+use crate::encoding::ValueRef;
 use crate::evidence::{Finding, QuotedOperation, time_between};
 use crate::history::History;
-use crate::tape::ValueRef;
 use crate::value::Value;
 
 /// One sign; operations are named by the positions of their invocations.

@@ -12,11 +12,11 @@ mod window;
 
 use super::checker::{UNANSWERED, UNOBSERVED};
 use crate::checker::{Budget, Checker, check_guarded};
+use crate::encoding::ValueRef;
 use crate::event::{EventType, Process};
 use crate::evidence::{Evidence, QuotedOperation};
 use crate::hash::FastHash;
 use crate::history::{EventHead, History, HistoryBuilder, Rules};
-use crate::tape::ValueRef;
 use crate::value::Value;
 use crate::verdict::Verdict;
 use std::collections::{HashMap, HashSet};

@@ -16,10 +16,10 @@
 use std::collections::{HashMap, HashSet};
 
 use super::signs::{Newer, Shown, Sign};
+use crate::encoding::ValueRef;
 use crate::evidence::Finding;
 use crate::hash::FastHash;
-use crate::history::{Fate, History};
-use crate::tape::ValueRef;
+use crate::history::{History, OpStatus};
 use crate::value::Value;
 
 /// What to name first: nothing else explains the first two, and of those that are equally frequent the last says least.
@@ -138,7 +138,7 @@ fn registers(history: &History, keyed: bool) -> Option<Registers<'_>> {
             (&[][..], asked)
         };
         let register = registers.entry(key).or_default();
-        let (call, ret, fate) = (operation.call, operation.ret(), operation.fate());
+        let (call, ret, fate) = (operation.call, operation.ret(), operation.status());
         let (found, written) = match operation.invocation.f.as_str() {
             "read" => {
                 let answer = operation.completion.map(|(_, event)| event.value);
@@ -152,7 +152,7 @@ fn registers(history: &History, keyed: bool) -> Option<Registers<'_>> {
             }
             _ => return None,
         };
-        if let Some(found) = found.filter(|_| fate == Fate::Ok) {
+        if let Some(found) = found.filter(|_| fate == OpStatus::Ok) {
             let (value, ret) = (found.as_bytes(), ret.unwrap_or(call));
             let entry = register.values.entry(value).or_default();
             if written.is_some() {
@@ -170,8 +170,8 @@ fn registers(history: &History, keyed: bool) -> Option<Registers<'_>> {
             register.ambiguous |= written.is_nil();
             let entry = register.values.entry(written.as_bytes()).or_default();
             register.ambiguous |= entry.call.replace(call).is_some();
-            entry.failed = fate == Fate::Fail;
-            entry.ret = ret.filter(|_| fate == Fate::Ok);
+            entry.failed = fate == OpStatus::Fail;
+            entry.ret = ret.filter(|_| fate == OpStatus::Ok);
         }
     }
     Some(registers)

@@ -1,6 +1,6 @@
 //! A register with compare-and-set.
 
-use crate::history::Fate;
+use crate::history::OpStatus;
 use crate::model::{Blindness, Call, DecodeError, Decoded, Footprint, Model, Recorded, RegisterFamily};
 use crate::models::footprints;
 use crate::models::indefinite;
@@ -55,7 +55,7 @@ impl Model for CasRegister {
     fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<Self>>, DecodeError> {
         match (operation.f, operation.fate) {
             ("read", _) => register::read(operation, "per-key-cas-register"),
-            ("write", Fate::Fail) => Ok(None),
+            ("write", OpStatus::Fail) => Ok(None),
             ("write", _) => register::write(operation).map(Some),
             ("cas", fate) => {
                 let Some((from, to)) = operation.argument.as_pair() else {
@@ -81,10 +81,10 @@ impl Model for CasRegister {
                 }
                 register::repeats_argument(operation)?;
                 let output = match fate {
-                    Fate::Fail if self.failed_cas == FailedCas::SaysNothing => return Ok(None),
-                    Fate::Ok => Some(RegisterOutput::Done),
-                    Fate::Fail => Some(RegisterOutput::Mismatch),
-                    Fate::Info => None,
+                    OpStatus::Fail if self.failed_cas == FailedCas::SaysNothing => return Ok(None),
+                    OpStatus::Ok => Some(RegisterOutput::Done),
+                    OpStatus::Fail => Some(RegisterOutput::Mismatch),
+                    OpStatus::Info => None,
                 };
                 let input = RegisterInput::Cas { from: from.to_value(), to: to.to_value() };
                 Ok(Some(Decoded { key: None, input, output }))

@@ -1,6 +1,6 @@
 //! A counter: blind additions, and reads of the sum.
 
-use crate::history::{Fate, History};
+use crate::history::{History, OpStatus};
 use crate::linearizability::special::{Special, from_models};
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::models::register::repeats_argument;
@@ -90,9 +90,9 @@ impl Model for Counter {
                 let input = add(if operation.f.starts_with('d') { -1 } else { 1 })?;
                 repeats_argument(operation)?;
                 match operation.fate {
-                    Fate::Fail => None,
-                    Fate::Ok => decoded(input, Some(CounterOutput::Done)),
-                    Fate::Info => decoded(input, None),
+                    OpStatus::Fail => None,
+                    OpStatus::Ok => decoded(input, Some(CounterOutput::Done)),
+                    OpStatus::Info => decoded(input, None),
                 }
             }
             "fetch-and-add" | "add-and-fetch" => {
@@ -104,7 +104,7 @@ impl Model for Counter {
                         CounterOutput::Became(n)
                     }
                 });
-                if operation.fate == Fate::Fail { None } else { decoded(input, output) }
+                if operation.fate == OpStatus::Fail { None } else { decoded(input, output) }
             }
             _ => {
                 return Err(shape::unknown_function(

@@ -1,6 +1,6 @@
 //! A fenced lock: every acquisition answers a token larger than all before.
 
-use crate::history::{Fate, History};
+use crate::history::{History, OpStatus};
 use crate::linearizability::special::{Special, from_models};
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::models::shape::{self, decoded};
@@ -98,7 +98,11 @@ impl Model for FencedLock {
                             .ok_or_else(|| shape::bad_answer(operation, "its token, an integer"))?,
                     )),
                 };
-                if operation.fate == Fate::Fail { None } else { decoded(FencedLockInput::Acquire, output) }
+                if operation.fate == OpStatus::Fail {
+                    None
+                } else {
+                    decoded(FencedLockInput::Acquire, output)
+                }
             }
             "release" | "unlock" => {
                 let named = match operation.argument {
@@ -114,7 +118,7 @@ impl Model for FencedLock {
                 }
                 let output = shape::is_ok(operation).then_some(FencedLockOutput::Done);
                 let input = FencedLockInput::Release(named);
-                if operation.fate == Fate::Fail { None } else { decoded(input, output) }
+                if operation.fate == OpStatus::Fail { None } else { decoded(input, output) }
             }
             _ => return Err(shape::unknown_function(operation, self.name(), "`acquire` and `release`")),
         })

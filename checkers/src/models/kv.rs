@@ -3,7 +3,8 @@
 mod order;
 mod pieces;
 
-use crate::history::{Fate, History};
+use crate::encoding::ValueRef;
+use crate::history::{History, OpStatus};
 use crate::linearizability::special::{Special, from_models};
 use crate::model::{Call, DecodeError, Decoded, Effect, Footprint, Foresight, Model, Recorded, footprint};
 use crate::models::PerKey;
@@ -11,7 +12,6 @@ use crate::models::footprints;
 use crate::models::register::repeats_argument;
 use crate::models::shape::{self, decoded};
 use crate::models::text::Text;
-use crate::tape::ValueRef;
 use crate::value::Value;
 
 /// A key-value store; every value is `[key, value]`. No operation touches two keys, so each key is
@@ -278,7 +278,7 @@ impl Model for KvEntry {
                 ));
             }
         };
-        Ok(if operation.fate == Fate::Fail { None } else { decoded(input, output) })
+        Ok(if operation.fate == OpStatus::Fail { None } else { decoded(input, output) })
     }
 
     /// Leaves out puts and deletes without an answer whose effect nobody can have noticed.

@@ -1,11 +1,11 @@
 //! A log: entries get offsets, from 0 on without gaps, and stay.
 
-use crate::history::Fate;
+use crate::encoding::ValueRef;
+use crate::history::OpStatus;
 use crate::model::{DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::footprints;
 use crate::models::shape::{self, brackets, decoded};
 use crate::models::sharing::Shared;
-use crate::tape::ValueRef;
 use crate::value::Value;
 
 /// A log, empty at first. Offsets are counted from 0 and have no gaps.
@@ -101,7 +101,7 @@ impl Model for Log {
                     }
                 };
                 let input = LogInput::Append(operation.argument.to_value());
-                if operation.fate == Fate::Fail { None } else { decoded(input, output) }
+                if operation.fate == OpStatus::Fail { None } else { decoded(input, output) }
             }
             "read" => {
                 let Some(at) = natural(operation.argument) else {

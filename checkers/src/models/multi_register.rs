@@ -1,11 +1,11 @@
 //! Several registers that are read and written together.
 
-use crate::history::Fate;
+use crate::encoding::ValueRef;
+use crate::history::OpStatus;
 use crate::model::{DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::footprints;
 use crate::models::shape::{self, decoded};
 use crate::models::sharing::Shared;
-use crate::tape::ValueRef;
 use crate::value::Value;
 
 /// Registers by name, each null until it is written; an operation reads and writes several of them
@@ -95,7 +95,7 @@ impl Model for MultiRegister {
             }
             _ => return Err(shape::unknown_function(operation, self.name(), "`txn`, `read` and `write`")),
         };
-        Ok(if operation.fate == Fate::Fail { None } else { decoded(input, output) })
+        Ok(if operation.fate == OpStatus::Fail { None } else { decoded(input, output) })
     }
 
     fn heap_bytes(&self, state: &Self::State) -> usize {

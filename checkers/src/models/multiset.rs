@@ -2,7 +2,7 @@
 
 use std::hash::Hash;
 
-use crate::history::Fate;
+use crate::history::OpStatus;
 use crate::model::{DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::footprints;
 use crate::models::set::yes_or_no;
@@ -104,7 +104,7 @@ impl Model for Multiset {
                     Some(_) => return Err(shape::bad_answer(operation, "null or its value")),
                     None => shape::is_ok(operation).then_some(MultisetOutput::Done),
                 };
-                (operation.fate != Fate::Fail).then_some(Decoded {
+                (operation.fate != OpStatus::Fail).then_some(Decoded {
                     key: None,
                     input: MultisetInput::Add(element),
                     output,
@@ -115,7 +115,7 @@ impl Model for Multiset {
                     Some(there) => Some(MultisetOutput::Is(there)),
                     None => shape::is_ok(operation).then_some(MultisetOutput::Done),
                 };
-                (operation.fate != Fate::Fail).then_some(Decoded {
+                (operation.fate != OpStatus::Fail).then_some(Decoded {
                     key: None,
                     input: MultisetInput::Remove(element),
                     output,

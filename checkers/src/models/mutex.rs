@@ -1,6 +1,6 @@
 //! A mutex: `acquire` and `release`.
 
-use crate::history::{Fate, History};
+use crate::history::{History, OpStatus};
 use crate::linearizability::special::{Special, from_models};
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::models::shape;
@@ -69,7 +69,7 @@ impl Model for Mutex {
             _ => return Err(shape::unknown_function(operation, self.name(), "`acquire` and `release`")),
         };
         let output = shape::is_ok(operation).then_some(MutexDone);
-        Ok((operation.fate != Fate::Fail).then_some(Decoded { key: None, input, output }))
+        Ok((operation.fate != OpStatus::Fail).then_some(Decoded { key: None, input, output }))
     }
 
     fn special(

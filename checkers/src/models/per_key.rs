@@ -1,12 +1,12 @@
 //! Several independent objects of one model, told apart by a key.
 
 use crate::checker::Budget;
+use crate::encoding::ValueRef;
 use crate::history::History;
 use crate::linearizability::special::Special;
 use crate::model::{
     Call, DecodeError, Decoded, Effect, Footprint, Foresight, Model, Recorded, RegisterFamily,
 };
-use crate::tape::ValueRef;
 use crate::value::Value;
 
 /// A map from keys to objects of the model `M`; every value is `[key, value]`, as in Jepsen's

@@ -1,10 +1,10 @@
 //! What the queues, and the stack, have in common: one goes in, one comes out.
 
-use crate::history::Fate;
+use crate::encoding::ValueRef;
+use crate::history::OpStatus;
 use crate::model::{DecodeError, Decoded, Model, Recorded};
 use crate::models::register::repeats_argument;
 use crate::models::shape::{self, decoded};
-use crate::tape::ValueRef;
 use crate::value::Value;
 
 /// What a client asks of a queue or a stack.
@@ -51,7 +51,7 @@ where
         repeats_argument(operation)?;
         let output = shape::is_ok(operation).then_some(QueueOutput::Done);
         let input = QueueInput::Enqueue(operation.argument.to_value());
-        return Ok(if operation.fate == Fate::Fail { None } else { decoded(input, output) });
+        return Ok(if operation.fate == OpStatus::Fail { None } else { decoded(input, output) });
     }
     let names = knows.split('`').skip(1).step_by(2);
     if !names.into_iter().any(|name| name == f) {
@@ -62,7 +62,7 @@ where
     let output = shape::answer(operation)?.map(|answer| {
         if is_empty(answer) { QueueOutput::Empty } else { QueueOutput::Value(answer.to_value()) }
     });
-    Ok(if operation.fate == Fate::Fail { None } else { decoded(input, output) })
+    Ok(if operation.fate == OpStatus::Fail { None } else { decoded(input, output) })
 }
 
 /// Null, or "empty": there was nothing.

@@ -1,10 +1,10 @@
 //! A register: `read` answers what the last `write` wrote.
 
-use crate::history::Fate;
+use crate::encoding::ValueRef;
+use crate::history::OpStatus;
 use crate::model::{Blindness, Call, DecodeError, Decoded, Footprint, Model, Recorded, RegisterFamily};
 use crate::models::footprints;
 use crate::models::indefinite;
-use crate::tape::ValueRef;
 use crate::value::Value;
 
 /// A register with `read` and `write v`. It holds [`Value::Nil`] until it is written.
@@ -67,7 +67,7 @@ impl Model for Register {
     fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<Self>>, DecodeError> {
         match (operation.f, operation.fate) {
             ("read", _) => read(operation, "per-key-register"),
-            ("write", Fate::Fail) => Ok(None),
+            ("write", OpStatus::Fail) => Ok(None),
             ("write", _) => write(operation).map(Some),
             (f, _) => Err(operation.bad_call(format!(
                 "the model `register` knows `read` and `write`, not `{f}`; choose a model that does"
@@ -133,7 +133,7 @@ where
             )));
         }
     }
-    if operation.fate != Fate::Ok {
+    if operation.fate != OpStatus::Ok {
         return Ok(None);
     }
     let value = operation.result.map(ValueRef::to_value).unwrap_or_default();
@@ -147,7 +147,7 @@ where
     M: Model<Input = RegisterInput, Output = RegisterOutput>,
 {
     repeats_argument(operation)?;
-    let output = (operation.fate == Fate::Ok).then_some(RegisterOutput::Done);
+    let output = (operation.fate == OpStatus::Ok).then_some(RegisterOutput::Done);
     Ok(Decoded { key: None, input: RegisterInput::Write(operation.argument.to_value()), output })
 }
 

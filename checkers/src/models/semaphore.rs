@@ -1,6 +1,6 @@
 //! A semaphore: a number of permits that are taken and given back.
 
-use crate::history::Fate;
+use crate::history::OpStatus;
 use crate::model::{DecodeError, Decoded, Model, Recorded};
 use crate::models::register::repeats_argument;
 use crate::models::shape::{self, decoded};
@@ -67,7 +67,7 @@ impl Model for Semaphore {
         };
         repeats_argument(operation)?;
         let output = shape::is_ok(operation).then_some(SemaphoreDone);
-        Ok(if operation.fate == Fate::Fail { None } else { decoded(input, output) })
+        Ok(if operation.fate == OpStatus::Fail { None } else { decoded(input, output) })
     }
 
     fn describe(&self, input: &SemaphoreInput, _: Option<&SemaphoreDone>) -> String {

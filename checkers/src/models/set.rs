@@ -1,6 +1,6 @@
 //! A set: elements are there or not.
 
-use crate::history::{Fate, History};
+use crate::history::{History, OpStatus};
 use crate::linearizability::special::{Special, from_models};
 use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::footprints;
@@ -117,8 +117,8 @@ impl Model for Set {
         };
         let output = yes_or_no(operation, operation.f != "contains")?;
         Ok(match (operation.fate, output) {
-            (Fate::Fail, _) => None,
-            (Fate::Ok, None) => decoded(input, Some(SetOutput::Done)),
+            (OpStatus::Fail, _) => None,
+            (OpStatus::Ok, None) => decoded(input, Some(SetOutput::Done)),
             (_, output) => decoded(input, output.map(SetOutput::Is)),
         })
     }

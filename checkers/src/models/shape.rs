@@ -1,8 +1,8 @@
 //! What the decoders of the models have in common.
 
-use crate::history::Fate;
+use crate::encoding::ValueRef;
+use crate::history::OpStatus;
 use crate::model::{DecodeError, Decoded, Model, Recorded};
-use crate::tape::ValueRef;
 
 /// An operation on the one object of a model.
 pub(super) fn decoded<M: Model>(input: M::Input, output: Option<M::Output>) -> Option<Decoded<M>> {
@@ -13,21 +13,21 @@ pub(super) fn decoded<M: Model>(input: M::Input, output: Option<M::Output>) -> O
 /// taken off, an `ok` must still answer for that key.
 pub(super) fn answer<'h>(operation: &Recorded<'h>) -> Result<Option<ValueRef<'h>>, DecodeError> {
     match (operation.fate, operation.result) {
-        (Fate::Ok, None) => {
+        (OpStatus::Ok, None) => {
             let key = operation.key.unwrap_or(ValueRef::NIL);
             Err(operation.bad_completion(format!(
                 "`{}` of key {key} must answer [{key}, value], not null; correct the history",
                 operation.f
             )))
         }
-        (Fate::Ok, some) => Ok(some),
+        (OpStatus::Ok, some) => Ok(some),
         _ => Ok(None),
     }
 }
 
 /// Whether it was answered that it happened.
 pub(super) fn is_ok(operation: &Recorded<'_>) -> bool {
-    operation.fate == Fate::Ok
+    operation.fate == OpStatus::Ok
 }
 
 /// An integer argument of at least `least`, with a `default` for null.

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
     use crate::registry::isolation_by_name;
     use crate::transactions::history::Holds;
-    use crate::transactions::weak::Level;
+    use crate::transactions::isolation::Level;
 
     #[test]
     fn every_level_is_listed() {

@@ -10,15 +10,15 @@ use super::windows;
 use super::witness::{Tried, try_order};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
+use crate::encoding::ValueRef;
 use crate::evidence::{Evidence, Finding};
-use crate::history::{Fate, History};
+use crate::history::{History, OpStatus};
 use crate::initial::State;
 use crate::linearizability::special::{Special, register};
 use crate::linearizability::{Answer, check_operations};
 use crate::model::{Calls, DecodeError, Model};
 use crate::models::{AnyModel, RegisterInput, RegisterOutput, Thing};
-use crate::tape::ValueRef;
-use crate::verdict::{Judgement, Verdict};
+use crate::verdict::{CheckResult, Verdict};
 
 const LINEARIZABLE: &str = "just-in-time linearization";
 const ZONES: &str = "zones";
@@ -112,21 +112,21 @@ impl<M: Model> Checker for Sequential<M> {
         crate::answers::by_model(&self.model, f, request, answer)
     }
 
-    fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {
+    fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         let all = match Entries::new(&self.model, history) {
             Ok(all) => all,
-            Err(error) => return Judgement::unknown(SEARCH, error.to_string()),
+            Err(error) => return CheckResult::unknown(SEARCH, error.to_string()),
         };
         // A cas that failed may be an answer, and then it says something.
         let observed = all.calls().iter().any(|calls| self.model.observes(calls));
-        if !observed && !history.operations().any(|operation| operation.fate() == Fate::Ok) {
-            return Judgement::unknown(
+        if !observed && !history.operations().any(|operation| operation.status() == OpStatus::Ok) {
+            return CheckResult::unknown(
                 SEARCH,
                 "no client operation was answered with ok; there is nothing to judge",
             );
         }
         if !observed {
-            return Judgement::unknown(
+            return CheckResult::unknown(
                 SEARCH,
                 "nothing was observed: no operation was answered as it could not always have been; any order \
                  explains that",
@@ -172,7 +172,7 @@ impl<M: Model> Checker for Sequential<M> {
             }
         }
         let judgement = if let Some((by, _)) = evidence.first() {
-            Judgement::invalid(*by, evidence.into_iter().map(|(_, evidence)| evidence).collect())
+            CheckResult::invalid(*by, evidence.into_iter().map(|(_, evidence)| evidence).collect())
         } else if let Some((by, reason, placed, key, size)) = open {
             let which = match key {
                 Some(key) if self.scope == Scope::PerKey => format!("key {key}: "),
@@ -182,14 +182,14 @@ impl<M: Model> Checker for Sequential<M> {
                 Scope::Whole => String::new(),
                 Scope::PerKey => format!("; {valid} of {total} keys are sequentially consistent"),
             };
-            Judgement::unknown(
+            CheckResult::unknown(
                 by,
                 format!(
                     "{which}{reason} after an order of {placed} of {size} operations, no contradiction found{done}"
                 ),
             )
         } else {
-            Judgement::valid(algorithm)
+            CheckResult::valid(algorithm)
         };
         let judgement = match (judgement.verdict, self.scope) {
             (Verdict::Valid, _) | (_, Scope::Whole) => judgement,

@@ -7,7 +7,7 @@ use super::rows::{FIRST, Rows};
 use super::saturate::Forced;
 use crate::event::Process;
 use crate::hash::FastHash;
-use crate::history::{Fate, History};
+use crate::history::{History, OpStatus};
 use crate::initial::is_setup;
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::value::Value;
@@ -96,7 +96,7 @@ impl<I: Clone + Eq + Hash, O: Clone> Entries<I, O> {
                 continue;
             };
             let read_only = model.is_read_only(&input, output.as_ref());
-            let certain = operation.fate() != Fate::Info;
+            let certain = operation.status() != OpStatus::Info;
             // What changes nothing and may not have happened says nothing.
             if !certain && read_only {
                 continue;

@@ -8,16 +8,16 @@ use super::atomicity::{Atomicity, atomicity};
 use super::register::{Read, Register, Unmeasured, position, stale_for};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
+use crate::encoding::ValueRef;
 use crate::event::EventType;
 use crate::evidence::{Evidence, Finding};
 use crate::hash::FastHash;
-use crate::history::{Fate, History};
+use crate::history::{History, OpStatus};
 use crate::initial::{HINT, State};
 use crate::model::{Call, Calls, DecodeError, Model, Recorded};
 use crate::models::{PerKey, Register as RegisterModel};
-use crate::tape::ValueRef;
 use crate::value::Value;
-use crate::verdict::Judgement;
+use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "k-atomicity from the end (LBT), with bounds";
 /// The share of the budget that one key may take to find its k.
@@ -78,18 +78,18 @@ impl Checker for Staleness {
         }
     }
 
-    fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {
+    fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         let keys = match registers(history) {
             Ok(keys) => keys,
-            Err(error) => return Judgement::unknown(ALGORITHM, error.to_string()),
+            Err(error) => return CheckResult::unknown(ALGORITHM, error.to_string()),
         };
         if history.completions_only() {
             let reason = "the history has no invocations, so it does not say what came before what";
-            return Judgement::unknown(ALGORITHM, reason);
+            return CheckResult::unknown(ALGORITHM, reason);
         }
         let answered = keys.iter().flat_map(|(_, calls)| calls).any(|call| call.ret.is_some());
-        if !answered || !history.operations().any(|operation| operation.fate() == Fate::Ok) {
-            return Judgement::unknown(
+        if !answered || !history.operations().any(|operation| operation.status() == OpStatus::Ok) {
+            return CheckResult::unknown(
                 ALGORITHM,
                 "no read and no write was answered; there is nothing to measure",
             );
@@ -214,7 +214,7 @@ impl Staleness {
         measured: &[Measured],
         made_up: &[(Option<Value>, usize)],
         unmeasured: &[(Option<Value>, String)],
-    ) -> Judgement {
+    ) -> CheckResult {
         let finding = |problem: &str, key: &Option<Value>, sentence: String, calls: &[usize]| {
             let found = Finding::new(history, problem, sentence, calls);
             Evidence::Finding(match key {
@@ -266,12 +266,12 @@ impl Staleness {
         if !evidence.is_empty() {
             let broken = evidence.len();
             evidence.truncate(MAX_TOLD);
-            return Judgement::invalid(ALGORITHM, evidence).with("limits_broken", broken);
+            return CheckResult::invalid(ALGORITHM, evidence).with("limits_broken", broken);
         }
         let doubt = measured.iter().find(|one| self.max_k.is_some_and(|limit| one.k.at_most > limit));
         if let Some((key, reason)) = unmeasured.first() {
             let key = key.as_ref().map(|key| format!("key {key}: ")).unwrap_or_default();
-            return Judgement::unknown(ALGORITHM, format!("{key}{reason}"))
+            return CheckResult::unknown(ALGORITHM, format!("{key}{reason}"))
                 .with("unmeasured", unmeasured.len());
         }
         if let Some(one) = doubt {
@@ -280,12 +280,12 @@ impl Staleness {
                 "{key}the budget ended before the smallest k was known; it is from {} to {}",
                 one.k.at_least, one.k.at_most
             );
-            return Judgement::unknown(ALGORITHM, reason);
+            return CheckResult::unknown(ALGORITHM, reason);
         }
         if measured.iter().all(|one| one.worst_by_time.is_none()) && self.observed(history) == 0 {
-            return Judgement::unknown(ALGORITHM, "no read was answered; there is nothing to measure");
+            return CheckResult::unknown(ALGORITHM, "no read was answered; there is nothing to measure");
         }
-        Judgement::valid(ALGORITHM)
+        CheckResult::valid(ALGORITHM)
     }
 
     fn observed(&self, history: &History) -> usize {
@@ -343,7 +343,7 @@ struct Figures<'f> {
 }
 
 impl Figures<'_> {
-    fn add_to(&self, history: &History, keyed: bool, judgement: Judgement) -> Judgement {
+    fn add_to(&self, history: &History, keyed: bool, judgement: CheckResult) -> CheckResult {
         let mut keys_by_k: BTreeMap<String, usize> = BTreeMap::new();
         for Measured { k, .. } in self.measured {
             let name = if k.at_least == k.at_most {

@@ -3,9 +3,9 @@
 use super::cycles::Cycle;
 use super::graph::{PROCESS, REALTIME, RW, RWP, WR, WRP, WW, WWP};
 use super::history::{NONE, Txn};
+use crate::encoding::ValueRef;
 use crate::evidence::{QuotedOperation, TransactionCycle, TransactionStep};
 use crate::history::History;
-use crate::tape::ValueRef;
 use crate::value::Value;
 
 /// Why one transaction precedes another.

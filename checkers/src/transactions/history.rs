@@ -8,10 +8,10 @@ use std::ops::Range;
 
 use super::numbering::Numbering;
 use crate::answers::{self, Mismatch};
+use crate::encoding::{Items, ValueRef};
 use crate::event::{EventType, Process};
-use crate::history::{Fate, History};
+use crate::history::{History, OpStatus};
 use crate::model::DecodeError;
-use crate::tape::{Items, ValueRef};
 use crate::value::Value;
 
 /// No transaction, no position, no version.
@@ -49,7 +49,7 @@ pub struct Txn {
     /// Who.
     pub process: Process,
     /// What became of it.
-    pub fate: Fate,
+    pub fate: OpStatus,
     /// Its micro-operations: as completed if it is `ok`, as invoked otherwise (an `info` that was
     /// recorded with results says what it read, and keeps it).
     pub mops: Range<u32>,
@@ -121,7 +121,7 @@ impl Holds {
         for mop in answer.as_list().into_iter().flatten() {
             let parts = parts(mop).ok_or_else(|| not_a_mop(0, mop));
             parts
-                .and_then(|(f, _, value)| step(self, Fate::Ok, 0, mop, f, value))
+                .and_then(|(f, _, value)| step(self, OpStatus::Ok, 0, mop, f, value))
                 .map_err(|error| Mismatch::new(error.problem))?;
         }
         Ok(())
@@ -229,7 +229,7 @@ enum Step<'h> {
 trait Taker<'h> {
     fn step(&mut self, key: ValueRef<'h>, step: Step<'h>);
     /// All steps of the transaction were told.
-    fn end(&mut self, call: u32, ret: u32, process: Process, fate: Fate);
+    fn end(&mut self, call: u32, ret: u32, process: Process, fate: OpStatus);
 }
 
 /// Takes it and forgets it.
@@ -239,7 +239,7 @@ impl<'h> Taker<'h> for Nothing {
     #[inline]
     fn step(&mut self, _: ValueRef<'h>, _: Step<'h>) {}
     #[inline]
-    fn end(&mut self, _: u32, _: u32, _: Process, _: Fate) {}
+    fn end(&mut self, _: u32, _: u32, _: Process, _: OpStatus) {}
 }
 
 fn walk<'h>(history: &'h History, holds: Holds, taker: &mut impl Taker<'h>) -> Result<(), DecodeError> {
@@ -254,14 +254,16 @@ fn walk<'h>(history: &'h History, holds: Holds, taker: &mut impl Taker<'h>) -> R
             _ => continue,
         };
         let fate = match completion.map(|(_, event)| event.event_type) {
-            Some(EventType::Ok) => Fate::Ok,
-            Some(EventType::Fail) => Fate::Fail,
-            Some(EventType::Info | EventType::Invoke) | None => Fate::Info,
+            Some(EventType::Ok) => OpStatus::Ok,
+            Some(EventType::Fail) => OpStatus::Fail,
+            Some(EventType::Info | EventType::Invoke) | None => OpStatus::Info,
         };
         let (position, value) = match completion {
-            Some((at, event)) if fate == Fate::Ok => (at, event.value),
+            Some((at, event)) if fate == OpStatus::Ok => (at, event.value),
             // An `info` that does not repeat the request may still have done what was asked.
-            Some((at, event)) if fate == Fate::Info && answers::same_steps(invocation.value, event.value) => {
+            Some((at, event))
+                if fate == OpStatus::Info && answers::same_steps(invocation.value, event.value) =>
+            {
                 (at, event.value)
             }
             _ => (call, invocation.value),
@@ -275,7 +277,7 @@ fn walk<'h>(history: &'h History, holds: Holds, taker: &mut impl Taker<'h>) -> R
             };
             taker.step(key, step(holds, fate, position, mop, f, value)?);
         }
-        if fate == Fate::Ok && !answers::same_steps(invocation.value, value) {
+        if fate == OpStatus::Ok && !answers::same_steps(invocation.value, value) {
             return Err(answers::other_steps(history.event(call).f, invocation.value, value)
                 .at(history.origin(position)));
         }
@@ -288,14 +290,14 @@ fn walk<'h>(history: &'h History, holds: Holds, taker: &mut impl Taker<'h>) -> R
 #[inline]
 fn step<'h>(
     holds: Holds,
-    fate: Fate,
+    fate: OpStatus,
     position: usize,
     mop: ValueRef<'h>,
     f: &str,
     value: ValueRef<'h>,
 ) -> Result<Step<'h>, DecodeError> {
     match (f, holds) {
-        ("r", _) if fate != Fate::Ok && value.is_nil() => Ok(Step::ReadUnknown),
+        ("r", _) if fate != OpStatus::Ok && value.is_nil() => Ok(Step::ReadUnknown),
         ("r", Holds::Registers) => Ok(Step::ReadValue(value)),
         ("r", Holds::Lists) => match value.as_list() {
             None if !value.is_nil() => {
@@ -364,7 +366,7 @@ impl<'h> Taker<'h> for Building<'h> {
     }
 
     #[inline]
-    fn end(&mut self, call: u32, ret: u32, process: Process, fate: Fate) {
+    fn end(&mut self, call: u32, ret: u32, process: Process, fate: OpStatus) {
         let mops = self.first..self.out.mops.len() as u32;
         self.first = mops.end;
         self.out.txns.push(Txn { call, ret, process, fate, mops });

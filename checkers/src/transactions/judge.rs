@@ -8,10 +8,10 @@ use super::history::{Txn, parts};
 use super::notes::Notes;
 use super::orders::Orders;
 use crate::checker::Budget;
+use crate::encoding::ValueRef;
 use crate::evidence::Evidence;
-use crate::history::{Fate, History, Operation};
-use crate::tape::ValueRef;
-use crate::verdict::{Judgement, Verdict};
+use crate::history::{History, OpStatus, Operation};
+use crate::verdict::{CheckResult, Verdict};
 
 const EMPTY: Anomaly = Anomaly::known("empty-transaction-graph");
 const INCOMPLETE: Anomaly = Anomaly::known("cycle-search-incomplete");
@@ -80,12 +80,12 @@ pub(super) struct Inferred<'s, 'h> {
 }
 
 /// Searches the graph for cycles and says what the history shows of the promise.
-pub(super) fn judge(inferred: Inferred<'_, '_>, promise: &Promise, budget: &Budget<'_>) -> Judgement {
+pub(super) fn judge(inferred: Inferred<'_, '_>, promise: &Promise, budget: &Budget<'_>) -> CheckResult {
     let Inferred { algorithm, history, txns, mut notes, graph, explain } = inferred;
     let beyond = beyond(promise);
     if promise.proscribes().is_empty() {
         let nothing = "no model and no anomaly was asked for, so there is no promise to judge";
-        return Judgement::unknown(algorithm, beyond.unwrap_or_else(|| nothing.to_owned()));
+        return CheckResult::unknown(algorithm, beyond.unwrap_or_else(|| nothing.to_owned()));
     }
     let orders = orders(promise, txns, history);
     if graph.is_empty() && orders.is_empty() {
@@ -124,19 +124,19 @@ pub(super) fn judge(inferred: Inferred<'_, '_>, promise: &Promise, budget: &Budg
     let evidence: Vec<Evidence> = evidence.into_iter().map(|(_, _, evidence)| evidence).collect();
 
     let mut judgement = if !bad.is_empty() {
-        let mut judgement = Judgement::invalid(algorithm, evidence);
+        let mut judgement = CheckResult::invalid(algorithm, evidence);
         if judgement.evidence.is_empty() {
             judgement.reason = format!("a cycle exists that breaks the promise: {}", names(bad).join(", "));
         }
         judgement
     } else if let Some(doubt) = doubts.first() {
-        Judgement { evidence, ..Judgement::unknown(algorithm, doubtful(*doubt)) }
+        CheckResult { evidence, ..CheckResult::unknown(algorithm, doubtful(*doubt)) }
     } else if !somebody_read(history) {
-        Judgement { evidence, ..Judgement::unknown(algorithm, NOTHING_READ) }
+        CheckResult { evidence, ..CheckResult::unknown(algorithm, NOTHING_READ) }
     } else if let Some(beyond) = beyond {
-        Judgement { evidence, ..Judgement::unknown(algorithm, beyond) }
+        CheckResult { evidence, ..CheckResult::unknown(algorithm, beyond) }
     } else {
-        Judgement { evidence, ..Judgement::valid(algorithm) }
+        CheckResult { evidence, ..CheckResult::valid(algorithm) }
     };
     if judgement.verdict == Verdict::Valid && !all.is_empty() {
         judgement.reason = format!("found {}, which this promise allows", names(all).join(", "));
@@ -168,7 +168,7 @@ fn beyond(promise: &Promise) -> Option<String> {
     (!models.is_empty()).then(|| {
         format!(
             "no anomaly is known that rules out {}, so this checker cannot tell whether it holds; the levels of \
-             `transactions::weak` and the checkers of single objects may",
+             `transactions::isolation` and the checkers of single objects may",
             models.join(", ")
         )
     })
@@ -181,7 +181,7 @@ pub(super) const NOTHING_READ: &str =
 /// Whether an answered transaction read something: without one, nothing was observed of the database.
 pub(super) fn somebody_read(history: &History) -> bool {
     let reads = |mop: ValueRef<'_>| parts(mop).is_some_and(|(f, ..)| f == "r" || f == "rp");
-    let ok = |operation: &Operation<'_>| operation.fate() == Fate::Ok;
+    let ok = |operation: &Operation<'_>| operation.status() == OpStatus::Ok;
     let mut answers = history.operations().filter(ok).filter_map(|operation| operation.completion);
     answers.any(|(_, event)| event.value.as_list().is_some_and(|mut mops| mops.any(reads)))
 }

@@ -7,7 +7,7 @@
 //! | [`list_append`] | lists that transactions read and append to |
 //! | [`rw_register`] | registers that transactions read and write |
 //! | [`closed_predicate`] | reads by predicate in a known universe |
-//! | [`weak`] | levels decided completely, where every value is written once |
+//! | [`isolation`] | levels decided completely, where every value is written once |
 //!
 //! A checker infers which transactions depend on which, in a graph with session and real-time order; a cycle
 //! is an anomaly, named by its steps; an anomaly rules out models. After Adya's thesis and Elle.
@@ -19,6 +19,7 @@ mod cycles;
 mod explain;
 mod graph;
 pub mod history;
+pub mod isolation;
 mod judge;
 mod kinds;
 mod lattice;
@@ -29,10 +30,12 @@ mod orders;
 pub mod rw_register;
 mod scc;
 mod search;
-pub mod weak;
 
 pub use closed_predicate::ClosedPredicate;
+pub use isolation::{Isolation, Level};
 pub use judge::Promise;
 pub use list_append::ListAppend;
 pub use rw_register::RwRegister;
-pub use weak::{Isolation, Level};
+
+#[doc(hidden)]
+pub use crate::compat::transactions::*;

@@ -1,9 +1,9 @@
 //! Anomalies as they are found, with the transactions that show them.
 
 use super::consistency::{Anomaly, AnomalySet};
+use crate::encoding::ValueRef;
 use crate::evidence::Finding;
 use crate::history::History;
-use crate::tape::ValueRef;
 use crate::value::Value;
 
 /// How many of one kind have evidence; the others are counted.

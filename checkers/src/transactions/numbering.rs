@@ -6,8 +6,8 @@
 
 use std::collections::HashMap;
 
+use crate::encoding::ValueRef;
 use crate::hash::FastHash;
-use crate::tape::ValueRef;
 
 use super::history::NONE;
 
@@ -86,7 +86,7 @@ impl<'h> Numbering<'h> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tape::ValueWriter;
+    use crate::encoding::ValueWriter;
     use crate::value::Value;
 
     fn encoded(value: &Value) -> Vec<u8> {

@@ -6,7 +6,7 @@ use super::graph::NONE;
 use super::history::Txn;
 use crate::event::Process;
 use crate::hash::FastHash;
-use crate::history::Fate;
+use crate::history::OpStatus;
 
 /// For each transaction the first that was invoked after it had completed, or [`NONE`]; nothing follows
 /// one that was not answered, nor matters what follows one that failed. Positions are below `events`.
@@ -23,7 +23,7 @@ pub(super) fn invoked_after(txns: &[Txn], events: usize) -> Vec<u32> {
     let count = txns.len() as u32;
     txns.iter()
         .map(|txn| match txn.fate {
-            Fate::Ok if txn.ret != NONE => {
+            OpStatus::Ok if txn.ret != NONE => {
                 Some(before[txn.ret as usize]).filter(|first| *first < count).unwrap_or(NONE)
             }
             _ => NONE,
@@ -38,15 +38,15 @@ pub(super) fn next_of_process(txns: &[Txn]) -> Vec<u32> {
     let mut last: HashMap<Process, u32, FastHash> = HashMap::default();
     for (number, txn) in (0u32..).zip(txns) {
         match txn.fate {
-            Fate::Fail => {}
-            Fate::Info => {
+            OpStatus::Fail => {}
+            OpStatus::Info => {
                 if let Some(before) = last.get(&txn.process)
                     && next[*before as usize] == NONE
                 {
                     next[*before as usize] = number;
                 }
             }
-            Fate::Ok => {
+            OpStatus::Ok => {
                 if let Some(before) = last.insert(txn.process, number) {
                     next[before as usize] = number;
                 }

@@ -4,7 +4,7 @@ use checkers::sequential::Scope;
 use checkers::transactions::history::Holds;
 use checkers::{Budget, Checker, History, Verdict, answers, registry};
 
-use crate::promises::script;
+use crate::invariants::script;
 
 /// One client's operations `f request answer; …`, with the key added to every value if there is one.
 pub fn serial(operations: &str, key: Option<&str>) -> History {
@@ -64,7 +64,7 @@ fn a_transaction_without_an_ok_may_have_done_what_was_requested() {
            1 invoke txn [["r","a",null]]
            1 ok txn [["r","a",2]]"#,
     );
-    assert_eq!(crate::promises::judge("rw-register", &history).verdict, Verdict::Invalid);
+    assert_eq!(crate::invariants::judge("rw-register", &history).verdict, Verdict::Invalid);
 }
 
 #[test]

@@ -1,15 +1,15 @@
 //! Small histories with the verdicts that a person would give.
 
 use checkers::models::{CasRegister, PerKey, Register};
-use checkers::{Budget, Checker, Evidence, Judgement, Linearizability, Verdict};
+use checkers::{Budget, CheckResult, Checker, Evidence, Linearizability, Verdict};
 
 use crate::text::history;
 
-fn judge(text: &str) -> Judgement {
+fn judge(text: &str) -> CheckResult {
     Linearizability::new(CasRegister::default()).check(&history(text), &Budget::default())
 }
 
-fn search(text: &str) -> Judgement {
+fn search(text: &str) -> CheckResult {
     Linearizability::new(CasRegister::default()).general_only().check(&history(text), &Budget::default())
 }
 

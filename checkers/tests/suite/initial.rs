@@ -5,16 +5,16 @@ use checkers::registry::{self, MODELS};
 use checkers::sequential::Scope;
 use checkers::transactions::Level;
 use checkers::transactions::history::Holds;
-use checkers::{Budget, Checker, History, Judgement, Value, Verdict};
+use checkers::{Budget, CheckResult, Checker, History, Value, Verdict};
 
 use crate::answers::serial;
-use crate::promises::script;
+use crate::invariants::script;
 
 fn initial(json: &str) -> Initial {
     Initial::of(serde_json::from_str::<Value>(json).unwrap())
 }
 
-fn judged(checker: &dyn Checker, history: &History, json: &str) -> Judgement {
+fn judged(checker: &dyn Checker, history: &History, json: &str) -> CheckResult {
     initial(json).check(checker, history, &Budget::default())
 }
 

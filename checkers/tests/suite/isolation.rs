@@ -2,8 +2,8 @@
 
 use checkers::formats;
 use checkers::transactions::history::Holds;
-use checkers::transactions::weak::{Isolation, Level};
-use checkers::{Budget, Checker, Judgement, Verdict};
+use checkers::transactions::isolation::{Isolation, Level};
+use checkers::{Budget, CheckResult, Checker, Verdict};
 
 use crate::corpus_path::corpus;
 use crate::isolation_oracle;
@@ -15,7 +15,7 @@ fn cases() -> u64 {
     if std::env::var_os("STORMGLASS_NIGHTLY").is_some() { 100_000 } else { 5_000 }
 }
 
-fn judge(txns: &[Txn], holds: Holds, level: Level) -> Judgement {
+fn judge(txns: &[Txn], holds: Holds, level: Level) -> CheckResult {
     Isolation::new(level, holds).check(&history(txns, holds), &Budget::default())
 }
 
@@ -26,7 +26,7 @@ fn against_brute_force(holds: Holds, levels: &[Level], shapes: &[Shape]) {
         let txns = random(&mut Random(seed), shape);
         // Nothing was observed: every level is `unknown`.
         let reads = |txn: &Txn| txn.ops.iter().any(|op| matches!(op, Op::R(..)));
-        if !txns.iter().any(|txn| txn.fate == checkers::Fate::Ok && reads(txn)) {
+        if !txns.iter().any(|txn| txn.fate == checkers::OpStatus::Ok && reads(txn)) {
             let unknown = |level: &Level| judge(&txns, holds, *level).verdict != Verdict::Valid;
             assert!(levels.iter().all(unknown), "seed {seed}");
             continue;
@@ -119,7 +119,7 @@ fn a_level_that_holds_implies_the_weaker_ones() {
         for seed in 0..cases() / 5 {
             let shape = Shape { sessions: 3, txns: 8, ops: 3, keys: 3, holds };
             let txns = random(&mut Random(1_000_000 + seed), shape);
-            if txns.iter().all(|txn| txn.fate != checkers::Fate::Ok) {
+            if txns.iter().all(|txn| txn.fate != checkers::OpStatus::Ok) {
                 continue;
             }
             for level in Level::all() {

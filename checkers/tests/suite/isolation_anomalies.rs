@@ -1,7 +1,7 @@
 //! The anomalies of the literature, each with exactly the levels that it breaks.
 
 use checkers::transactions::history::Holds;
-use checkers::transactions::weak::{Isolation, Level};
+use checkers::transactions::isolation::{Isolation, Level};
 use checkers::{Budget, Checker, Evidence, Verdict};
 
 use crate::isolation_oracle;

@@ -2,8 +2,8 @@
 //! relations as tables of bits, saturated until nothing is added.
 
 use checkers::transactions::history::Holds;
-use checkers::transactions::weak::{Isolation, Level};
-use checkers::{Budget, Checker, Fate, Verdict};
+use checkers::transactions::isolation::{Isolation, Level};
+use checkers::{Budget, Checker, OpStatus, Verdict};
 
 use crate::isolation_text::{Op, Txn, history};
 use crate::simulate::Random;
@@ -57,14 +57,16 @@ impl World {
             txn.ops.iter().filter_map(written).collect()
         };
         let read = |txn: &Txn, value: i64| {
-            txn.fate == Fate::Ok
+            txn.fate == OpStatus::Ok
                 && txn.ops.iter().any(|op| matches!(op, Op::R(_, seen) if seen.contains(&value)))
         };
         // Nobody knows what an unanswered one read, so it matters only to those who read from it.
         let happened = |txn: &&Txn| match txn.fate {
-            Fate::Ok => true,
-            Fate::Info => writes(txn).iter().any(|(_, value)| txns.iter().any(|other| read(other, *value))),
-            Fate::Fail => false,
+            OpStatus::Ok => true,
+            OpStatus::Info => {
+                writes(txn).iter().any(|(_, value)| txns.iter().any(|other| read(other, *value)))
+            }
+            OpStatus::Fail => false,
         };
         let txns: Vec<&Txn> = txns.iter().filter(happened).collect();
         let count = txns.len();
@@ -82,7 +84,7 @@ impl World {
             .iter()
             .map(|txn| {
                 let seen = |op: &Op| match op {
-                    Op::R(key, seen) if txn.fate == Fate::Ok => {
+                    Op::R(key, seen) if txn.fate == OpStatus::Ok => {
                         Some((*key, seen.first().map(|v| from(*v).unwrap())))
                     }
                     _ => None,
@@ -242,12 +244,12 @@ fn replicas(random: &mut Random, sessions: usize, txns: usize, keys: u64, wrong:
         }
         ops.extend(written.iter().map(|(key, value)| Op::W(*key, *value)));
         let fate = match random.below(40) {
-            0 => Fate::Fail,
-            1 | 2 => Fate::Info,
-            _ => Fate::Ok,
+            0 => OpStatus::Fail,
+            1 | 2 => OpStatus::Info,
+            _ => OpStatus::Ok,
         };
         let number = all.len();
-        if fate != Fate::Fail {
+        if fate != OpStatus::Fail {
             has[replica].push(number);
             for (key, value) in &written {
                 held[replica].insert(*key, (*value, number));
@@ -255,7 +257,7 @@ fn replicas(random: &mut Random, sessions: usize, txns: usize, keys: u64, wrong:
         }
         let txn = Txn { session, fate, ops, call: 2 * number, ret: 2 * number + 1 };
         all.push((txn, written));
-        if fate == Fate::Info || random.below(per_session) == 0 {
+        if fate == OpStatus::Info || random.below(per_session) == 0 {
             names[at] = (next, next % count);
             next += 1;
         }
@@ -306,7 +308,7 @@ fn a_crowd_costs_no_more_than_a_few() {
     let mut txns: Vec<Txn> = (0..30_000)
         .map(|at| Txn {
             session: at,
-            fate: Fate::Ok,
+            fate: OpStatus::Ok,
             ops: vec![Op::W(1, at as i64)],
             call: at,
             ret: at + 30_000,
@@ -315,7 +317,7 @@ fn a_crowd_costs_no_more_than_a_few() {
     for reader in 0..3 {
         let (session, call) = (30_000 + reader, 60_000 + 2 * reader);
         let ops = vec![Op::R(1, (0..30_000).collect())];
-        txns.push(Txn { session, fate: Fate::Ok, ops, call, ret: call + 1 });
+        txns.push(Txn { session, fate: OpStatus::Ok, ops, call, ret: call + 1 });
     }
     let one_list = history(&txns, Holds::Lists);
     let sessions = 100_000;
@@ -328,7 +330,7 @@ fn a_crowd_costs_no_more_than_a_few() {
         };
         // All write at once; then all read the last write of the key, which is the first of eight sessions.
         let call = 2 * sessions * second + if second == 0 { sessions - 1 - session } else { session };
-        Txn { session, fate: Fate::Ok, ops, call, ret: call + sessions }
+        Txn { session, fate: OpStatus::Ok, ops, call, ret: call + sessions }
     });
     let crowd = history(&twice.collect::<Vec<_>>(), Holds::Registers);
     for level in Level::all().filter(|level| level.is_polynomial()) {

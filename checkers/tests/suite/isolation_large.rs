@@ -2,13 +2,13 @@
 
 use checkers::history::Rules;
 use checkers::transactions::history::Holds;
-use checkers::transactions::weak::{Isolation, Level};
-use checkers::{Budget, Checker, Event, Evidence, History, Judgement, Value, Verdict};
+use checkers::transactions::isolation::{Isolation, Level};
+use checkers::{Budget, CheckResult, Checker, Event, Evidence, History, Value, Verdict};
 
 use crate::isolation_database::{Load, Mode, run};
 use crate::simulate::Random;
 
-fn judge(history: &History, holds: Holds, level: Level) -> Judgement {
+fn judge(history: &History, holds: Holds, level: Level) -> CheckResult {
     Isolation::new(level, holds).check(history, &Budget::default())
 }
 

@@ -2,7 +2,7 @@
 //! broken, and the evidence is about it and about nothing else.
 
 use checkers::transactions::history::Holds;
-use checkers::transactions::weak::{Isolation, Level};
+use checkers::transactions::isolation::{Isolation, Level};
 use checkers::{Budget, Checker, Event, Evidence, History, Process, Value, Verdict};
 
 use crate::isolation_database::{Load, run};

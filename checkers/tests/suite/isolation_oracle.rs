@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use checkers::Fate;
+use checkers::OpStatus;
 use checkers::transactions::history::Holds;
-use checkers::transactions::weak::Level;
+use checkers::transactions::isolation::Level;
 
 use crate::isolation_text::{Op, Txn};
 
@@ -37,11 +37,11 @@ struct World<'a> {
 
 /// Whether a level holds.
 pub fn holds(txns: &[Txn], holds: Holds, level: Level) -> bool {
-    let unanswered: Vec<usize> = (0..txns.len()).filter(|at| txns[*at].fate == Fate::Info).collect();
+    let unanswered: Vec<usize> = (0..txns.len()).filter(|at| txns[*at].fate == OpStatus::Info).collect();
     (0..1u32 << unanswered.len()).any(|chosen| {
         let happened = |at: &usize| match unanswered.iter().position(|other| other == at) {
             Some(bit) => chosen >> bit & 1 == 1,
-            None => txns[*at].fate == Fate::Ok,
+            None => txns[*at].fate == OpStatus::Ok,
         };
         let txns: Vec<&Txn> = (0..txns.len()).filter(happened).map(|at| &txns[at]).collect();
         World::new(txns, holds).is_some_and(|world| world.keeps(level))
@@ -58,7 +58,7 @@ impl<'a> World<'a> {
             (0..txns.len()).map(all).collect()
         };
         let session = before(&|a, b| a.session == b.session && a.call < b.call);
-        let answered = before(&|a, b| a.fate == Fate::Ok && a.ret < b.call);
+        let answered = before(&|a, b| a.fate == OpStatus::Ok && a.ret < b.call);
         let mut world = World { saw: vec![0; txns.len()], reads: Vec::new(), session, answered, txns, holds };
         for at in 0..world.txns.len() {
             let reads = world.reads_of(at)?;
@@ -90,7 +90,7 @@ impl<'a> World<'a> {
                     own.entry(*key).or_default().push(*value);
                     continue;
                 }
-                Op::R(_, _) if self.txns[txn].fate != Fate::Ok => continue,
+                Op::R(_, _) if self.txns[txn].fate != OpStatus::Ok => continue,
                 Op::R(key, seen) => (*key, seen),
             };
             let mine = own.get(&key).cloned().unwrap_or_default();

@@ -1,7 +1,7 @@
 //! Small histories of transactions: written by hand, made at random.
 
 use checkers::transactions::history::Holds;
-use checkers::{Event, EventType, Fate, History, Process, Value};
+use checkers::{Event, EventType, History, OpStatus, Process, Value};
 
 use crate::simulate::Random;
 
@@ -16,7 +16,7 @@ pub enum Op {
 #[derive(Clone, Debug)]
 pub struct Txn {
     pub session: usize,
-    pub fate: Fate,
+    pub fate: OpStatus,
     pub ops: Vec<Op>,
     pub call: usize,
     pub ret: usize,
@@ -31,9 +31,9 @@ pub fn history(txns: &[Txn], holds: Holds) -> History {
         let asked: Vec<Value> = txn.ops.iter().map(|op| value(op, holds, false)).collect();
         let answered: Vec<Value> = txn.ops.iter().map(|op| value(op, holds, true)).collect();
         let (kind, answered) = match txn.fate {
-            Fate::Ok => (EventType::Ok, answered),
-            Fate::Fail => (EventType::Fail, asked.clone()),
-            Fate::Info => (EventType::Info, asked.clone()),
+            OpStatus::Ok => (EventType::Ok, answered),
+            OpStatus::Fail => (EventType::Fail, asked.clone()),
+            OpStatus::Info => (EventType::Info, asked.clone()),
         };
         let event = |at, kind, value: Vec<Value>| {
             Event::new(at as u64, process, kind, "txn", Value::List(value.into()))
@@ -75,9 +75,9 @@ pub fn by_hand(sessions: &str) -> Vec<Txn> {
                 continue;
             };
             let (fate, text) = match text.split_at(1) {
-                ("!", rest) => (Fate::Fail, rest),
-                ("?", rest) => (Fate::Info, rest),
-                _ => (Fate::Ok, text),
+                ("!", rest) => (OpStatus::Fail, rest),
+                ("?", rest) => (OpStatus::Info, rest),
+                _ => (OpStatus::Ok, text),
             };
             let call = column * 2 * rows.len() + session;
             txns.push(Txn {
@@ -138,17 +138,17 @@ pub fn random(random: &mut Random, shape: Shape) -> Vec<Txn> {
                 })
                 .collect();
             open.push(txns.len());
-            txns.push(Txn { session, fate: Fate::Ok, ops, call: time, ret: 0 });
+            txns.push(Txn { session, fate: OpStatus::Ok, ops, call: time, ret: 0 });
             begun += 1;
         } else {
             let at = open.swap_remove(random.below(open.len() as u64) as usize);
             txns[at].ret = time;
             txns[at].fate = match random.below(12) {
-                0 => Fate::Fail,
-                1 => Fate::Info,
-                _ => Fate::Ok,
+                0 => OpStatus::Fail,
+                1 => OpStatus::Info,
+                _ => OpStatus::Ok,
             };
-            if txns[at].fate == Fate::Info {
+            if txns[at].fate == OpStatus::Info {
                 let session = txns[at].session;
                 alive.retain(|other| *other != session);
                 alive.push(next_session);
@@ -186,7 +186,7 @@ fn answer_registers(random: &mut Random, txns: &mut [Txn]) {
                         });
                         if odd {
                             choices.extend(written);
-                        } else if other != at && from.fate != Fate::Fail {
+                        } else if other != at && from.fate != OpStatus::Fail {
                             choices.extend(written.next_back());
                         }
                     }
@@ -199,7 +199,7 @@ fn answer_registers(random: &mut Random, txns: &mut [Txn]) {
 
 fn answer_lists(random: &mut Random, txns: &mut [Txn]) {
     // The order in which appends land, near the order of time; reads see some length of it.
-    let mut order: Vec<usize> = (0..txns.len()).filter(|at| txns[*at].fate != Fate::Fail).collect();
+    let mut order: Vec<usize> = (0..txns.len()).filter(|at| txns[*at].fate != OpStatus::Fail).collect();
     for at in 1..order.len() {
         if random.below(3) == 0 {
             order.swap(at - 1, at);
@@ -207,7 +207,7 @@ fn answer_lists(random: &mut Random, txns: &mut [Txn]) {
     }
     let mut lists: Vec<(u64, i64, usize)> = Vec::new();
     for at in order {
-        if txns[at].fate == Fate::Info && random.below(2) == 0 {
+        if txns[at].fate == OpStatus::Info && random.below(2) == 0 {
             continue;
         }
         for op in &txns[at].ops {

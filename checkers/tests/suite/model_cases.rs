@@ -2,11 +2,11 @@
 
 use checkers::models::{CasRegister, FailedCas};
 use checkers::registry::linearizable_by_name;
-use checkers::{Budget, Checker, Evidence, Judgement, Linearizability, Verdict};
+use checkers::{Budget, CheckResult, Checker, Evidence, Linearizability, Verdict};
 
 use crate::text::history;
 
-fn judge(model: &str, text: &str) -> Judgement {
+fn judge(model: &str, text: &str) -> CheckResult {
     linearizable_by_name(model).unwrap().check(&history(text), &Budget::default())
 }
 

@@ -5,14 +5,14 @@ use checkers::linearizability::{Answer, Refutation, check_operations, fails_from
 use checkers::model::{Calls, Model};
 use checkers::models::AnyModel;
 use checkers::registry::model_by_name;
-use checkers::{Budget, History, Judgement, Linearizability};
+use checkers::{Budget, CheckResult, History, Linearizability};
 
 use crate::models::linearizable;
 use crate::plain::Plain;
 use crate::text::lines;
 
 /// Each piece of evidence is true, and so is what the search says of each object by itself.
-pub fn evidence_holds(plain: &Plain, history: &History, judgement: &Judgement) {
+pub fn evidence_holds(plain: &Plain, history: &History, judgement: &CheckResult) {
     assert!(!judgement.evidence.is_empty(), "{}", lines(history));
     for evidence in &judgement.evidence {
         match evidence {

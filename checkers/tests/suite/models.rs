@@ -2,7 +2,7 @@
 //! operations that may not have happened, all ways in which an operation can go.
 
 use checkers::registry::linearizable_by_name;
-use checkers::{Budget, Event, EventType, Fate, History, Process, Value, Verdict};
+use checkers::{Budget, Event, EventType, History, OpStatus, Process, Value, Verdict};
 
 use crate::model_evidence::evidence_holds;
 use crate::plain::*;
@@ -164,7 +164,7 @@ pub struct Op {
 
 /// The operations that may have taken effect.
 pub fn ops(history: &History) -> Vec<Op> {
-    let counts = history.operations().filter(|op| op.fate() != Fate::Fail);
+    let counts = history.operations().filter(|op| op.status() != OpStatus::Fail);
     counts
         .map(|op| Op {
             call: op.call,
@@ -172,7 +172,7 @@ pub fn ops(history: &History) -> Vec<Op> {
             process: u64::from(op.process().number().unwrap()),
             f: op.invocation.f.to_string(),
             argument: op.invocation.value.to_value(),
-            answer: op.completion_event().filter(|_| op.fate() == Fate::Ok).map(|e| e.value.to_value()),
+            answer: op.completion_event().filter(|_| op.status() == OpStatus::Ok).map(|e| e.value.to_value()),
         })
         .collect()
 }

@@ -4,7 +4,9 @@
 use checkers::linearizability::{Answer, check_operations, fails_from};
 use checkers::model::Model;
 use checkers::models::{CasRegister, FailedCas, PerKey, Register};
-use checkers::{Budget, Checker, Event, EventType, Fate, History, Linearizability, Process, Value, Verdict};
+use checkers::{
+    Budget, Checker, Event, EventType, History, Linearizability, OpStatus, Process, Value, Verdict,
+};
 use proptest::prelude::*;
 
 use crate::simulate::Random;
@@ -14,7 +16,7 @@ use crate::text::lines;
 struct Op {
     call: usize,
     ret: Option<usize>,
-    fate: Fate,
+    fate: OpStatus,
     f: String,
     argument: Value,
     result: Value,
@@ -22,16 +24,16 @@ struct Op {
 
 /// Whether some order of some of `left` is possible from `state` and keeps real time.
 fn possible(state: &Value, left: &[Op]) -> bool {
-    if left.iter().all(|op| op.fate == Fate::Info) {
+    if left.iter().all(|op| op.fate == OpStatus::Info) {
         return true;
     }
     (0..left.len()).any(|at| {
         let op = &left[at];
         let overtakes = left.iter().any(|other| other.ret.is_some_and(|ret| ret < op.call));
         let after = match (op.f.as_str(), op.fate) {
-            ("read", Fate::Ok) => (op.result == *state).then(|| state.clone()),
+            ("read", OpStatus::Ok) => (op.result == *state).then(|| state.clone()),
             ("write", _) => Some(op.argument.clone()),
-            ("cas", Fate::Fail) => (op.argument.as_pair().unwrap().0 != state).then(|| state.clone()),
+            ("cas", OpStatus::Fail) => (op.argument.as_pair().unwrap().0 != state).then(|| state.clone()),
             ("cas", _) => {
                 let (from, to) = op.argument.as_pair().unwrap();
                 (from == state).then(|| to.clone())
@@ -57,13 +59,13 @@ fn ops(history: &History, key: Option<&Value>, failed_cas: FailedCas) -> Vec<Op>
         .map(|op| Op {
             call: op.call,
             ret: op.ret(),
-            fate: op.fate(),
+            fate: op.status(),
             f: op.invocation.f.to_string(),
             argument: inner(&op.invocation.value.to_value()),
             result: op.completion_event().map(|event| inner(&event.value.to_value())).unwrap_or_default(),
         })
-        .filter(|op| op.fate != Fate::Fail || op.f == "cas" && failed_cas == FailedCas::SawOtherValue)
-        .filter(|op| op.fate != Fate::Info || op.f != "read")
+        .filter(|op| op.fate != OpStatus::Fail || op.f == "cas" && failed_cas == FailedCas::SawOtherValue)
+        .filter(|op| op.fate != OpStatus::Info || op.f != "read")
         .collect()
 }
 
@@ -195,8 +197,8 @@ fn compare<M: Model<State = Value> + Clone>(
     };
     let observes = |op: &checkers::Operation<'_>| match op.invocation.f.as_str() {
         "write" => false,
-        "cas" if failed_cas == FailedCas::SawOtherValue => op.fate() != Fate::Info,
-        _ => op.fate() == Fate::Ok,
+        "cas" if failed_cas == FailedCas::SawOtherValue => op.status() != OpStatus::Info,
+        _ => op.status() == OpStatus::Ok,
     };
     let expected = match (history.operations().any(|op| observes(&op)), truth) {
         (false, _) => Verdict::Unknown,
@@ -245,11 +247,12 @@ fn breaks_at(history: &History, key: Option<&Value>, failed_cas: FailedCas, bloc
     let prefix = |end: usize| -> Vec<Op> {
         let mut prefix = ops(history, key, failed_cas);
         // A failed cas that returns later has seen nothing yet.
-        prefix.retain(|op| op.call < end && (op.fate != Fate::Fail || op.ret.is_some_and(|ret| ret < end)));
+        prefix
+            .retain(|op| op.call < end && (op.fate != OpStatus::Fail || op.ret.is_some_and(|ret| ret < end)));
         for op in prefix.iter_mut().filter(|op| op.ret.is_some_and(|ret| ret >= end)) {
-            (op.ret, op.fate) = (None, Fate::Info);
+            (op.ret, op.fate) = (None, OpStatus::Info);
         }
-        prefix.retain(|op| op.fate != Fate::Info || op.f != "read");
+        prefix.retain(|op| op.fate != OpStatus::Info || op.f != "read");
         prefix
     };
     assert!(possible(&Value::Nil, &prefix(ret)), "event {blocked} is not the first\n{}", lines(history));
@@ -271,7 +274,7 @@ fn window_is_refuted<I: std::fmt::Debug, O: std::fmt::Debug>(
         let mut op = all.iter().find(|op| op.call == call.call).unwrap().clone();
         if call.ret.is_none() {
             op.ret = None;
-            op.fate = Fate::Info;
+            op.fate = OpStatus::Info;
         }
         chosen.push(op);
     }

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use checkers::transactions::{ClosedPredicate, Promise};
-use checkers::{Budget, Checker, Event, EventType, Fate, History, Process, Value, Verdict};
+use checkers::{Budget, Checker, Event, EventType, History, OpStatus, Process, Value, Verdict};
 
 use crate::simulate::Random;
 
@@ -54,7 +54,7 @@ enum Mop {
 #[derive(Clone, Debug)]
 struct Txn {
     mops: Vec<Mop>,
-    fate: Fate,
+    fate: OpStatus,
     call: usize,
     ret: usize,
 }
@@ -75,7 +75,7 @@ impl Txn {
 
     /// Executes it; whether what it answered is what it would have seen. Of what was not answered nobody knows.
     fn execute(&self, state: &mut State) -> bool {
-        let known = self.fate == Fate::Ok;
+        let known = self.fate == OpStatus::Ok;
         self.mops.iter().all(|mop| match mop {
             Mop::Set(key, Some(value)) => {
                 state.insert(*key, *value);
@@ -131,14 +131,21 @@ fn simulate(random: &mut Random) -> (State, Vec<Txn>, History) {
                     })
                     .collect();
                 doing[process] = Some(txns.len());
-                txns.push(Txn { mops, fate: Fate::Ok, call: events.len(), ret: usize::MAX });
+                txns.push(Txn { mops, fate: OpStatus::Ok, call: events.len(), ret: usize::MAX });
                 events.push((txns.len() - 1, names[process], true));
             }
             continue;
         };
-        let fate = [Fate::Ok, Fate::Ok, Fate::Ok, Fate::Ok, Fate::Ok, Fate::Fail, Fate::Info]
-            [random.below(7) as usize];
-        let happens = fate == Fate::Ok || fate == Fate::Info && random.below(2) == 0;
+        let fate = [
+            OpStatus::Ok,
+            OpStatus::Ok,
+            OpStatus::Ok,
+            OpStatus::Ok,
+            OpStatus::Ok,
+            OpStatus::Fail,
+            OpStatus::Info,
+        ][random.below(7) as usize];
+        let happens = fate == OpStatus::Ok || fate == OpStatus::Info && random.below(2) == 0;
         let mut view = if random.below(wrong) == 0 {
             past[random.below(past.len() as u64) as usize].clone()
         } else {
@@ -169,7 +176,7 @@ fn simulate(random: &mut Random) -> (State, Vec<Txn>, History) {
         (txn.fate, txn.ret) = (fate, events.len());
         doing[process] = None;
         events.push((at, names[process], false));
-        if fate == Fate::Info {
+        if fate == OpStatus::Info {
             names[process] += 100;
         }
     }
@@ -189,9 +196,9 @@ fn record(initial: &State, txns: &[Txn], events: &[(usize, u64, bool)]) -> Histo
         let txn = &txns[*at];
         let kind = match txn.fate {
             _ if *invoked => EventType::Invoke,
-            Fate::Ok => EventType::Ok,
-            Fate::Fail => EventType::Fail,
-            Fate::Info => EventType::Info,
+            OpStatus::Ok => EventType::Ok,
+            OpStatus::Fail => EventType::Fail,
+            OpStatus::Info => EventType::Info,
         };
         let answered = kind == EventType::Ok;
         let mops = txn.mops.iter().map(|mop| match mop {
@@ -228,11 +235,11 @@ fn some_order(items: &[usize], test: &mut dyn FnMut(&[usize]) -> bool) -> bool {
 }
 
 fn some_subset(txns: &[Txn], test: &mut dyn FnMut(&[usize]) -> bool) -> bool {
-    let unanswered: Vec<usize> = (0..txns.len()).filter(|at| txns[*at].fate == Fate::Info).collect();
+    let unanswered: Vec<usize> = (0..txns.len()).filter(|at| txns[*at].fate == OpStatus::Info).collect();
     (0..1u32 << unanswered.len()).any(|chosen| {
         let happened = |at: &usize| match unanswered.iter().position(|other| other == at) {
             Some(bit) => chosen >> bit & 1 == 1,
-            None => txns[*at].fate == Fate::Ok,
+            None => txns[*at].fate == OpStatus::Ok,
         };
         test(&(0..txns.len()).filter(happened).collect::<Vec<_>>())
     })
@@ -244,7 +251,7 @@ fn serializable(initial: &State, txns: &[Txn], in_time: bool) -> bool {
             let mut state = initial.clone();
             let timely = |(at, one): (usize, &usize)| {
                 let late =
-                    |other: &usize| txns[*other].fate == Fate::Ok && txns[*other].ret < txns[*one].call;
+                    |other: &usize| txns[*other].fate == OpStatus::Ok && txns[*other].ret < txns[*one].call;
                 !in_time || !order[at + 1..].iter().any(late)
             };
             order.iter().enumerate().all(timely) && order.iter().all(|at| txns[*at].execute(&mut state))
@@ -304,7 +311,7 @@ fn adya(initial: &State, txns: &[Txn], reads_count: bool) -> bool {
             }
             // Each read may choose among several versions.
             let mut choices: Vec<Vec<Vec<(usize, usize)>>> = Vec::new();
-            for at in happened.iter().filter(|at| txns[**at].fate == Fate::Ok) {
+            for at in happened.iter().filter(|at| txns[**at].fate == OpStatus::Ok) {
                 let mut own: Vec<i64> = Vec::new();
                 for mop in &txns[*at].mops {
                     match mop {
@@ -439,8 +446,8 @@ fn a_transaction_may_see_what_it_has_written_itself() {
     let txn = |mops, fate, call| Txn { mops, fate, call, ret: call + 1 };
     let seen = Mop::Where(Predicate::True, State::from([(0, 4)]));
     let txns = [
-        txn(vec![Mop::Set(0, Some(4))], Fate::Fail, 0),
-        txn(vec![Mop::Set(0, Some(4)), seen, Mop::Read(0, Some(4)), Mop::Set(0, Some(2))], Fate::Ok, 2),
+        txn(vec![Mop::Set(0, Some(4))], OpStatus::Fail, 0),
+        txn(vec![Mop::Set(0, Some(4)), seen, Mop::Read(0, Some(4)), Mop::Set(0, Some(2))], OpStatus::Ok, 2),
     ];
     let history = record(&initial, &txns, &[(0, 1, true), (0, 1, false), (1, 2, true), (1, 2, false)]);
     let judgement = ClosedPredicate::default().check(&history, &Budget::default());
@@ -451,8 +458,12 @@ fn a_transaction_may_see_what_it_has_written_itself() {
 fn what_a_predicate_read_finds_it_has_read() {
     // Write skew: each finds both keys as they were, and changes one; the predicate is met before and after.
     let whole = || Mop::Where(Predicate::True, State::from([(0, 0), (1, 0)]));
-    let txn =
-        |key, call| Txn { mops: vec![whole(), Mop::Set(key, Some(1))], fate: Fate::Ok, call, ret: call + 2 };
+    let txn = |key, call| Txn {
+        mops: vec![whole(), Mop::Set(key, Some(1))],
+        fate: OpStatus::Ok,
+        call,
+        ret: call + 2,
+    };
     let txns = [txn(0, 0), txn(1, 1)];
     let initial = State::from([(0, 0), (1, 0)]);
     let history = record(&initial, &txns, &[(0, 1, true), (1, 2, true), (0, 1, false), (1, 2, false)]);

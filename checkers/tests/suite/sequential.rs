@@ -3,7 +3,7 @@
 use checkers::evidence::Evidence;
 use checkers::registry::sequential_by_name;
 use checkers::sequential::Scope;
-use checkers::{Budget, History, Judgement, Verdict};
+use checkers::{Budget, CheckResult, History, Verdict};
 
 use crate::models::{cases, sequential, small};
 use crate::plain::{self, Plain};
@@ -36,7 +36,7 @@ fn agrees(plain: &Plain, ordinary: u64) {
     assert!(tally[0] > cases as usize / 10 && tally[2] > cases as usize / 50, "{tally:?}");
 }
 
-fn verdict_is(judgement: &Judgement, truth: bool, history: &History) {
+fn verdict_is(judgement: &CheckResult, truth: bool, history: &History) {
     let expected = match (judgement.verdict, truth) {
         (Verdict::Unknown, _) => {
             let nothing = ["nothing was observed", "no client operation was answered"];
@@ -52,7 +52,7 @@ fn verdict_is(judgement: &Judgement, truth: bool, history: &History) {
 
 /// The operations that a cycle speaks of fail by themselves, whatever the others did: a change may
 /// only have been left out if it has no part in the argument.
-fn evidence_fails(plain: &Plain, judgement: &Judgement, history: &History) {
+fn evidence_fails(plain: &Plain, judgement: &CheckResult, history: &History) {
     let Some(Evidence::Finding(finding)) = judgement.evidence.first() else { panic!("{judgement:?}") };
     assert!(!finding.operations.is_empty(), "{}", lines(history));
     if finding.problem != "cycle" {
@@ -111,7 +111,7 @@ fn each_key_for_itself_agrees_with_brute_force() {
     println!("{differ} are consistent for each key and not as a whole");
 }
 
-fn judge(model: &str, scope: Scope, text: &str) -> Judgement {
+fn judge(model: &str, scope: Scope, text: &str) -> CheckResult {
     sequential_by_name(model, scope).unwrap().check(&history(text), &Budget::default())
 }
 

@@ -3,14 +3,14 @@
 use std::collections::HashSet;
 
 use checkers::{
-    Budget, Checker, Event, EventType, Evidence, Fate, History, Judgement, Process, SetFull, SetPromise,
-    Value, Verdict,
+    Budget, CheckResult, Checker, Event, EventType, Evidence, History, OpStatus, Process, SetFull,
+    SetPromise, Value, Verdict,
 };
 
 use crate::simulate::Random;
 use crate::text::{history, lines};
 
-fn judge(text: &str, linearizable: bool) -> Judgement {
+fn judge(text: &str, linearizable: bool) -> CheckResult {
     let promise = if linearizable { SetPromise::Linearizable } else { SetPromise::Durable };
     SetFull { promise }.check(&history(text), &Budget::default())
 }
@@ -209,7 +209,7 @@ fn by_definition(history: &History, promise: SetPromise) -> Verdict {
     }
     let reads: Vec<Read> = history
         .operations()
-        .filter(|op| op.invocation.f == "read" && op.fate() == Fate::Ok)
+        .filter(|op| op.invocation.f == "read" && op.status() == OpStatus::Ok)
         .map(|op| Read {
             call: op.call,
             ret: op.ret().unwrap(),
@@ -223,7 +223,7 @@ fn by_definition(history: &History, promise: SetPromise) -> Verdict {
                 .collect(),
         })
         .collect();
-    let adds = || history.operations().filter(|op| op.invocation.f == "add" && op.fate() != Fate::Fail);
+    let adds = || history.operations().filter(|op| op.invocation.f == "add" && op.status() != OpStatus::Fail);
     let mut invalid = false;
     let mut stable = false;
     let mut unproved = false;
@@ -232,14 +232,14 @@ fn by_definition(history: &History, promise: SetPromise) -> Verdict {
         let mine = || adds().filter(|op| op.invocation.value == x);
         invalid |= reads.iter().any(|read| read.list.iter().filter(|y| **y == x).count() > 1);
         invalid |= present.iter().any(|read| mine().all(|add| add.call > read.ret));
-        let answered = mine().filter(|op| op.fate() == Fate::Ok).filter_map(|op| op.ret());
+        let answered = mine().filter(|op| op.status() == OpStatus::Ok).filter_map(|op| op.ret());
         let known = answered.chain(present.iter().map(|read| read.ret)).min();
         let missing: Vec<&Read> =
             reads.iter().filter(|r| !r.list.contains(&x) && known.is_some_and(|at| at < r.call)).collect();
         let lost = missing.iter().any(|absent| present.iter().all(|read| read.ret < absent.call));
         invalid |= lost || promise == SetPromise::PerElement && !missing.is_empty();
         stable |= !lost && !present.is_empty() && mine().next().is_some();
-        unproved |= mine().any(|op| op.fate() == Fate::Ok) && present.is_empty();
+        unproved |= mine().any(|op| op.status() == OpStatus::Ok) && present.is_empty();
     }
     invalid |= promise == SetPromise::Linearizable && !some_order_explains(history);
     match (invalid, stable && !unproved) {
@@ -262,7 +262,7 @@ fn some_order_explains(history: &History) -> bool {
     let bit = |value: checkers::ValueRef<'_>| 1_u32 << value.as_int().unwrap();
     let ops: Vec<Op> = history
         .operations()
-        .filter(|op| op.fate() == Fate::Ok || op.fate() == Fate::Info && op.invocation.f == "add")
+        .filter(|op| op.status() == OpStatus::Ok || op.status() == OpStatus::Info && op.invocation.f == "add")
         .map(|op| {
             let is_read = op.invocation.f == "read";
             let list = op.completion_event().and_then(|event| event.value.as_list());

@@ -5,7 +5,7 @@ use std::path::Path;
 use checkers::formats::edn;
 use checkers::transactions::consistency::{Anomaly, Model};
 use checkers::transactions::{ClosedPredicate, ListAppend, Promise, RwRegister};
-use checkers::{Budget, Checker, History, Judgement, Value, Verdict};
+use checkers::{Budget, CheckResult, Checker, History, Value, Verdict};
 
 use crate::corpus_path::corpus;
 use crate::small_edn::{Edn, history, terms};
@@ -19,14 +19,14 @@ struct Answer {
     also_not: Option<Vec<String>>,
 }
 
-fn detail(judgement: &Judgement, name: &str) -> Vec<String> {
+fn detail(judgement: &CheckResult, name: &str) -> Vec<String> {
     match judgement.details.get(name) {
         Some(Value::List(all)) => all.iter().filter_map(|word| word.as_str().map(str::to_owned)).collect(),
         _ => Vec::new(),
     }
 }
 
-fn ours(judgement: &Judgement, with_also_not: bool) -> Answer {
+fn ours(judgement: &CheckResult, with_also_not: bool) -> Answer {
     Answer {
         verdict: judgement.verdict,
         types: detail(judgement, "anomaly-types"),
@@ -60,7 +60,7 @@ fn promise(opts: &Edn) -> Promise {
     Promise { models, anomalies }
 }
 
-fn judge(kind: &str, opts: &Edn, history: &History) -> Option<Judgement> {
+fn judge(kind: &str, opts: &Edn, history: &History) -> Option<CheckResult> {
     let promise = promise(opts);
     let budget = Budget::default();
     Some(match kind {

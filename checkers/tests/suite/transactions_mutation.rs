@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use checkers::transactions::{ListAppend, RwRegister};
-use checkers::{Budget, Checker, Event, EventType, History, Judgement, Process, Value, Verdict};
+use checkers::{Budget, CheckResult, Checker, Event, EventType, History, Process, Value, Verdict};
 
 struct Random(u64);
 
@@ -89,7 +89,7 @@ fn spoil(events: &mut [Event], from: usize, spoil: impl Fn(&Value) -> Option<Val
     None
 }
 
-fn names(judgement: &Judgement, call: usize) -> bool {
+fn names(judgement: &CheckResult, call: usize) -> bool {
     judgement.evidence.iter().any(|evidence| evidence.positions().contains(&call))
 }
 

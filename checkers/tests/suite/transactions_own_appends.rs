@@ -1,9 +1,9 @@
 //! What a transaction reads of its own appends, before it has committed; and promises that no anomaly can break.
 
 use checkers::transactions::history::Holds;
-use checkers::transactions::weak::Level;
+use checkers::transactions::isolation::Level;
 use checkers::transactions::{Isolation, ListAppend, Promise};
-use checkers::{Budget, Checker, History, Judgement, Verdict};
+use checkers::{Budget, CheckResult, Checker, History, Verdict};
 
 use crate::isolation_oracle;
 use crate::isolation_text::{Shape, by_hand, history, random};
@@ -13,7 +13,7 @@ fn cases() -> u64 {
     if std::env::var_os("STORMGLASS_NIGHTLY").is_some() { 100_000 } else { 5_000 }
 }
 
-fn judge(history: &History, model: &str) -> Judgement {
+fn judge(history: &History, model: &str) -> CheckResult {
     ListAppend { promise: Promise::models(&[model]).unwrap() }.check(history, &Budget::default())
 }
 

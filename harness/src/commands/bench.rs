@@ -100,7 +100,7 @@ fn measure(
         let read_took = began.elapsed().as_secs_f64();
         let after = memory_bytes().saturating_sub(before);
         let operations = reading.history.operations().count();
-        let ok = reading.history.operations().filter(|op| op.fate() == checkers::Fate::Ok).count();
+        let ok = reading.history.operations().filter(|op| op.status() == checkers::OpStatus::Ok).count();
         let per = |bytes: u64| bytes as f64 / operations.max(1) as f64;
         println!("{name}, {concurrency} clients: {operations} operations recorded ({ok} ok) in {took:.2} s");
         println!("  {:>10.0} operations/s recorded", operations as f64 / took);

@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
 use checkers::initial::Initial;
-use checkers::{Budget, Checker, History, Judgement, Verdict};
+use checkers::{Budget, CheckResult, Checker, History, Verdict};
 use results::run_results::{CheckerResult, CheckerResults};
 
 use super::explanation::{explain, is_about_order, with_symptoms};
@@ -56,7 +56,7 @@ pub(super) fn run_checkers(
     let (mut answers, mut counterexample) = (CheckerResults::default(), None);
     for (name, began, in_time, updates) in started {
         let late =
-            || (CheckerResult::new(Judgement::unknown("none", work.time_is_over()), began.elapsed()), None);
+            || (CheckerResult::new(CheckResult::unknown("none", work.time_is_over()), began.elapsed()), None);
         let (result, part) = work.latest(&updates, with_grace).or(in_time).unwrap_or_else(late);
         answers.0.push((name, result));
         counterexample = counterexample.or(part);
@@ -100,7 +100,7 @@ impl Work {
             Ok(prepared) => prepared,
             Err(error) => {
                 _ = updates.send((
-                    CheckerResult::new(Judgement::unknown("none", error.to_string()), Duration::ZERO),
+                    CheckerResult::new(CheckResult::unknown("none", error.to_string()), Duration::ZERO),
                     None,
                 ));
                 return;
@@ -121,12 +121,13 @@ impl Work {
                 "the run did not come to its end, until when it may come right: {}",
                 judgement.reason
             );
-            judgement = Judgement::unknown("none", reason);
+            judgement = CheckResult::unknown("none", reason);
         }
         let took = began.elapsed();
-        let restored = |judgement: &Judgement| CheckerResult::new(prepared.restore(judgement.clone()), took);
+        let restored =
+            |judgement: &CheckResult| CheckerResult::new(prepared.restore(judgement.clone()), took);
         // Sending fails only when the judge has stopped waiting.
-        let send = |judgement: &Judgement| _ = updates.send((restored(judgement), None));
+        let send = |judgement: &CheckResult| _ = updates.send((restored(judgement), None));
         send(&judgement);
         if judgement.verdict != Verdict::Invalid {
             return;
@@ -170,9 +171,9 @@ mod tests {
             "stuck"
         }
 
-        fn check(&self, _: &History, _: &Budget<'_>) -> Judgement {
+        fn check(&self, _: &History, _: &Budget<'_>) -> CheckResult {
             _ = self.0.lock().unwrap().recv_timeout(Duration::from_secs(60));
-            Judgement::valid("none")
+            CheckResult::valid("none")
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use checkers::linearizability::{Symptom, possible_answers, register_symptoms, smallest};
-use checkers::{Budget, Checker, Evidence, History, Judgement, Value};
+use checkers::{Budget, CheckResult, Checker, Evidence, History, Value};
 use results::headline::{NOT_LINEARIZABLE, SYMPTOMS};
 use results::run_results::{CheckerResult, SmallestPart};
 
@@ -17,12 +17,12 @@ const SMALLEST_STEPS: u64 = 2_000_000;
 
 /// With what the violation looks like in front of the proof, where that can be told: names, and an example of each.
 pub(super) fn with_symptoms(
-    judgement: Judgement,
+    judgement: CheckResult,
     checker: &dyn Checker,
     history: &History,
     detail: Detail,
     budget: &Budget<'_>,
-) -> Judgement {
+) -> CheckResult {
     // Other objects have operations of the same names.
     let model = judgement.details.get("model").and_then(Value::as_str).unwrap_or_default();
     if !["register", "cas-register"].contains(&model.trim_start_matches("per-key-")) {
@@ -44,11 +44,11 @@ pub(super) fn with_symptoms(
     if (named.len() as i64) < refuted {
         names.push(NOT_LINEARIZABLE);
     }
-    let Judgement { verdict, algorithm, reason, evidence, details } = judgement;
+    let CheckResult { verdict, algorithm, reason, evidence, details } = judgement;
     let reason = symptoms.first().map_or(reason, |symptom| symptom.example.sentence.clone());
     let examples = symptoms.into_iter().map(|symptom| Evidence::Finding(symptom.example));
     let evidence = examples.chain(evidence).collect();
-    Judgement { verdict, algorithm, reason, evidence, details }.with(SYMPTOMS, names)
+    CheckResult { verdict, algorithm, reason, evidence, details }.with(SYMPTOMS, names)
 }
 
 /// Adds to the example of a symptom what the read could have found instead.
@@ -99,7 +99,7 @@ pub(super) fn explain(
 }
 
 /// Whether the evidence is about linearizability, which says that something is wrong but not what.
-pub(super) fn is_about_order(judgement: &Judgement) -> bool {
+pub(super) fn is_about_order(judgement: &CheckResult) -> bool {
     judgement.evidence.iter().any(|evidence| match evidence {
         Evidence::Linearizability(_) => true,
         Evidence::Finding(finding) => finding.problem == "not-linearizable",

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use checkers::encoding::View;
 use checkers::evidence::QuotedOperation;
-use checkers::history::Fate;
+use checkers::history::OpStatus;
 use checkers::initial::State;
 use checkers::linearizability::never_written;
-use checkers::tape::View;
-use checkers::{Checker, Evidence, History, Judgement, Value, ValueRef};
+use checkers::{CheckResult, Checker, Evidence, History, Value, ValueRef};
 
 /// The names that checkers have for such a value.
 const UNWRITTEN: [&str; 6] =
@@ -16,7 +16,7 @@ const UNWRITTEN: [&str; 6] =
 const INITIAL: &str = "if it was there at the start, say so with --initial";
 
 /// Adds the likely cause to the first piece of evidence, if that is about a value that was never written.
-pub(super) fn add_hint(judgement: &mut Judgement, checker: &dyn Checker, history: &History) {
+pub(super) fn add_hint(judgement: &mut CheckResult, checker: &dyn Checker, history: &History) {
     let Some(evidence) = judgement.evidence.first_mut() else { return };
     let before = evidence.sentence().to_owned();
     if hint(evidence, checker, history).or_else(|| counter_hint(evidence, checker, history)).is_some() {
@@ -71,7 +71,7 @@ fn counter_hint(evidence: &mut Evidence, checker: &dyn Checker, history: &Histor
     };
     let first = history.operations().find(|operation| {
         let of = operation.invocation.value.as_pair().map(|(of, _)| of.to_value());
-        operation.invocation.f == "read" && operation.fate() == Fate::Ok && of == *key
+        operation.invocation.f == "read" && operation.status() == OpStatus::Ok && of == *key
     })?;
     (first.call == call && !sentence.contains("--initial")).then(|| {
         let stated = sentence.trim_end_matches('.');

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use checkers::{History, Judgement, Verdict};
+use checkers::{CheckResult, History, Verdict};
 use results::headline::anomaly;
 use results::nemesis::NemesisLog;
 use results::run_results::{CheckerResult, CheckerResults};
@@ -39,8 +39,10 @@ pub(super) fn retract_unproven(answers: &mut CheckerResults) {
             result.reason = proven.sentence().to_owned();
         } else {
             let reason = format!("the run ended before final reads could confirm this: {}", result.reason);
-            *result =
-                CheckerResult::new(Judgement::unknown("none", reason), Duration::from_millis(result.millis));
+            *result = CheckerResult::new(
+                CheckResult::unknown("none", reason),
+                Duration::from_millis(result.millis),
+            );
         }
     }
 }

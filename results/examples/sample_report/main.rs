@@ -5,7 +5,7 @@ mod run;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
-use checkers::{Judgement, jsonl};
+use checkers::{CheckResult, jsonl};
 use results::compose::{Trouble, compose};
 use results::coverage::{Coverage, Demands};
 use results::report;
@@ -50,10 +50,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let checkers: CheckerResults = [
         (
             "linearizable",
-            Judgement::invalid("wgl", vec![sample.evidence]).with("states_visited", 18_211),
+            CheckResult::invalid("wgl", vec![sample.evidence]).with("states_visited", 18_211),
             1840,
         ),
-        ("no-crash", Judgement::valid("scan"), 3),
+        ("no-crash", CheckResult::valid("scan"), 3),
     ]
     .map(|(name, judgement, ms)| (name.to_owned(), CheckerResult::new(judgement, Duration::from_millis(ms))))
     .into_iter()

@@ -311,7 +311,7 @@ fn result(op: &QuotedOperation) -> Value {
 fn quote(op: &Operation<'_>) -> QuotedOperation {
     let half =
         |event: EventRef<'_>| event.value.as_pair().map(|(_, value)| value.to_value()).unwrap_or_default();
-    let fate = op.fate().as_str();
+    let fate = op.status().as_str();
     let input = half(op.invocation);
     let output = op.completion_event().filter(|_| fate == "ok").map(half);
     let process = op.process();

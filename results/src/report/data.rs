@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use checkers::{Evidence, Fate, History, Operation};
+use checkers::{Evidence, History, OpStatus, Operation};
 use serde_json::{Value, json};
 
 use super::ReportInput;
@@ -246,9 +246,9 @@ fn quoted(history: &History, call: usize, keyed: bool) -> Option<Value> {
         Some((_, inner)) if keyed => inner.to_value(),
         _ => value.to_value(),
     };
-    let fate = operation.fate();
+    let fate = operation.status();
     let input = unkeyed(invocation.value);
-    let output = completion.filter(|_| fate == Fate::Ok).map(|(_, event)| unkeyed(event.value));
+    let output = completion.filter(|_| fate == OpStatus::Ok).map(|(_, event)| unkeyed(event.value));
     let told = output.as_ref().unwrap_or(&input);
     let text = format!("process {}: {} {told}", invocation.process, invocation.f);
     Some(json!({

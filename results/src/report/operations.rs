@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use checkers::{EventType, Evidence, Fate, History, Operation, Value};
+use checkers::{EventType, Evidence, History, OpStatus, Operation, Value};
 use serde_json::json;
 
 use super::columns::Column;
@@ -78,9 +78,9 @@ fn rates(history: &History) -> serde_json::Value {
         let Some(completion) = operation.completion_event() else { continue };
         let share = completion.time.saturating_sub(first) as f64 / last.saturating_sub(first).max(1) as f64;
         let interval = ((share * INTERVALS as f64) as usize).min(INTERVALS - 1);
-        counts[interval][operation.fate() as usize] += 1;
+        counts[interval][operation.status() as usize] += 1;
     }
-    [Fate::Ok, Fate::Fail, Fate::Info]
+    [OpStatus::Ok, OpStatus::Fail, OpStatus::Info]
         .map(|fate| counts.iter().map(|c| c[fate as usize]).collect::<Vec<_>>())
         .into_iter()
         .collect()
@@ -196,10 +196,10 @@ impl Columns {
         self.process.push(u64::from(number_of(operation)));
         self.lane.push(lane);
         self.function.push(self.functions.number(trimmed_text(invocation.f, 60)));
-        self.outcome.push(match operation.fate() {
-            Fate::Ok => 0,
-            Fate::Fail => 1,
-            Fate::Info => 2,
+        self.outcome.push(match operation.status() {
+            OpStatus::Ok => 0,
+            OpStatus::Fail => 1,
+            OpStatus::Info => 2,
         });
         self.start.push_rising(start);
         self.duration.push_option(ret.map(|ret| clock.ticks(history, ret).saturating_sub(start)));

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use checkers::{Event, EventType, Evidence, Judgement, Process, Value};
+use checkers::{CheckResult, Event, EventType, Evidence, Process, Value};
 use serde_json::json;
 
 use super::*;
@@ -10,7 +10,7 @@ use crate::run_results::{CheckerResult, CheckerResults, Recovery, RunFindings};
 use crate::stats::Stats;
 use crate::testing::{history, writes};
 
-fn results(history: &History, judgement: Judgement, plan: serde_json::Value) -> RunResults {
+fn results(history: &History, judgement: CheckResult, plan: serde_json::Value) -> RunResults {
     let checkers: CheckerResults =
         [("linearizable".to_owned(), CheckerResult::new(judgement, Duration::from_millis(5)))]
             .into_iter()
@@ -61,7 +61,7 @@ fn no_string_of_a_run_becomes_markup() {
     };
     let history = History::new(vec![operation(1, EventType::Invoke), operation(2, EventType::Fail)]).unwrap();
     let plan = json!({"target": evil, "rerun": evil, evil: evil});
-    let results = results(&history, Judgement::unknown("a", evil), plan);
+    let results = results(&history, CheckResult::unknown("a", evil), plan);
     let page = render(&ReportInput::of_history(&results, &history));
     // The data and the page's own script, none of theirs.
     assert_eq!((page.matches("<script").count(), page.matches("</script").count()), (2, 2));
@@ -77,7 +77,7 @@ fn a_huge_value_is_cut_for_display() {
     let huge =
         format!(r#"{{"time":1,"process":0,"type":"invoke","f":"write","value":"{}"}}"#, "x".repeat(1 << 20));
     let history = history(&huge);
-    let results = results(&history, Judgement::valid("a"), json!({"note": "y".repeat(1 << 20)}));
+    let results = results(&history, CheckResult::valid("a"), json!({"note": "y".repeat(1 << 20)}));
     let page = render(&ReportInput::of_history(&results, &history));
     assert!(page.len() < 200_000, "{}", page.len());
     assert!(page.contains("x… (1048576 characters)"));
@@ -96,7 +96,7 @@ fn long_lists_of_numbers_stay_lists_of_rows() {
     let events: Vec<Event> =
         (0..100).flat_map(|n| completed(n, &format!("f{n}"), &format!("n{n}"))).collect();
     let history = History::new(events).unwrap();
-    let results = results(&history, Judgement::valid("a"), json!(null));
+    let results = results(&history, CheckResult::valid("a"), json!(null));
     let stats = &data_of(&render(&ReportInput::of_history(&results, &history)))["stats"];
     for (list, omitted) in [
         (&stats["by_f"], &stats["functions_omitted"]),
@@ -113,7 +113,7 @@ fn long_lists_of_numbers_stay_lists_of_rows() {
 fn of_a_long_prefix_only_the_window_and_what_precedes_it_is_kept() {
     let history = history(&writes(1000, 0, 1));
     let evidence = linearizability(2000, (0..=2000).step_by(2).collect());
-    let results = results(&history, Judgement::invalid("wgl", vec![evidence]), json!(null));
+    let results = results(&history, CheckResult::invalid("wgl", vec![evidence]), json!(null));
     let data = data_of(&render(&ReportInput::of_history(&results, &history)));
     let shown = &data["checkers"][0]["evidence"][0];
     let calls: Vec<usize> = (1984..=2000).step_by(2).collect();
@@ -159,7 +159,7 @@ fn the_files_of_a_run_are_found() {
     fs::write(run.node_dir("n1").unwrap().join("server.log"), long).unwrap();
     fs::write(run.node_dir("n2").unwrap().join("data.bin"), [0, 1, 2]).unwrap();
     let history = history(&writes(1, 0, 0));
-    write(&run, &results(&history, Judgement::valid("a"), json!(null)), &history).unwrap();
+    write(&run, &results(&history, CheckResult::valid("a"), json!(null)), &history).unwrap();
     let data = data_of(&fs::read_to_string(run.join(file::REPORT)).unwrap());
     assert_eq!(data["files"], json!(["plan.json", "summary.md", "nodes/n1/server.log", "nodes/n2/data.bin"]));
     let log = &data["logs"][0];

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use checkers::{Fate, History, Operation};
+use checkers::{History, OpStatus, Operation};
 
 use super::Measure;
 use crate::nemesis::{NemesisLog, plain};
@@ -48,9 +48,9 @@ impl Load {
             let last = operation.completion_event().unwrap_or(operation.invocation);
             end = end.max(last.time);
             // Refusing a lock that is held is correct service, and the usual answer among many clients.
-            let is_contended = measure == Measure::Grants && operation.fate() == Fate::Fail;
+            let is_contended = measure == Measure::Grants && operation.status() == OpStatus::Fail;
             attempts += usize::from(!is_contended && is_attempt(measure, &operation));
-            if operation.fate() != Fate::Ok {
+            if operation.status() != OpStatus::Ok {
                 continue;
             }
             let is_progress = measure.is_progress(last.f.as_str(), || last.value.to_value());

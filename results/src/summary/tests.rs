@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use checkers::Judgement;
+use checkers::CheckResult;
 use checkers::evidence::{Evidence, SetElementEvidence};
 use serde_json::json;
 
@@ -19,7 +19,7 @@ fn results(sentence: &str, plan: serde_json::Value, faults: &[&str]) -> RunResul
         operations: Vec::new(),
     };
     let history = history(&writes(30, 2, 1));
-    let judgement = Judgement::invalid("set-full", vec![Evidence::SetElement(evidence)]);
+    let judgement = CheckResult::invalid("set-full", vec![Evidence::SetElement(evidence)]);
     let checkers: CheckerResults =
         [("set".to_owned(), CheckerResult::new(judgement, Duration::from_millis(1234)))]
             .into_iter()

@@ -1,4 +1,4 @@
-use checkers::{Budget, Evidence, Judgement, Verdict};
+use checkers::{Budget, CheckResult, Evidence, Verdict};
 
 use super::*;
 use crate::client::Outcome;
@@ -63,7 +63,7 @@ impl Memory {
 }
 
 /// What the checkers say of a minute of ten clients, and how often each thing was done.
-fn minute(options: LockOptions, mut lock: Memory) -> (Vec<Judgement>, [usize; 4]) {
+fn minute(options: LockOptions, mut lock: Memory) -> (Vec<CheckResult>, [usize; 4]) {
     let workload = Lock::new(options);
     let run = WorkloadOptions { concurrency: 10, nodes: 5, compare_and_set: true };
     let mut load = workload.generator(&run).time_limit(Duration::from_secs(60));
@@ -78,7 +78,7 @@ fn minute(options: LockOptions, mut lock: Memory) -> (Vec<Judgement>, [usize; 4]
     (judgements.collect(), ["acquire", "renew", "write", "release"].map(ok))
 }
 
-fn problems(judgement: &Judgement) -> Vec<&str> {
+fn problems(judgement: &CheckResult) -> Vec<&str> {
     fn problem(evidence: &Evidence) -> &str {
         match evidence {
             Evidence::Finding(finding) => &finding.problem,

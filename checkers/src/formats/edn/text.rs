@@ -7,11 +7,11 @@
 use std::borrow::Cow;
 
 use super::number::Number;
+use crate::encoding::ValueWriter;
 use crate::formats::json::bytes;
 use crate::formats::json::text::{unicode_escape, utf8};
 use crate::formats::operation::{Syntax, encoded};
 use crate::formats::source::{Parse, Stop, shortened, wrong};
-use crate::tape::ValueWriter;
 
 /// Deepest nesting that is read; no operation comes near it.
 pub(crate) const MAX_DEPTH: usize = 128;

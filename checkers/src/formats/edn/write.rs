@@ -2,9 +2,9 @@
 
 use std::io::{self, Write};
 
+use crate::encoding::{ValueRef, View};
 use crate::event::EventRef;
 use crate::history::History;
-use crate::tape::{ValueRef, View};
 use crate::value::Value;
 
 /// Writes every event of `history` as a line of its own.
@@ -172,6 +172,6 @@ fn write_float(out: &mut impl Write, x: f64) -> io::Result<()> {
 
 fn write_owned(out: &mut impl Write, value: &Value) -> io::Result<()> {
     let mut bytes = Vec::new();
-    crate::tape::ValueWriter::new(&mut bytes).value(value).map_err(io::Error::other)?;
+    crate::encoding::ValueWriter::new(&mut bytes).value(value).map_err(io::Error::other)?;
     write_value(out, ValueRef::new(&bytes))
 }

@@ -10,8 +10,8 @@ use std::io::BufRead;
 use super::FormatError;
 use super::operation::{Keyed, Syntax, SyntaxOf, read_stream};
 use super::source::Parse;
+use crate::encoding::ValueWriter;
 use crate::history::History;
-use crate::tape::ValueWriter;
 use text::{Cursor, Dialect};
 
 /// JSON as a syntax of operations.

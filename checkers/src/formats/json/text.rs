@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
+use crate::encoding::ValueWriter;
 use crate::formats::operation::encoded;
 use crate::formats::source::{Parse, Stop, shortened, too_large, wrong};
-use crate::tape::ValueWriter;
 
 /// Deepest nesting that is read, as in serde_json.
 pub(crate) const MAX_DEPTH: usize = 128;

@@ -12,7 +12,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use crate::checker::Checker;
 use crate::hash::FastHash;
-use crate::history::{Fate, History, Operation};
+use crate::history::{History, OpStatus, Operation};
 use crate::model::{Footprint, Item};
 
 /// Operations are named by the positions of their invocations.
@@ -35,7 +35,7 @@ pub(in crate::linearizability) fn operation_at(history: &History, call: usize) -
 }
 
 pub(super) fn overwrites(checker: &dyn Checker, operation: &Operation<'_>) -> bool {
-    operation.fate() == Fate::Ok && checker.footprint(operation).is_some_and(|print| print.overwrites)
+    operation.status() == OpStatus::Ok && checker.footprint(operation).is_some_and(|print| print.overwrites)
 }
 
 impl<'h> Window<'h> {
@@ -57,7 +57,7 @@ impl<'h> Window<'h> {
             if operation.ret().is_some() && (call >= settled || overwrites(checker, &operation)) {
                 window.answered.push(call);
             }
-            if (operation.fate() != Fate::Fail || quoted.contains(&call))
+            if (operation.status() != OpStatus::Fail || quoted.contains(&call))
                 && !checker.changes_nothing(&operation)
             {
                 window.add_change(call);

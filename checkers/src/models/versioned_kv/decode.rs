@@ -1,10 +1,10 @@
 //! From recorded operations to transactions.
 
 use super::{Act, Answered, Compare, Relation, Seen, Target, Told, Transaction, VersionedKv};
-use crate::history::Fate;
+use crate::encoding::ValueRef;
+use crate::history::OpStatus;
 use crate::model::{DecodeError, Decoded, Model, Recorded};
 use crate::models::shape::{self, decoded};
-use crate::tape::ValueRef;
 use crate::value::Value;
 
 pub(super) fn decode(operation: &Recorded<'_>) -> Result<Option<Decoded<VersionedKv>>, DecodeError> {
@@ -50,7 +50,7 @@ pub(super) fn decode(operation: &Recorded<'_>) -> Result<Option<Decoded<Versione
     if puts.into_iter().any(|act| matches!(act, Act::Put(_, Value::Nil))) {
         return Err(operation.bad_call("a key that holds null reads as if it were absent; put another value"));
     }
-    if operation.fate == Fate::Fail {
+    if operation.fate == OpStatus::Fail {
         return Ok(None);
     }
     let output = match shape::answer(operation)? {

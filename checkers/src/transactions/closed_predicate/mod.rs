@@ -20,11 +20,11 @@ use super::judge::{Inferred, Promise, judge};
 use super::notes::{Notes, quoted};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
+use crate::encoding::ValueRef;
 use crate::hash::FastHash;
-use crate::history::{Fate, History};
+use crate::history::{History, OpStatus};
 use crate::model::DecodeError;
-use crate::tape::ValueRef;
-use crate::verdict::Judgement;
+use crate::verdict::CheckResult;
 
 mod universe;
 
@@ -59,13 +59,13 @@ impl Checker for ClosedPredicate {
         if f == "init" { Ok(()) } else { crate::answers::transaction(f, request, answer) }
     }
 
-    fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {
+    fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         let universe = match Universe::new(history) {
             Ok(universe) => universe,
-            Err(error) => return Judgement::unknown(ALGORITHM, error.to_string()),
+            Err(error) => return CheckResult::unknown(ALGORITHM, error.to_string()),
         };
         if let Some(reason) = too_much(&universe, budget) {
-            return Judgement::unknown(ALGORITHM, reason);
+            return CheckResult::unknown(ALGORITHM, reason);
         }
         let mut notes = Notes::new(history);
         let dependencies = Dependencies { universe: &universe };
@@ -168,7 +168,7 @@ impl<'h> Dependencies<'_, 'h> {
 
     /// Who wrote the initial version precedes who wrote another.
     fn overwrites(&self, txn: u32, key: u32, state: State<'h>, each: &mut dyn FnMut(Dependency<'h>)) {
-        if self.universe.txns[txn as usize].fate == Fate::Fail {
+        if self.universe.txns[txn as usize].fate == OpStatus::Fail {
             return;
         }
         let versions = &self.universe.versions[key as usize];
@@ -315,7 +315,7 @@ impl<'h> Dependencies<'_, 'h> {
             None => notes.note(GARBAGE_READ, Some(name.to_value()), &[call], |names| {
                 format!("{} read key {} as {}, which nobody wrote", names[0], quoted(name), quoted(value))
             }),
-            Some(writer) if self.universe.txns[*writer as usize].fate == Fate::Fail => {
+            Some(writer) if self.universe.txns[*writer as usize].fate == OpStatus::Fail => {
                 let calls = [call, self.universe.txns[*writer as usize].call];
                 notes.note(G1A, Some(name.to_value()), &calls, |names| {
                     format!(

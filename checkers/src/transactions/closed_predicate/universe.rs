@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 
 use crate::answers;
+use crate::encoding::ValueRef;
 use crate::hash::FastHash;
-use crate::history::{Fate, History};
+use crate::history::{History, OpStatus};
 use crate::model::DecodeError;
-use crate::tape::ValueRef;
 use crate::transactions::history::{NONE, Txn, not_a_mop, not_a_txn};
 
 /// What a key holds.
@@ -108,9 +108,9 @@ impl<'h> Universe<'h> {
     pub(super) fn new(history: &'h History) -> Result<Self, DecodeError> {
         let mut universe = Universe::default();
         for operation in history.operations() {
-            let fate = operation.fate();
+            let fate = operation.status();
             let (position, value) = match operation.completion {
-                Some((at, event)) if fate == Fate::Ok => (at, event.value),
+                Some((at, event)) if fate == OpStatus::Ok => (at, event.value),
                 _ => (operation.call, operation.invocation.value),
             };
             let txn = universe.txns.len() as u32;
@@ -150,7 +150,7 @@ impl<'h> Universe<'h> {
         &mut self,
         position: usize,
         txn: u32,
-        fate: Fate,
+        fate: OpStatus,
         value: ValueRef<'h>,
         asked: ValueRef<'h>,
     ) -> Result<Vec<Mop<'h>>, DecodeError> {
@@ -158,7 +158,7 @@ impl<'h> Universe<'h> {
         if self.initial.is_some() || txn > 0 {
             return Err(bad("`init` must be the first operation, and the only one of its kind"));
         }
-        if fate != Fate::Ok {
+        if fate != OpStatus::Ok {
             return Err(bad("`init` was not acknowledged, so nobody knows where the history begins"));
         }
         self.initial = Some(txn);
@@ -173,7 +173,7 @@ impl<'h> Universe<'h> {
     fn transaction(
         &mut self,
         position: usize,
-        fate: Fate,
+        fate: OpStatus,
         value: ValueRef<'h>,
     ) -> Result<Vec<Mop<'h>>, DecodeError> {
         let mut mops = Vec::new();
@@ -188,10 +188,10 @@ impl<'h> Universe<'h> {
                 "insert" | "w" if value.is_nil() => return Err(wrong("nil cannot be written; use `delete`")),
                 "insert" | "w" => mops.push(Mop::Write { key: self.key(key), state: State::Held(value) }),
                 "delete" => mops.push(Mop::Write { key: self.key(key), state: State::Dead }),
-                "r" if fate == Fate::Ok => {
+                "r" if fate == OpStatus::Ok => {
                     mops.push(Mop::Read { key: self.key(key), value: (!value.is_nil()).then_some(value) });
                 }
-                "rp" if fate == Fate::Ok => {
+                "rp" if fate == OpStatus::Ok => {
                     let predicate = Predicate::new(key).ok_or_else(|| {
                         wrong("a predicate is `true`, [\"=\", value] or [\"mod\", m, remainder]")
                     })?;
@@ -215,7 +215,7 @@ impl<'h> Universe<'h> {
             let mut order = Vec::new();
             for mop in mops {
                 let Mop::Write { key, state } = mop else { continue };
-                if fate == Fate::Fail {
+                if fate == OpStatus::Fail {
                     if let State::Held(value) = state {
                         self.others.entry((*key, value.as_bytes())).or_insert(txn);
                     }

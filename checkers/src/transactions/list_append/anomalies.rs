@@ -8,9 +8,9 @@ use std::collections::{HashMap, HashSet};
 
 use super::columns::{Columns, Mop, Read};
 use super::versions::{Odd, Oddity, Strays, Versions};
+use crate::encoding::ValueRef;
 use crate::hash::FastHash;
-use crate::history::Fate;
-use crate::tape::ValueRef;
+use crate::history::OpStatus;
 use crate::transactions::consistency::Anomaly;
 use crate::transactions::history::NONE;
 use crate::transactions::notes::{Notes, quoted};
@@ -70,7 +70,7 @@ impl<'s, 'h> Scene<'s, 'h> {
     }
     /// Who appended the version, if that is known and they failed.
     fn failed_writer(&self, version: u32) -> Option<u32> {
-        Some(self.writer(version)).filter(|txn| *txn != NONE && self.columns.fate(*txn) == Fate::Fail)
+        Some(self.writer(version)).filter(|txn| *txn != NONE && self.columns.fate(*txn) == OpStatus::Fail)
     }
 
     /// Everything; `in_time` says whether the order of time matters.
@@ -291,9 +291,10 @@ impl<'s, 'h> Scene<'s, 'h> {
             let Some(failed) = self.failed_writer(order[odd.place as usize]) else { continue };
             // The next that is certain: of those without an answer nobody knows.
             let next = order[odd.place as usize + 1..].iter().find(|version| {
-                self.writer(**version) != NONE && self.columns.fate(self.writer(**version)) != Fate::Info
+                self.writer(**version) != NONE && self.columns.fate(self.writer(**version)) != OpStatus::Info
             });
-            let Some(next) = next.filter(|next| self.columns.fate(self.writer(**next)) == Fate::Ok) else {
+            let Some(next) = next.filter(|next| self.columns.fate(self.writer(**next)) == OpStatus::Ok)
+            else {
                 continue;
             };
             let key = self.key(odd.key);
@@ -350,7 +351,7 @@ impl<'s, 'h> Scene<'s, 'h> {
                 continue;
             }
             let txn = &self.columns.txns[writer as usize];
-            if txn.fate != Fate::Ok || txn.ret == NONE || txn.call == txn.ret {
+            if txn.fate != OpStatus::Ok || txn.ret == NONE || txn.call == txn.ret {
                 continue;
             }
             let reader = &self.columns.reads[last as usize];

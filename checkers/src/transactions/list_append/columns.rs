@@ -11,9 +11,9 @@
 //! others had appended, shows that an update was missed.
 
 use crate::answers;
-use crate::history::{Fate, History};
+use crate::encoding::ValueRef;
+use crate::history::{History, OpStatus};
 use crate::model::DecodeError;
-use crate::tape::ValueRef;
 use crate::transactions::history::{NONE, Txn, not_a_mop, not_a_txn, parts};
 use crate::transactions::numbering::Numbering;
 
@@ -81,11 +81,12 @@ impl<'h> Columns<'h> {
         columns.txns.reserve(history.len() / 2);
         columns.mops.reserve(history.len());
         for operation in history.operations() {
-            let fate = operation.fate();
+            let fate = operation.status();
             let (position, value) = match operation.completion {
-                Some((at, event)) if fate == Fate::Ok => (at, event.value),
+                Some((at, event)) if fate == OpStatus::Ok => (at, event.value),
                 Some((at, event))
-                    if fate == Fate::Info && answers::same_steps(operation.invocation.value, event.value) =>
+                    if fate == OpStatus::Info
+                        && answers::same_steps(operation.invocation.value, event.value) =>
                 {
                     (at, event.value)
                 }
@@ -103,7 +104,7 @@ impl<'h> Columns<'h> {
                 }
                 columns.mop(position, txn, fate, number, (f, value, mop))?;
             }
-            if fate == Fate::Ok {
+            if fate == OpStatus::Ok {
                 answers::transaction(operation.invocation.f, operation.invocation.value, value)
                     .map_err(|mismatch| mismatch.at(history.origin(position)))?;
             }
@@ -119,13 +120,13 @@ impl<'h> Columns<'h> {
         &mut self,
         position: usize,
         txn: u32,
-        fate: Fate,
+        fate: OpStatus,
         key: u32,
         (f, value, mop): (&str, ValueRef<'h>, ValueRef<'h>),
     ) -> Result<(), DecodeError> {
         let bad = |problem| Err(DecodeError { position, problem });
         let made = match f {
-            "r" if fate == Fate::Fail || (fate == Fate::Info && value.is_nil()) => Mop::Unknown,
+            "r" if fate == OpStatus::Fail || (fate == OpStatus::Info && value.is_nil()) => Mop::Unknown,
             "r" => {
                 let Some(elements) = value.as_list().map(|list| list.len()).or(value.is_nil().then_some(0))
                 else {
@@ -136,7 +137,7 @@ impl<'h> Columns<'h> {
                 let (count, last) = (elements as u32 - own, NONE);
                 let made = Read { txn, key, count, own, last, compatible: true, list: value, content };
                 // What a transaction read that may have been rolled back proves nothing.
-                if fate == Fate::Info {
+                if fate == OpStatus::Info {
                     self.tentative.push((self.mops.len() as u32, made));
                     Mop::Unknown
                 } else {
@@ -217,7 +218,7 @@ impl<'h> Columns<'h> {
     }
 
     /// What became of a transaction.
-    pub(super) fn fate(&self, txn: u32) -> Fate {
+    pub(super) fn fate(&self, txn: u32) -> OpStatus {
         self.txns[txn as usize].fate
     }
 }

@@ -6,8 +6,8 @@
 
 use super::columns::{Columns, Mop};
 use super::versions::{Versions, readers_of_tails};
-use crate::history::Fate;
-use crate::tape::ValueRef;
+use crate::encoding::ValueRef;
+use crate::history::OpStatus;
 use crate::transactions::explain::{Explain, Reason};
 use crate::transactions::graph::{GraphBuilder, RW, WR, WW};
 use crate::transactions::history::NONE;
@@ -23,7 +23,7 @@ impl Dependencies<'_, '_> {
     /// Who may have appended the version, if that is known.
     fn writer(&self, version: u32) -> Option<u32> {
         let writer = self.columns.versions[version as usize].writer;
-        (writer != NONE && self.columns.fate(writer) != Fate::Fail).then_some(writer)
+        (writer != NONE && self.columns.fate(writer) != OpStatus::Fail).then_some(writer)
     }
 
     /// All of them.

@@ -11,11 +11,11 @@ use super::judge::{Inferred, Promise, judge};
 use super::notes::Notes;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
+use crate::encoding::ValueRef;
 use crate::history::History;
 use crate::initial::State;
 use crate::model::DecodeError;
-use crate::tape::ValueRef;
-use crate::verdict::Judgement;
+use crate::verdict::CheckResult;
 
 mod anomalies;
 mod columns;
@@ -71,10 +71,10 @@ impl Checker for ListAppend {
         Holds::Lists.compare_answer(f, request, answer)
     }
 
-    fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {
+    fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         let mut columns = match Columns::new(history) {
             Ok(columns) => columns,
-            Err(error) => return Judgement::unknown(ALGORITHM, error.to_string()),
+            Err(error) => return CheckResult::unknown(ALGORITHM, error.to_string()),
         };
         let mut versions = versions::resolve(&mut columns);
         let strays = versions::resolve_strays(&mut columns, &mut versions);

@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 
 use super::columns::{Columns, Mop, Read, Version};
+use crate::encoding::ValueRef;
 use crate::hash::FastHash;
-use crate::history::Fate;
-use crate::tape::ValueRef;
+use crate::history::OpStatus;
 use crate::transactions::columns::{Grouped, group};
 use crate::transactions::history::NONE;
 
@@ -114,7 +114,7 @@ impl<'h> Lookup<'h> {
 pub(super) fn resolve(columns: &mut Columns<'_>) -> Versions {
     let keys = columns.keys.len();
     let appended = columns.versions.len();
-    let any_failed = columns.txns.iter().any(|txn| txn.fate == Fate::Fail);
+    let any_failed = columns.txns.iter().any(|txn| txn.fate == OpStatus::Fail);
     let mut out = Versions {
         longest: longest_reads(columns),
         garbage: appended as u32,
@@ -173,7 +173,7 @@ pub(super) fn resolve(columns: &mut Columns<'_>) -> Versions {
         out.heads.push(out.order.len() as u32);
         for version in mine {
             let seen = out.place[same.get(version).copied().unwrap_or(*version) as usize] != NONE;
-            if !seen && columns.fate(columns.versions[*version as usize].writer) != Fate::Fail {
+            if !seen && columns.fate(columns.versions[*version as usize].writer) != OpStatus::Fail {
                 out.unseen.push((key, *version));
             }
         }
@@ -185,7 +185,7 @@ pub(super) fn resolve(columns: &mut Columns<'_>) -> Versions {
                 let writer = columns.versions[*version as usize].writer;
                 if writer != NONE
                     && out.place[*version as usize] == place
-                    && columns.fate(writer) == Fate::Fail
+                    && columns.fate(writer) == OpStatus::Fail
                 {
                     out.odd.push(Odd { key, place, what: Oddity::Failed });
                 }
@@ -244,7 +244,7 @@ struct Copies {
 
 fn copies(columns: &Columns<'_>, doubled: &[(u32, u32)]) -> HashMap<u32, Copies, FastHash> {
     let mut copies: HashMap<u32, Copies, FastHash> = HashMap::default();
-    let possible = |version: u32| columns.fate(columns.versions[version as usize].writer) != Fate::Fail;
+    let possible = |version: u32| columns.fate(columns.versions[version as usize].writer) != OpStatus::Fail;
     for (known, version) in doubled {
         let entry = copies.entry(*known).or_insert_with(|| Copies {
             possible: u32::from(possible(*known)),

@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 use super::anomalies::Scene;
 use super::columns::{Mop, Read};
 use crate::hash::FastHash;
-use crate::history::Fate;
+use crate::history::OpStatus;
 use crate::transactions::consistency::Anomaly;
 use crate::transactions::history::NONE;
 use crate::transactions::notes::{Notes, quoted};
@@ -29,7 +29,7 @@ impl Scene<'_, '_> {
         };
         let mut stray = Contents::default();
         for (number, txn) in (0u32..).zip(&self.columns.txns) {
-            if txn.fate == Fate::Fail {
+            if txn.fate == OpStatus::Fail {
                 continue;
             }
             let (mut internal, mut future) = (false, false);
@@ -42,10 +42,10 @@ impl Scene<'_, '_> {
                 }
                 match mop {
                     Mop::Append { version, .. } => {
-                        if txn.fate == Fate::Ok && known.appended == 0 && known.first_read != NONE {
+                        if txn.fate == OpStatus::Ok && known.appended == 0 && known.first_read != NONE {
                             self.claim(&mut claims, number, known.first_read);
                         }
-                        if txn.fate == Fate::Ok
+                        if txn.fate == OpStatus::Ok
                             && !future
                             && self.writer(version) == number
                             && self.saw(known.most_read, version, &mut stray)
@@ -64,7 +64,7 @@ impl Scene<'_, '_> {
                         if known.first_read == NONE {
                             known.first_read = read;
                             // What it read beside its own appends is what these were made on.
-                            if txn.fate == Fate::Ok && known.appended > 0 && !internal {
+                            if txn.fate == OpStatus::Ok && known.appended > 0 && !internal {
                                 self.claim(&mut claims, number, read);
                             }
                         }

@@ -1,7 +1,7 @@
 //! What each transaction did to each register as others see it: its first access if that was a read, and its
 //! last write.
 
-use crate::history::Fate;
+use crate::history::OpStatus;
 use crate::transactions::columns::{Grouped, group};
 use crate::transactions::history::{Mop, NONE, TxnHistory};
 
@@ -51,9 +51,9 @@ impl Accesses {
         let (sole, doubled) = sole_writers(history);
         let intermediate = intermediate(history, &sole);
         // Transactions that took effect: answered, or seen.
-        let mut effective: Vec<bool> = history.txns.iter().map(|txn| txn.fate == Fate::Ok).collect();
+        let mut effective: Vec<bool> = history.txns.iter().map(|txn| txn.fate == OpStatus::Ok).collect();
         for (reader, txn) in (0u32..).zip(&history.txns) {
-            if txn.fate != Fate::Ok {
+            if txn.fate != OpStatus::Ok {
                 continue;
             }
             for mop in history.mops_of(reader) {
@@ -61,7 +61,7 @@ impl Accesses {
                     && *version != NONE
                     && !intermediate[*version as usize]
                     && let Some(writer) = Some(sole[*version as usize]).filter(|w| *w != NONE && *w != reader)
-                    && history.txns[writer as usize].fate == Fate::Info
+                    && history.txns[writer as usize].fate == OpStatus::Info
                 {
                     effective[writer as usize] = true;
                 }
@@ -93,7 +93,7 @@ impl Accesses {
                 let (read, write) = match mop {
                     Mop::Write { version, .. } => (NONE, *version),
                     // A nil that was not answered is the question, and no answer.
-                    Mop::ReadValue { version, .. } if txn.fate == Fate::Ok || *version != NONE => {
+                    Mop::ReadValue { version, .. } if txn.fate == OpStatus::Ok || *version != NONE => {
                         (if *version == NONE { self.versions + key } else { *version }, NONE)
                     }
                     _ => continue,
@@ -162,7 +162,7 @@ fn intermediate(history: &TxnHistory, sole: &[u32]) -> Vec<bool> {
 fn sole_writers(history: &TxnHistory) -> (Vec<u32>, Vec<bool>) {
     let mut sole: Vec<u32> = history.versions.iter().map(|version| version.writer).collect();
     let mut doubled = vec![false; sole.len()];
-    let failed = |txn: u32| history.txns[txn as usize].fate == Fate::Fail;
+    let failed = |txn: u32| history.txns[txn as usize].fate == OpStatus::Fail;
     for (version, txn) in &history.doubled {
         let known = &mut sole[*version as usize];
         match *known {

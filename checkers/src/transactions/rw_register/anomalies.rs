@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::accesses::Accesses;
 use crate::hash::FastHash;
-use crate::history::Fate;
+use crate::history::OpStatus;
 use crate::transactions::consistency::Anomaly;
 use crate::transactions::history::{Mop, NONE, TxnHistory};
 use crate::transactions::notes::{Notes, quoted_value};
@@ -41,7 +41,7 @@ impl Scene<'_> {
         self.doubled(notes);
         let mut state = vec![(NONE, NONE); self.history.keys.len()];
         for (number, txn) in (0u32..).zip(&self.history.txns) {
-            if txn.fate != Fate::Ok {
+            if txn.fate != OpStatus::Ok {
                 continue;
             }
             let mut internal = false;
@@ -80,7 +80,7 @@ impl Scene<'_> {
     fn doubled(&self, notes: &mut Notes<'_>) {
         for (version, txn) in &self.history.doubled {
             if !self.accesses.doubled[*version as usize]
-                || self.history.txns[*txn as usize].fate == Fate::Fail
+                || self.history.txns[*txn as usize].fate == OpStatus::Fail
             {
                 continue;
             }
@@ -127,7 +127,7 @@ impl Scene<'_> {
             return;
         }
         let writer = self.accesses.sole[version as usize];
-        if self.history.txns[writer as usize].fate == Fate::Fail {
+        if self.history.txns[writer as usize].fate == OpStatus::Fail {
             self.note(notes, G1A, key, &[txn, writer], |names| {
                 format!(
                     "{} read key {} as {}, which {} wrote; but that transaction failed",
@@ -160,7 +160,7 @@ impl Scene<'_> {
             if access.read == NONE
                 || access.write == NONE
                 || !self.accesses.is_certain(access.read)
-                || self.history.txns[access.txn as usize].fate != Fate::Ok
+                || self.history.txns[access.txn as usize].fate != OpStatus::Ok
             {
                 continue;
             }

@@ -11,11 +11,11 @@ use super::judge::{Inferred, Promise, judge};
 use super::notes::Notes;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
+use crate::encoding::ValueRef;
 use crate::history::History;
 use crate::initial::State;
 use crate::model::DecodeError;
-use crate::tape::ValueRef;
-use crate::verdict::Judgement;
+use crate::verdict::CheckResult;
 
 mod accesses;
 mod anomalies;
@@ -61,10 +61,10 @@ impl Checker for RwRegister {
         Holds::Registers.compare_answer(f, request, answer)
     }
 
-    fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {
+    fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         let txns = match TxnHistory::new(history, Holds::Registers) {
             Ok(txns) => txns,
-            Err(error) => return Judgement::unknown(ALGORITHM, error.to_string()),
+            Err(error) => return CheckResult::unknown(ALGORITHM, error.to_string()),
         };
         let accesses = Accesses::new(&txns);
         let mut notes = Notes::new(history);

@@ -5,7 +5,7 @@
 
 use super::RwRegister;
 use super::accesses::Accesses;
-use crate::history::Fate;
+use crate::history::OpStatus;
 use crate::transactions::consistency::Anomaly;
 use crate::transactions::graph::{Adjacency, Digraph, Edges, WW};
 use crate::transactions::history::{NONE, TxnHistory};
@@ -147,11 +147,11 @@ fn sequential(_: &RwRegister, history: &TxnHistory, accesses: &Accesses, pairs: 
     // The last access of each key by the process at hand.
     let mut last = vec![(NONE, NONE); history.keys.len()];
     for start in 0..history.txns.len() as u32 {
-        if !first[start as usize] || history.txns[start as usize].fate != Fate::Ok {
+        if !first[start as usize] || history.txns[start as usize].fate != OpStatus::Ok {
             continue;
         }
         let mut txn = start;
-        while txn != NONE && history.txns[txn as usize].fate == Fate::Ok {
+        while txn != NONE && history.txns[txn as usize].fate == OpStatus::Ok {
             for access in &accesses.all[begins[txn as usize] as usize..begins[txn as usize + 1] as usize] {
                 let (who, before) = std::mem::replace(&mut last[access.key as usize], (start, access.last()));
                 if who == start {
@@ -175,7 +175,7 @@ fn linearizable(_: &RwRegister, history: &TxnHistory, accesses: &Accesses, pairs
         completions.clear();
         completions.extend(rows.iter().filter_map(|row| {
             let txn = &history.txns[accesses.all[*row as usize].txn as usize];
-            (txn.fate == Fate::Ok).then_some((txn.ret, *row))
+            (txn.fate == OpStatus::Ok).then_some((txn.ret, *row))
         }));
         completions.sort_unstable();
         before.clear();

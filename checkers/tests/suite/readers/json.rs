@@ -4,7 +4,7 @@ use checkers::formats::Format;
 use checkers::{EventType, Process, Value};
 
 use super::{fraction, integer, number, one, over_the_window, read, text};
-use crate::promises::rounds;
+use crate::invariants::rounds;
 use crate::simulate::Random;
 
 /// What is to be spelt.

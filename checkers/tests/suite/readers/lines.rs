@@ -5,8 +5,8 @@ use checkers::formats::Format;
 use checkers::{EventType, History, Process, Value};
 
 use super::{one, read};
-use crate::promises::oracle::{fate, random as events_of};
-use crate::promises::rounds;
+use crate::invariants::oracle::{fate, random as events_of};
+use crate::invariants::rounds;
 use crate::simulate::Random;
 
 /// An event: process (nobody is the nemesis), type, function, value.

@@ -4,7 +4,7 @@ use checkers::formats::Format;
 use checkers::{EventType, Value};
 
 use super::{one, read};
-use crate::promises::rounds;
+use crate::invariants::rounds;
 use crate::simulate::Random;
 
 #[derive(Clone, Copy, Debug)]

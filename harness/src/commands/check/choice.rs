@@ -1,8 +1,8 @@
 //! From what a user names to the checkers that shall judge.
 
 use checkers::history::Operation;
+use checkers::invariants::{Bank, LongFork, PerKey};
 use checkers::model::DecodeError;
-use checkers::promises::{Bank, LongFork, PerKey};
 use checkers::registry::{self, CHECKERS, MODELS, OBJECT_CONSISTENCY};
 use checkers::sequential::Scope;
 use checkers::transactions::consistency::{Anomaly, Model};

@@ -8,7 +8,7 @@
 use checkers::initial::State;
 use checkers::model::DecodeError;
 use checkers::transactions::Isolation;
-use checkers::{Budget, Checker, History, Judgement, Verdict};
+use checkers::{Budget, CheckResult, Checker, History, Verdict};
 
 /// The largest history that is looked at twice, in operations.
 const SMALL: usize = 20_000;
@@ -39,7 +39,7 @@ impl Checker for Decided {
         self.inference.state()
     }
 
-    fn check(&self, history: &History, budget: &Budget<'_>) -> Judgement {
+    fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         let mut judgement = self.inference.check(history, budget);
         if judgement.verdict != Verdict::Valid || self.levels.is_empty() {
             return judgement;

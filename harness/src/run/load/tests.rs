@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use checkers::jsonl::{self, TornTail};
-use checkers::{Budget, Fate, History};
+use checkers::{Budget, History, OpStatus};
 use rand::SeedableRng;
 use tokio::task::LocalSet;
 use workloads::generator::per_second;
@@ -101,12 +101,12 @@ fn read(path: &Path) -> History {
 }
 
 /// Operations of the first client's thread: process, fate, error.
-fn of_the_first(history: &History) -> Vec<(u32, Fate, String)> {
+fn of_the_first(history: &History) -> Vec<(u32, OpStatus, String)> {
     let operations = history.operations().filter_map(|operation| {
         let number = operation.process().number()?;
         let error = operation.completion_event().and_then(|event| event.error());
         let error = error.map_or(String::new(), |error| error.as_str().unwrap_or_default().to_owned());
-        (number % CLIENTS == 0).then(|| (number, operation.fate(), error))
+        (number % CLIENTS == 0).then(|| (number, operation.status(), error))
     });
     operations.collect()
 }
@@ -119,7 +119,7 @@ fn a_client_that_never_answers_dies_of_each_call_and_holds_up_nobody() {
     for (nth, (process, fate, error)) in first.iter().enumerate() {
         // A dead process does not speak again: each call is another one's.
         assert_eq!(*process, nth as u32 * CLIENTS, "{first:?}");
-        assert_eq!((*fate, error.as_str()), (Fate::Info, "timeout"));
+        assert_eq!((*fate, error.as_str()), (OpStatus::Info, "timeout"));
     }
     let mut calls = BTreeMap::new();
     for event in history.operations() {
@@ -138,7 +138,7 @@ fn an_operation_without_a_connection_failed_for_certain() {
         let first = of_the_first(&history_with(kind, None));
         assert!(first.len() >= 2, "{first:?}");
         for (process, fate, error) in &first {
-            assert_eq!((*process, *fate, error.as_str()), (0, Fate::Fail, expected));
+            assert_eq!((*process, *fate, error.as_str()), (0, OpStatus::Fail, expected));
         }
     }
 }
@@ -150,7 +150,7 @@ fn an_interrupt_ends_the_load_once_the_calls_in_flight_have_ended() {
     let history = history_with(First::NoAnswer, Some(&interrupt));
     assert!(interrupt.is_raised());
     let first = of_the_first(&history);
-    assert_eq!(first, [(0, Fate::Info, "timeout".to_owned())], "no call after the interrupt");
+    assert_eq!(first, [(0, OpStatus::Info, "timeout".to_owned())], "no call after the interrupt");
     let last = history.events().last().expect("events").time;
     assert!(last < LOAD_NS, "the load went on for {last} ns");
 }

@@ -1,0 +1,1 @@
+//! Former names in the transaction, sequential and staleness checkers.

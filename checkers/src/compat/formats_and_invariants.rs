@@ -1,0 +1,1 @@
+//! Former names in the formats, invariants and registry.

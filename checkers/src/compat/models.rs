@@ -1,0 +1,1 @@
+//! Former names in the models, histories and the linearizability checker.

@@ -1,0 +1,149 @@
+//! A lock can be had again when its holder is gone.
+//!
+//! Whoever crashes releases nothing: the lease has to end by itself. A lock is dead if those who ask
+//! are told that somebody holds it, long after the lease of everybody who could was over, and nobody is
+//! given it any more. A system may let a lease go late, after an election for example, so what is
+//! refused within [`PATIENCE`] further leases proves nothing; nor does what was refused for another reason.
+//!
+//! | operation | value | answer |
+//! |---|---|---|
+//! | `acquire` | as for `lock-safety` | `ok`; `fail` with an error that begins with `held`: somebody has it |
+//! | `renew` | as for `lock-safety` | `ok` |
+//!
+//! | problem | meaning |
+//! |---|---|
+//! | `deadlock` | the lock was refused as held when nobody could hold it any more, and never given again |
+//!
+//! Without a lease a lock may be held for ever, and nothing is found.
+
+use super::findings::{Findings, valid_unless};
+use super::lock_safety::{FUNCTIONS, lease_ns, ms};
+use super::shape::{Pace, Undecided, field, judged, only, timed};
+use crate::answers::Mismatch;
+use crate::checker::{Budget, Checker};
+use crate::encoding::ValueRef;
+use crate::event::{EventRef, EventType, Process};
+use crate::history::History;
+use crate::model::DecodeError;
+use crate::verdict::CheckResult;
+
+const ALGORITHM: &str = "lock-progress";
+/// For how many leases beyond its own a hold may go on.
+const PATIENCE: u64 = 4;
+
+/// Judges whether a lock outlives its holders.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LockProgress {
+    /// The lease of acquires that name none, in milliseconds.
+    pub lease_ms: Option<u64>,
+}
+
+/// The last time that the lock was given to somebody.
+struct Grant {
+    process: Process,
+    call: usize,
+    answered: usize,
+    lease: u64,
+}
+
+impl Checker for LockProgress {
+    fn name(&self) -> &str {
+        "lock-progress"
+    }
+
+    fn understands(&self, history: &History) -> Result<(), DecodeError> {
+        only(self, history, "a lock", FUNCTIONS)
+    }
+
+    fn needs_the_end(&self) -> bool {
+        true
+    }
+
+    fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
+        super::answers::lock(f, request, answer)
+    }
+
+    fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
+        judged(ALGORITHM, self.judge(history, budget))
+    }
+}
+
+/// Whether an acquire failed because somebody has the lock.
+pub(super) fn is_held(event: &EventRef<'_>) -> bool {
+    let error = event.error().and_then(|error| error.as_str());
+    event.event_type == EventType::Fail
+        && error.is_some_and(|error| error.trim_start_matches(':').starts_with("held"))
+}
+
+impl LockProgress {
+    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+        self.understands(history)?;
+        timed(history)?;
+        let mut pace = Pace::new(budget);
+        let [acquire, renew] = ["acquire", "renew"].map(|f| history.f_number(f));
+        let mut grants = 0_usize;
+        let mut last: Option<Grant> = None;
+        // When the last lease that may be running is over.
+        let mut free_at = 0;
+        let mut longest = 0;
+        let mut refused: Option<(usize, usize)> = None;
+        for (position, event) in history.events().enumerate() {
+            pace.did(1)?;
+            let f = Some(event.f_number);
+            // A lock that renews itself does so until its holder is killed.
+            if event.event_type == EventType::Info
+                && let Some(grant) = last.as_ref().filter(|grant| grant.process == event.process)
+            {
+                free_at = event.time.saturating_add(grant.lease).max(free_at);
+            }
+            if event.process.is_nemesis() || event.is_invoke() || f != acquire && f != renew {
+                continue;
+            }
+            let Some(call) = history.partner(position) else { continue };
+            let invocation = history.event(call);
+            if f == acquire && event.event_type == EventType::Ok {
+                grants += 1;
+                // Some libraries report what is left of a lease, which may be nothing. The longest one so
+                // far is the best estimate of how long the system keeps the lock.
+                let stated = lease_ns(event.value, invocation.value, self.lease_ms);
+                longest = longest.max(stated.max(ms(field(event.value, "kept_ms"))).unwrap_or(0));
+                let lease = if stated.is_some() && longest > 0 { longest } else { u64::MAX };
+                last = Some(Grant { process: event.process, call, answered: position, lease });
+                // An earlier grant without a known end is over now.
+                if free_at == u64::MAX {
+                    free_at = 0;
+                }
+                refused = None;
+            }
+            let Some(Grant { lease, .. }) = last else { continue };
+            if f == renew && event.event_type == EventType::Fail {
+                continue;
+            }
+            if !is_held(&event) {
+                // It was given, or may have been; a renewal may have been for longer.
+                let renewed = if f == renew { lease_ns(event.value, invocation.value, None) } else { None };
+                free_at = free_at.max(event.time.saturating_add(renewed.unwrap_or(lease)));
+            } else if invocation.time > free_at.saturating_add(lease.saturating_mul(PATIENCE)) {
+                refused.get_or_insert((call, position));
+            }
+        }
+        let mut findings = Findings::new(history);
+        if let (Some(grant), Some((call, answered))) = (last, refused) {
+            let [given, shown] = [grant.answered, answered].map(|at| history.origin(at));
+            findings.add("deadlock", &[grant.call, call], || {
+                format!(
+                    "the lock was refused at event {shown} because somebody holds it, though every lease was long over, the last one given at event {given}; nobody had the lock after that"
+                )
+            });
+        }
+        let judgement = findings.conclude(ALGORITHM, || {
+            let reason = match grants {
+                0 => Some("nobody was given the lock"),
+                1 => Some("the lock was given once only, so nobody had it after somebody else"),
+                _ => None,
+            };
+            valid_unless(ALGORITHM, reason.map(str::to_owned))
+        });
+        Ok(judgement.with("acquired_count", grants))
+    }
+}

@@ -1,0 +1,1 @@
+//! Former names in the agent, sandbox, network, disk and clock modules.

@@ -1,0 +1,1 @@
+//! Former names in the commands, plans, runs and suites.

@@ -1,0 +1,1 @@
+//! Former names in the nemesis, nodes and backends.
