@@ -57,10 +57,10 @@ fn row(bench: &Bench, name: &str, format: Format, make: impl FnOnce() -> Vec<u8>
 }
 
 /// What a row is made of.
-type Made = (&'static str, Format, fn() -> Vec<u8>);
+type Input = (&'static str, Format, fn() -> Vec<u8>);
 
-const HISTORIES: &[Made] = &[
-    ("jsonl, 1M operations on 1,000 keys", Format::Jsonl, || registers(Layout::Ours)),
+const HISTORIES: &[Input] = &[
+    ("jsonl, 1M operations on 1,000 keys", Format::Jsonl, || registers(Layout::Jsonl)),
     ("edn, 1M transactions, list-append", Format::Edn, transactions),
     ("edn, 1M operations on 1,000 keys", Format::Edn, || registers(Layout::Edn)),
     ("json, 1M operations on 1,000 keys", Format::Json, || registers(Layout::Json)),
@@ -75,7 +75,7 @@ const HISTORIES: &[Made] = &[
 
 #[derive(Clone, Copy)]
 enum Layout {
-    Ours,
+    Jsonl,
     Edn,
     Json,
     Kv,
@@ -87,9 +87,9 @@ enum Layout {
 }
 
 /// Numbers that look random and are the same every time: SplitMix64.
-struct Numbers(u64);
+struct Random(u64);
 
-impl Numbers {
+impl Random {
     fn below(&mut self, limit: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -100,28 +100,28 @@ impl Numbers {
 
 /// 50 clients, half of whose operations are reads.
 fn registers(layout: Layout) -> Vec<u8> {
-    let mut numbers = Numbers(1);
+    let mut random = Random(1);
     let mut out = match layout {
         Layout::Csv => "process,type,f,key,value,time\n".to_owned(),
         _ => String::new(),
     };
-    let mut doing: Vec<Option<(bool, u64, u64)>> = vec![None; 50];
+    let mut pending: Vec<Option<(bool, u64, u64)>> = vec![None; 50];
     for index in 0..EVENTS {
-        let process = numbers.below(50);
-        let slot = &mut doing[process as usize];
+        let process = random.below(50);
+        let slot = &mut pending[process as usize];
         let (kind, (write, key, value)) = match slot.take() {
             Some(operation) => ("ok", operation),
-            None => ("invoke", *slot.insert((numbers.below(2) == 0, numbers.below(1_000), index as u64))),
+            None => ("invoke", *slot.insert((random.below(2) == 0, random.below(1_000), index as u64))),
         };
         let f = if write { "write" } else { "read" };
         let time = index as u64 * 1_543;
-        let told = write || kind == "ok";
-        let (json, edn) = match told {
+        let has_value = write || kind == "ok";
+        let (json, edn) = match has_value {
             true => (value.to_string(), value.to_string()),
             false => ("null".to_owned(), "nil".to_owned()),
         };
         let done = match layout {
-            Layout::Ours => writeln!(
+            Layout::Jsonl => writeln!(
                 out,
                 r#"{{"index":{index},"time":{time},"process":{process},"type":"{kind}","f":"{f}","value":["k{key}",{json}]}}"#
             ),
@@ -154,15 +154,15 @@ fn registers(layout: Layout) -> Vec<u8> {
 
 /// Transactions of up to four micro-operations at 20 clients; reads see the last elements of a list.
 fn transactions() -> Vec<u8> {
-    let mut numbers = Numbers(2);
+    let mut random = Random(2);
     let mut out = String::new();
-    let mut doing: Vec<Option<Vec<(bool, u64)>>> = vec![None; 20];
+    let mut pending: Vec<Option<Vec<(bool, u64)>>> = vec![None; 20];
     let mut lists = [(0_u64, 0_u64); 10];
     for index in 0..EVENTS {
-        let process = numbers.below(20) as usize;
-        let completes = doing[process].is_some();
-        let operations = doing[process].take().unwrap_or_else(|| {
-            (0..1 + numbers.below(4)).map(|_| (numbers.below(2) == 0, numbers.below(10))).collect()
+        let process = random.below(20) as usize;
+        let completes = pending[process].is_some();
+        let operations = pending[process].take().unwrap_or_else(|| {
+            (0..1 + random.below(4)).map(|_| (random.below(2) == 0, random.below(10))).collect()
         });
         let kind = if completes { "ok" } else { "invoke" };
         write!(out, "{{:index {index}, :type :{kind}, :process {process}, :f :txn, :value [")
@@ -190,7 +190,7 @@ fn transactions() -> Vec<u8> {
         }
         writeln!(out, "], :time {}}}", index * 1_000_000).expect("a string");
         if !completes {
-            doing[process] = Some(operations);
+            pending[process] = Some(operations);
         }
     }
     out.into_bytes()
@@ -198,7 +198,7 @@ fn transactions() -> Vec<u8> {
 
 /// 50 sessions of transactions of four accesses.
 fn sessions(layout: Layout) -> Vec<u8> {
-    let mut numbers = Numbers(3);
+    let mut random = Random(3);
     let mut out = String::new();
     let transactions = EVENTS as u64 / 4;
     if matches!(layout, Layout::Json) {
@@ -209,7 +209,7 @@ fn sessions(layout: Layout) -> Vec<u8> {
         let next = (transaction + 1) * 50 / transactions != session;
         let accesses: Vec<(char, u64, u64)> = (0..4)
             .map(|at| {
-                (if numbers.below(2) == 0 { 'r' } else { 'w' }, numbers.below(1_000), transaction * 4 + at)
+                (if random.below(2) == 0 { 'r' } else { 'w' }, random.below(1_000), transaction * 4 + at)
             })
             .collect();
         match layout {
@@ -246,13 +246,13 @@ fn hostile() -> Vec<(&'static str, Format, Vec<u8>)> {
     let many = |text: &str| text.repeat(HOSTILE_BYTES / text.len());
     let edn = |value: &str| format!("{{:type :invoke :process 0 :f :w :value {value}}}");
     let json = |value: &str| format!("{{\"type\":\"invoke\",\"process\":0,\"f\":\"w\",\"value\":{value}}}");
-    let ours = |value: &str| {
+    let jsonl = |value: &str| {
         format!(
             "{{\"index\":0,\"time\":1,\"process\":0,\"type\":\"invoke\",\"f\":\"w\",\"value\":{value}}}\n"
         )
     };
-    let mut numbers = Numbers(4);
-    let shuffled: Vec<u64> = (0..900_000).map(|_| numbers.below(u64::MAX >> 1)).collect();
+    let mut random = Random(4);
+    let shuffled: Vec<u64> = (0..900_000).map(|_| random.below(u64::MAX >> 1)).collect();
     let joined =
         |each: fn(&u64) -> String, between: &str| shuffled.iter().map(each).collect::<Vec<_>>().join(between);
     let integers = joined(|n| (n >> 24).to_string(), " ");
@@ -286,8 +286,8 @@ fn hostile() -> Vec<(&'static str, Format, Vec<u8>)> {
         ),
         ("json: a map of 900,000 keys, not sorted", Format::Json, json(&format!("{{{json_keys}}}"))),
         ("json: only escapes", Format::Json, json(&format!("\"{}\"", many("\\u00e4")))),
-        ("jsonl: a map of 900,000 keys, not sorted", Format::Jsonl, ours(&format!("{{{json_keys}}}"))),
-        ("jsonl: a string without an end", Format::Jsonl, ours(&many("\"a"))),
+        ("jsonl: a map of 900,000 keys, not sorted", Format::Jsonl, jsonl(&format!("{{{json_keys}}}"))),
+        ("jsonl: a string without an end", Format::Jsonl, jsonl(&many("\"a"))),
         ("jepsen-log: chatter", Format::JepsenLog, many("a b c\n")),
         ("jepsen-log: one line", Format::JepsenLog, many("1 :invoke ")),
         ("plume: every access aborted", Format::Plume, many("w(1,2,3,-1)\n")),

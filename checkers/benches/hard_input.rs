@@ -63,8 +63,8 @@ fn verdict(bench: &Bench, name: &str, model: &str, operations: usize, history: i
     bench.row(name, operations, || {
         let (history, checker) = (history(), linearizable_by_name(model).expect("a model"));
         move || {
-            let judgement = checker.check(&history, &Budget { max_steps: 20_000_000, ..Budget::default() });
-            format!("{} ({})", judgement.verdict, judgement.algorithm)
+            let result = checker.check(&history, &Budget { max_steps: 20_000_000, ..Budget::default() });
+            format!("{} ({})", result.verdict, result.algorithm)
         }
     });
 }

@@ -20,7 +20,7 @@ use measure::Bench;
 
 fn main() {
     let bench = Bench::from_args();
-    crowds(&bench);
+    many_sessions(&bench);
     for txns in [10_000, 100_000, 1_000_000, 10_000_000] {
         let plain = run(Load::registers(txns));
         for level in [Level::ReadCommitted, Level::ReadAtomic, Level::Causal] {
@@ -58,7 +58,7 @@ fn main() {
 }
 
 /// Many sessions of a few transactions each.
-fn crowds(bench: &Bench) {
+fn many_sessions(bench: &Bench) {
     let base = Load::registers(200_000);
     for (what, holds, load) in [
         ("20k lists, each append a session", Holds::Lists, Load { txns: 20_000, clients: 20_000, ..base }),
@@ -128,8 +128,8 @@ fn row(bench: &Bench, what: &str, history: &History, holds: Holds, level: Level)
     let budget = Budget::default();
     bench.row(&name, count, || {
         || {
-            let judgement = Isolation::new(level, holds).check(history, &budget);
-            judgement.verdict.as_str().to_owned()
+            let result = Isolation::new(level, holds).check(history, &budget);
+            result.verdict.as_str().to_owned()
         }
     });
     if matches!(level, Level::ReadCommitted | Level::ReadAtomic | Level::Causal) {

@@ -20,7 +20,7 @@ mod simulate;
 #[allow(dead_code, reason = "the tests use more of it")]
 mod text;
 
-use measure::{Bench, Clock};
+use measure::{Bench, BenchClock};
 use simulate::{Plan, Random, make_stale, simulate};
 
 fn main() {
@@ -41,7 +41,7 @@ fn zones_one_key(bench: &Bench) {
                 let name =
                     format!("zones, 1M operations, 1 key, {what}, {clients} clients, {info} % unanswered");
                 let plan = Plan { clients, info, cas, ..Plan::register(1_000_000) };
-                both(bench, Clock::Cpu, &name, plan, |history| {
+                both(bench, BenchClock::Cpu, &name, plan, |history| {
                     check(&Linearizability::new(CasRegister::default()), history, 1)
                 });
             }
@@ -50,12 +50,14 @@ fn zones_one_key(bench: &Bench) {
     for operations in [1_000, 10_000, 100_000] {
         let name = format!("zones, {operations} operations, 1 key, rw, 10 clients");
         let plan = Plan { clients: 10, ..Plan::register(operations) };
-        both(bench, Clock::Cpu, &name, plan, |history| check(&Linearizability::new(Register), history, 1));
+        both(bench, BenchClock::Cpu, &name, plan, |history| {
+            check(&Linearizability::new(Register), history, 1)
+        });
     }
 }
 
 fn zones_many_keys(bench: &Bench) {
-    for (threads, clock) in [(1, Clock::Cpu), (1, Clock::Wall), (2, Clock::Wall)] {
+    for (threads, clock) in [(1, BenchClock::Cpu), (1, BenchClock::Wall), (2, BenchClock::Wall)] {
         let name = format!("zones, 1M operations, 1000 keys, 25 clients, {threads} threads");
         let plan = Plan { keys: 1000, clients: 25, ..Plan::register(1_000_000) };
         both(bench, clock, &name, plan, move |history| {
@@ -66,13 +68,13 @@ fn zones_many_keys(bench: &Bench) {
 
 fn queues(bench: &Bench) {
     for operations in [1_000, 10_000, 100_000, 1_000_000] {
-        for spoiled in [false, true] {
-            let verdict = if spoiled { "invalid" } else { "valid" };
+        for mutated in [false, true] {
+            let verdict = if mutated { "invalid" } else { "valid" };
             bench.row(
                 &format!("FIFO queue, {operations} operations, 10 clients, {verdict}"),
                 operations,
                 || {
-                    let ops = queue(operations, spoiled);
+                    let ops = queue(operations, mutated);
                     move || match fifo_queue::check(&ops) {
                         Special::Valid => "valid".to_owned(),
                         Special::Invalid(found) => {
@@ -87,7 +89,7 @@ fn queues(bench: &Bench) {
 }
 
 /// A queue used by ten clients; its elements pass through in order. Spoiled: two of them do not.
-fn queue(operations: usize, spoiled: bool) -> Vec<QueueOp> {
+fn queue(operations: usize, mutated: bool) -> Vec<QueueOp> {
     let mut random = Random(7);
     let mut ops = Vec::with_capacity(operations);
     let mut holds = std::collections::VecDeque::new();
@@ -117,7 +119,7 @@ fn queue(operations: usize, spoiled: bool) -> Vec<QueueOp> {
             }
         }
     }
-    if spoiled {
+    if mutated {
         let got: Vec<usize> =
             (operations * 9 / 10..operations).filter(|&at| ops[at].act == QueueAct::Dequeue).collect();
         if let [first, .., last] = got[..] {
@@ -149,7 +151,13 @@ fn general(bench: &Bench) {
             let name = format!(
                 "search, {operations} operations, 1 key, {what}, {clients} clients, {info} % unanswered"
             );
-            both(bench, Clock::Cpu, &name, Plan { clients, info, cas, ..Plan::register(operations) }, search);
+            both(
+                bench,
+                BenchClock::Cpu,
+                &name,
+                Plan { clients, info, cas, ..Plan::register(operations) },
+                search,
+            );
         }
     }
     // Where the search itself is what takes time, two threads share it.
@@ -161,7 +169,7 @@ fn general(bench: &Bench) {
                 "search in parts, 400000 operations, 1 key, {different}, {clients} clients, {threads} threads"
             );
             let plan = Plan { clients, values, ..Plan::register(400_000) };
-            both(bench, Clock::Wall, &name, plan, move |history| {
+            both(bench, BenchClock::Wall, &name, plan, move |history| {
                 check(&Linearizability::new(CasRegister::default()).general_only(), history, threads)
             });
         }
@@ -192,9 +200,13 @@ fn general(bench: &Bench) {
         });
     }
     let name = "search, 100000 operations, 10 keys, 10 clients";
-    both(bench, Clock::Cpu, name, Plan { keys: 10, clients: 10, ..Plan::register(100_000) }, |history| {
-        check(&Linearizability::new(PerKey::new(Register)).general_only(), history, 1)
-    });
+    both(
+        bench,
+        BenchClock::Cpu,
+        name,
+        Plan { keys: 10, clients: 10, ..Plan::register(100_000) },
+        |history| check(&Linearizability::new(PerKey::new(Register)).general_only(), history, 1),
+    );
 }
 
 /// A stack whose elements nobody can tell apart, so that the search is what decides.
@@ -268,21 +280,21 @@ fn etcd(bench: &Bench) {
 
 fn check<M: Model>(checker: &Linearizability<M>, history: &History, threads: usize) -> String {
     let budget = Budget { max_steps: 20_000_000, threads, ..Budget::default() };
-    let judgement = checker.check(history, &budget);
+    let result = checker.check(history, &budget);
     let size =
-        judgement.evidence.first().map(|e| format!(", {} quoted", e.positions().len())).unwrap_or_default();
+        result.evidence.first().map(|e| format!(", {} quoted", e.positions().len())).unwrap_or_default();
     if std::env::var_os("SENTENCES").is_some() {
-        judgement.evidence.iter().for_each(|evidence| println!("{}", evidence.sentence()));
+        result.evidence.iter().for_each(|evidence| println!("{}", evidence.sentence()));
     }
-    format!("{} by {}, {} steps{size}", judgement.verdict, judgement.algorithm, judgement.details["steps"])
+    format!("{} by {}, {} steps{size}", result.verdict, result.algorithm, result.details["steps"])
 }
 
 /// A valid history, and the same with one stale read.
-fn both(bench: &Bench, clock: Clock, name: &str, plan: Plan, check: impl Fn(&History) -> String + Copy) {
-    for (verdict, spoiled) in [("valid", false), ("invalid", true)] {
+fn both(bench: &Bench, clock: BenchClock, name: &str, plan: Plan, check: impl Fn(&History) -> String + Copy) {
+    for (verdict, mutated) in [("valid", false), ("invalid", true)] {
         bench.row_by(clock, &format!("{name}, {verdict}"), plan.operations, || {
             let history = simulate(plan);
-            let history = if spoiled { make_stale(&history, 90).0 } else { history };
+            let history = if mutated { make_stale(&history, 90).0 } else { history };
             move || check(&history)
         });
     }

@@ -18,9 +18,9 @@ use measure::Bench;
 fn main() {
     let bench = Bench::from_args();
     for (operations, clients) in [(337, 10), (1_712, 50), (100_000, 50)] {
-        for spoiled in [false, true] {
-            let history = simulate_kv(operations, clients, 10, spoiled);
-            let what = if spoiled { "invalid" } else { "valid" };
+        for mutated in [false, true] {
+            let history = simulate_kv(operations, clients, 10, mutated);
+            let what = if mutated { "invalid" } else { "valid" };
             let name = format!("kv, {operations} operations, {clients} clients, 10 keys, {what}");
             row(&bench, &name, &Linearizability::new(Kv::kv()), &history);
             row(
@@ -37,9 +37,9 @@ fn row(bench: &Bench, name: &str, checker: &dyn Checker, history: &History) {
     let budget = Budget { max_steps: 20_000_000, ..Budget::default() };
     bench.row(name, history.operations().count(), || {
         || {
-            let judgement = checker.check(history, &budget);
-            let steps = judgement.details.get("steps").map(|steps| format!(", {steps} steps"));
-            format!("{}{} ({})", judgement.verdict, steps.unwrap_or_default(), judgement.algorithm)
+            let result = checker.check(history, &budget);
+            let steps = result.details.get("steps").map(|steps| format!(", {steps} steps"));
+            format!("{}{} ({})", result.verdict, steps.unwrap_or_default(), result.algorithm)
         }
     });
 }

@@ -18,7 +18,7 @@ mod skew;
 
 use measure::Bench;
 use simulate::{Plan, make_stale, simulate};
-use skew::{go_back, skewed};
+use skew::{reverse_reads, skewed};
 
 const SIZES: [usize; 4] = [1_000, 10_000, 100_000, 1_000_000];
 
@@ -52,7 +52,7 @@ fn sequential(bench: &Bench, plan: Plan) {
     });
     row(bench, &format!("sequential, {what}, invalid"), plan, Scope::Whole, |history| {
         // Of few operations on many keys no two reads may suit.
-        go_back(&history, 40).map_or(history.clone(), |(back, _)| skewed(&back, 100_000, 3))
+        reverse_reads(&history, 40).map_or(history.clone(), |(back, _)| skewed(&back, 100_000, 3))
     });
     // Whatever is written is one of five values, so that only the search can know.
     if operations <= 10_000 {
@@ -70,9 +70,9 @@ fn row(bench: &Bench, name: &str, plan: Plan, scope: Scope, change: impl FnOnce(
     bench.row(name, plan.operations, || {
         let history = change(simulate(plan));
         move || {
-            let judgement = checker.check(&history, &budget);
-            let steps = &judgement.details["steps"];
-            format!("{} by {}, {steps} steps", judgement.verdict, judgement.algorithm)
+            let result = checker.check(&history, &budget);
+            let steps = &result.details["steps"];
+            format!("{} by {}, {steps} steps", result.verdict, result.algorithm)
         }
     });
 }
@@ -80,24 +80,24 @@ fn row(bench: &Bench, name: &str, plan: Plan, scope: Scope, change: impl FnOnce(
 fn staleness(bench: &Bench, plan: Plan) {
     let Plan { operations, clients, keys, .. } = plan;
     let what = format!("{operations} operations, {} keys, {clients} clients, 1 % unanswered", keys.max(1));
-    for (which, spoiled, skew) in
+    for (which, mutated, skew) in
         [("fresh", false, 0), ("one stale read", true, 0), ("clocks differ", false, 40_000)]
     {
         bench.row(&format!("staleness, {what}, {which}"), operations, || {
             let mut history = simulate(plan);
-            if spoiled {
+            if mutated {
                 history = make_stale(&history, 90).0;
             }
             if skew > 0 {
                 history = skewed(&history, skew, 3);
             }
             move || {
-                let judgement = Staleness::default().check(&history, &Budget::default());
+                let result = Staleness::default().check(&history, &Budget::default());
                 let detail =
-                    |name: &str| judgement.details.get(name).map(ToString::to_string).unwrap_or_default();
+                    |name: &str| result.details.get(name).map(ToString::to_string).unwrap_or_default();
                 format!(
                     "{}, k {} to {}, {} ms",
-                    judgement.verdict,
+                    result.verdict,
                     detail("k_at_least"),
                     detail("k_at_most"),
                     detail("stale_ms_max")

@@ -9,7 +9,7 @@
 use std::collections::HashMap;
 
 use checkers::history::{EventHead, HistoryBuilder, Rules};
-use checkers::transactions::{ListAppend, Promise, RwRegister};
+use checkers::transactions::{Guarantee, ListAppend, RwRegister};
 use checkers::{Budget, Checker, EventType, History, Process, Verdict};
 
 mod measure;
@@ -41,11 +41,11 @@ struct Shape {
     processes: usize,
     lists: bool,
     /// Reads are made at one instant and writes at a later one: lost updates, and much else.
-    torn: bool,
+    non_atomic: bool,
 }
 
 /// A transaction between call and answer.
-struct Doing {
+struct Pending {
     mops: Vec<Mop>,
     /// What each micro-operation left its key at, once that is known.
     results: Option<Vec<Vec<u32>>>,
@@ -64,9 +64,9 @@ fn apply(mops: &[Mop], lists: bool, contents: &mut HashMap<u32, Vec<u32>>) {
     }
 }
 
-/// A history of a database that executes each transaction at one instant, or, if `torn`, at two.
+/// A history of a database that executes each transaction at one instant, or, if `non_atomic`, at two.
 fn simulate(shape: &Shape) -> History {
-    let Shape { txns, processes, lists, torn } = *shape;
+    let Shape { txns, processes, lists, non_atomic } = *shape;
     let mut random = Random(0x9e37_79b9_7f4a_7c15);
     let mut builder = HistoryBuilder::new(Rules::STRICT);
     let f = builder.name("txn").unwrap();
@@ -74,12 +74,12 @@ fn simulate(shape: &Shape) -> History {
     let mut next_key = 10;
     let mut writes: HashMap<u32, u32> = HashMap::new();
     let mut contents: HashMap<u32, Vec<u32>> = HashMap::new();
-    let mut doing: Vec<Option<Doing>> = (0..processes).map(|_| None).collect();
+    let mut pending: Vec<Option<Pending>> = (0..processes).map(|_| None).collect();
     let (mut started, mut done, mut time) = (0, 0, 0u64);
     let w = if lists { "append" } else { "w" };
     while done < txns {
         let process = random.below(processes as u64) as usize;
-        let (event_type, mops, results) = match doing[process].take() {
+        let (event_type, mops, results) = match pending[process].take() {
             None if started >= txns => continue,
             None => {
                 started += 1;
@@ -101,10 +101,10 @@ fn simulate(shape: &Shape) -> History {
                         }
                     }
                 }
-                doing[process] = Some(Doing { mops: mops.clone(), results: None, applied: false });
+                pending[process] = Some(Pending { mops: mops.clone(), results: None, applied: false });
                 (EventType::Invoke, mops, None)
             }
-            Some(Doing { mops, results: None, .. }) => {
+            Some(Pending { mops, results: None, .. }) => {
                 let mut own: HashMap<u32, Vec<u32>> = HashMap::new();
                 let mut results = Vec::new();
                 for mop in &mops {
@@ -119,18 +119,18 @@ fn simulate(shape: &Shape) -> History {
                     }
                     results.push(view.clone());
                 }
-                if !torn {
+                if !non_atomic {
                     apply(&mops, lists, &mut contents);
                 }
-                doing[process] = Some(Doing { mops, results: Some(results), applied: !torn });
+                pending[process] = Some(Pending { mops, results: Some(results), applied: !non_atomic });
                 continue;
             }
-            Some(Doing { mops, results, applied: false }) => {
+            Some(Pending { mops, results, applied: false }) => {
                 apply(&mops, lists, &mut contents);
-                doing[process] = Some(Doing { mops, results, applied: true });
+                pending[process] = Some(Pending { mops, results, applied: true });
                 continue;
             }
-            Some(Doing { mops, results, .. }) => {
+            Some(Pending { mops, results, .. }) => {
                 done += 1;
                 (EventType::Ok, mops, results)
             }
@@ -179,29 +179,29 @@ fn row(bench: &Bench, name: &str, shape: &Shape, checker: &dyn Checker) {
     bench.row(&name, shape.txns, || {
         let history = simulate(shape);
         move || {
-            let judged = checker.check(&history, &Budget::default());
-            assert_eq!(judged.verdict == Verdict::Valid, !shape.torn, "{}", judged.reason);
-            let types = judged.details.get("anomaly-types").filter(|_| shape.torn);
-            format!("{} {}", judged.verdict, types.map(ToString::to_string).unwrap_or_default())
+            let result = checker.check(&history, &Budget::default());
+            assert_eq!(result.verdict == Verdict::Valid, !shape.non_atomic, "{}", result.reason);
+            let types = result.details.get("anomaly-types").filter(|_| shape.non_atomic);
+            format!("{} {}", result.verdict, types.map(ToString::to_string).unwrap_or_default())
         }
     });
 }
 
 fn main() {
     let bench = Bench::from_args();
-    let serializable = || Promise::models(&["serializable"]).expect("a model");
+    let serializable = || Guarantee::models(&["serializable"]).expect("a model");
     for txns in [10_000, 100_000, 1_000_000, 10_000_000] {
-        let lists = Shape { txns, processes: 20, lists: true, torn: false };
-        let registers = Shape { txns, processes: 20, lists: false, torn: false };
-        let crowd = Shape { txns, processes: 1000, lists: true, torn: false };
-        let torn = Shape { txns, processes: 20, lists: true, torn: true };
+        let lists = Shape { txns, processes: 20, lists: true, non_atomic: false };
+        let registers = Shape { txns, processes: 20, lists: false, non_atomic: false };
+        let many_processes = Shape { txns, processes: 1000, lists: true, non_atomic: false };
+        let non_atomic = Shape { txns, processes: 20, lists: true, non_atomic: true };
         let keys = RwRegister { wfr_keys: true, linearizable_keys: true, ..RwRegister::default() };
         row(&bench, "list-append, strict serializable", &lists, &ListAppend::default());
         row(&bench, "rw-register, linearizable keys", &registers, &keys);
         if txns <= 1_000_000 {
-            row(&bench, "list-append, reads and writes apart", &torn, &ListAppend::default());
+            row(&bench, "list-append, reads and writes apart", &non_atomic, &ListAppend::default());
             row(&bench, "list-append, serializable", &lists, &ListAppend { promise: serializable() });
-            row(&bench, "list-append, 1000 processes", &crowd, &ListAppend::default());
+            row(&bench, "list-append, 1000 processes", &many_processes, &ListAppend::default());
             row(&bench, "rw-register, no options", &registers, &RwRegister::default());
         }
     }

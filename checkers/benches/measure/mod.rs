@@ -11,17 +11,17 @@ use std::time::{Duration, Instant};
 use nix::time::{ClockId, clock_gettime};
 
 /// No row is repeated more often.
-const MOST_RUNS: usize = 25;
+const MAX_RUNS: usize = 25;
 /// A row is repeated until it took so long, but at least three times…
-const ENOUGH: Duration = Duration::from_secs(1);
+const MIN_TOTAL: Duration = Duration::from_secs(1);
 /// …unless one time takes so long.
-const LONG: Duration = Duration::from_secs(5);
+const MAX_TOTAL: Duration = Duration::from_secs(5);
 /// What is shorter is done so often that it takes as long.
-const SHORT: Duration = Duration::from_millis(5);
+const MIN_SAMPLE: Duration = Duration::from_millis(5);
 
 /// Which clock a row is read from.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Clock {
+pub enum BenchClock {
     /// CPU time of all threads.
     Cpu,
     /// Time on the wall: what several threads are for.
@@ -51,13 +51,13 @@ impl Bench {
     ///
     /// `count` operations are done each time; `work` says what came of it.
     pub fn row<W: FnMut() -> String>(&self, name: &str, count: usize, prepare: impl FnOnce() -> W) {
-        self.row_by(Clock::Cpu, name, count, prepare);
+        self.row_by(BenchClock::Cpu, name, count, prepare);
     }
 
     /// The same by either clock.
     pub fn row_by<W: FnMut() -> String>(
         &self,
-        clock: Clock,
+        clock: BenchClock,
         name: &str,
         count: usize,
         prepare: impl FnOnce() -> W,
@@ -74,20 +74,20 @@ impl Bench {
         loop {
             let before = now(clock);
             let mut done = 0;
-            while done == 0 || now(clock) - before < SHORT {
+            while done == 0 || now(clock) - before < MIN_SAMPLE {
                 result = work();
                 done += 1;
             }
             times.push((now(clock) - before) / done);
             let passed = begin.elapsed();
-            let enough = times.len() >= 3 && passed >= ENOUGH || times.len() >= MOST_RUNS;
-            if enough || passed >= LONG {
+            let enough = times.len() >= 3 && passed >= MIN_TOTAL || times.len() >= MAX_RUNS;
+            if enough || passed >= MAX_TOTAL {
                 break;
             }
         }
         times.sort_unstable();
         let median = times[times.len() / 2].as_secs_f64() * 1e3;
-        let name = if clock == Clock::Wall { format!("{name} (wall time)") } else { name.to_owned() };
+        let name = if clock == BenchClock::Wall { format!("{name} (wall time)") } else { name.to_owned() };
         println!(
             "{median:>11.3} {:>9.0} {:>9.1} {:>9.1}  {name:<66} {result}",
             count as f64 / median.max(1e-6),
@@ -97,10 +97,10 @@ impl Bench {
     }
 }
 
-fn now(clock: Clock) -> Duration {
+fn now(clock: BenchClock) -> Duration {
     let id = match clock {
-        Clock::Cpu => ClockId::CLOCK_PROCESS_CPUTIME_ID,
-        Clock::Wall => ClockId::CLOCK_MONOTONIC,
+        BenchClock::Cpu => ClockId::CLOCK_PROCESS_CPUTIME_ID,
+        BenchClock::Wall => ClockId::CLOCK_MONOTONIC,
     };
     clock_gettime(id).map(Duration::from).expect("a clock that every Linux has")
 }
@@ -131,16 +131,16 @@ unsafe impl GlobalAlloc for Counting {
         // SAFETY: the caller's promise.
         unsafe { System.alloc_zeroed(layout) }
     }
-    unsafe fn dealloc(&self, place: *mut u8, layout: Layout) {
+    unsafe fn dealloc(&self, ptr: *mut u8, layout: Layout) {
         LIVE.fetch_sub(layout.size(), Ordering::Relaxed);
         // SAFETY: the caller's promise.
-        unsafe { System.dealloc(place, layout) }
+        unsafe { System.dealloc(ptr, layout) }
     }
-    unsafe fn realloc(&self, place: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+    unsafe fn realloc(&self, ptr: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         Counting::grew(size);
         LIVE.fetch_sub(layout.size(), Ordering::Relaxed);
         // SAFETY: the caller's promise.
-        unsafe { System.realloc(place, layout, size) }
+        unsafe { System.realloc(ptr, layout, size) }
     }
 }
 

@@ -32,14 +32,14 @@ use simulate::{Plan, make_stale, simulate};
 fn main() {
     let words: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with("--bench")).collect();
     match &words[..] {
-        [mode, what, file] if mode == "judge" => judge(what, Path::new(file)),
+        [mode, what, file] if mode == "check" => check(what, Path::new(file)),
         [mode, command @ ..] if mode == "measure" => measure(command),
         _ => rows(&words),
     }
 }
 
 /// The child that is us.
-fn judge(what: &str, file: &Path) {
+fn check(what: &str, file: &Path) {
     let text = std::fs::File::open(file).expect("the file that the bench wrote");
     let text = std::io::BufReader::with_capacity(1 << 16, text);
     let (format, checker): (Format, Box<dyn Checker>) = match Level::by_name(what) {
@@ -55,34 +55,39 @@ fn measure(command: &[String]) {
     let output = Command::new(&command[0]).args(&command[1..]).output().expect("a program that can be run");
     let used = getrusage(UsageWho::RUSAGE_CHILDREN).expect("every Linux counts");
     let cpu = used.user_time().num_microseconds() + used.system_time().num_microseconds();
-    let said = String::from_utf8_lossy(&output.stdout);
-    let says = |words: [&str; 3]| said.lines().any(|line| words.contains(&line.trim()));
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let printed = |words: [&str; 3]| stdout.lines().any(|line| words.contains(&line.trim()));
     let verdict = match output.status.code() {
         Some(124) => "too long",
-        Some(_) if says(["valid", "Ok", "Consistent."]) => "valid",
-        Some(_) if says(["invalid", "Illegal", "Inconsistent."]) => "invalid",
+        Some(_) if printed(["valid", "Ok", "Consistent."]) => "valid",
+        Some(_) if printed(["invalid", "Illegal", "Inconsistent."]) => "invalid",
         _ => "no answer",
     };
     println!("{cpu} {} {verdict}", used.max_rss());
 }
 
 /// What a child used.
-struct Used {
+struct Usage {
     millis: f64,
     megabytes: f64,
     verdict: String,
 }
 
-fn run(seconds: u32, program: &Path, arguments: &[&str]) -> Used {
-    let own = std::env::current_exe().expect("this program");
-    let mut command = Command::new(own);
+fn run(seconds: u32, program: &Path, arguments: &[&str]) -> Usage {
+    let this_program = std::env::current_exe().expect("this program");
+    let mut command = Command::new(this_program);
     command.arg("measure").args(["prlimit", "--as=8589934592", "timeout", &seconds.to_string()]);
-    let output = command.arg(program).args(arguments).env("GOMEMLIMIT", "4GiB").output().expect("ourselves");
+    let output = command
+        .arg(program)
+        .args(arguments)
+        .env("GOMEMLIMIT", "4GiB")
+        .output()
+        .expect("the bench can start itself");
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let mut fields = text.trim().splitn(3, ' ');
     let mut number = || fields.next().and_then(|word| word.parse::<f64>().ok()).unwrap_or(f64::NAN);
     let (millis, megabytes) = (number() / 1e3, number() / 1e3);
-    Used { millis, megabytes, verdict: fields.next().unwrap_or("no answer").to_owned() }
+    Usage { millis, megabytes, verdict: fields.next().unwrap_or("no answer").to_owned() }
 }
 
 struct Peers {
@@ -110,32 +115,32 @@ impl Peers {
         let path = self.scratch.join("history.txt");
         std::fs::write(&path, write()).expect("a place to write to");
         let file = path.to_string_lossy();
-        let own = std::env::current_exe().expect("this program");
+        let this_program = std::env::current_exe().expect("this program");
         // One after the other, more than once where it is short.
-        let mut ours: Vec<Used> = Vec::new();
-        let mut theirs: Vec<Used> = Vec::new();
+        let mut stormglass: Vec<Usage> = Vec::new();
+        let mut other: Vec<Usage> = Vec::new();
         for round in 0..3 {
-            ours.push(run(60, &own, &["judge", what, &file]));
-            if round == 0 || theirs[0].millis < 1_000.0 {
+            stormglass.push(run(60, &this_program, &["check", what, &file]));
+            if round == 0 || other[0].millis < 1_000.0 {
                 let mut all = arguments.to_vec();
                 all.push(&file);
-                theirs.push(run(seconds, &program, &all));
+                other.push(run(seconds, &program, &all));
             }
         }
         let best =
-            |used: Vec<Used>| used.into_iter().min_by(|a, b| a.millis.total_cmp(&b.millis)).expect("one");
-        let (ours, theirs) = (best(ours), best(theirs));
+            |used: Vec<Usage>| used.into_iter().min_by(|a, b| a.millis.total_cmp(&b.millis)).expect("one");
+        let (stormglass, other) = (best(stormglass), best(other));
         let (rows, slower) = self.rows.get();
-        self.rows.set((rows + 1, slower + u32::from(ours.millis > theirs.millis)));
+        self.rows.set((rows + 1, slower + u32::from(stormglass.millis > other.millis)));
         println!(
             "{:>9.1} {:>8.1} {:>9.1} {:>8.1} {:>7.1}  {name}: {} and {}",
-            ours.millis,
-            ours.megabytes,
-            theirs.millis,
-            theirs.megabytes,
-            theirs.millis / ours.millis,
-            ours.verdict,
-            theirs.verdict,
+            stormglass.millis,
+            stormglass.megabytes,
+            other.millis,
+            other.megabytes,
+            other.millis / stormglass.millis,
+            stormglass.verdict,
+            other.verdict,
         );
     }
 }

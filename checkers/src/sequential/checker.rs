@@ -1,13 +1,13 @@
 //! The checker of sequential consistency.
 
+use super::explain::Explainer;
 use super::meter::{Meter, Spent};
 use super::program::{Entries, EntriesOf, Program};
-use super::rows::{Deed, Look, Rows, Unfit};
+use super::rows::{Effect, EffectFn, Rows, RowsError};
 use super::saturate::{Cycle, Saturated, fits, saturate};
-use super::search::{Found, search};
-use super::text::Text;
+use super::search::{SearchOutcome, search};
 use super::windows;
-use super::witness::{Tried, try_order};
+use super::witness::{GreedyOutcome, try_order};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -30,14 +30,14 @@ const FIRST_TURN: (u64, u64) = (2, 4096);
 /// How much more they get with each turn.
 const NEXT_TURN: u64 = 16;
 /// Up to so many operations all that is forced is found out at once, instead of beginning where it looks bad.
-const FEW: usize = 4_096;
+const SMALL_HISTORY: usize = 4_096;
 /// Of more chains than these, and more numbers, it is found out for one stretch after the other.
 const FEW_CHAINS: usize = 64;
-const FEW_NUMBERS: usize = 1 << 24;
+const FEW_CLOCK_ENTRIES: usize = 1 << 24;
 /// Around how many operations a contradiction is looked for.
 const SUSPECTS: usize = 16;
 /// How many objects' evidence a judgement carries.
-const MAX_OBJECTS_TOLD: usize = 8;
+const MAX_OBJECTS_REPORTED: usize = 8;
 
 /// What must be in one order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,14 +49,14 @@ pub enum Scope {
 }
 
 /// What an operation of a register did; see `rows.rs`.
-type LookOf<M> = Look<<M as Model>::Input, <M as Model>::Output>;
+type EffectFnOf<M> = EffectFn<<M as Model>::Input, <M as Model>::Output>;
 
 /// Judges whether a history is sequentially consistent with respect to a model.
 #[derive(Clone, Debug)]
 pub struct Sequential<M: Model> {
     model: M,
     scope: Scope,
-    registers: Option<LookOf<M>>,
+    registers: Option<EffectFnOf<M>>,
 }
 
 impl<M: Model> Sequential<M> {
@@ -70,26 +70,26 @@ impl<M: Model<Input = RegisterInput, Output = RegisterOutput>> Sequential<M> {
     /// A checker against a model of registers that are null at first, or a cas-register; one or several.
     /// Orders that the reads force are found without a search.
     pub fn of_registers(model: M, scope: Scope) -> Self {
-        Sequential { model, scope, registers: Some(Deed::of) }
+        Sequential { model, scope, registers: Some(Effect::of) }
     }
 }
 
 impl Sequential<AnyModel> {
     /// The same for one of these models that was chosen by its name.
     pub(crate) fn of_registers_by_name(model: AnyModel, scope: Scope) -> Self {
-        let look = |input: &Thing, output: Option<&Thing>| match input.inmost() {
-            Some(input) => Deed::of(input, output.and_then(Thing::inmost)),
-            None => Deed::Other,
+        let effect_of = |input: &Thing, output: Option<&Thing>| match input.inmost() {
+            Some(input) => Effect::of(input, output.and_then(Thing::inmost)),
+            None => Effect::Other,
         };
-        Sequential { model, scope, registers: Some(look) }
+        Sequential { model, scope, registers: Some(effect_of) }
     }
 }
 
 /// What is known of one program.
-enum Known {
+enum Outcome {
     Valid(&'static str),
     Invalid(&'static str, Box<Finding>),
-    Open(&'static str, String, usize),
+    Unknown(&'static str, String, usize),
 }
 
 impl<M: Model> Checker for Sequential<M> {
@@ -148,30 +148,32 @@ impl<M: Model> Checker for Sequential<M> {
             // Whoever is cheap leaves more for the others.
             let fair = budget.max_steps.saturating_sub(meter.steps()) / left.max(1);
             left -= 1;
-            let mut its = Meter::new(budget, fair);
+            let mut sub_meter = Meter::new(budget, fair);
             let known = match &stopped {
-                Some(Spent(reason)) => Known::Open(SEARCH, String::clone(reason), 0),
-                None => self.judge(history, &part, &Budget { max_steps: fair, ..*budget }, &mut its),
+                Some(Spent(reason)) => Outcome::Unknown(SEARCH, String::clone(reason), 0),
+                None => {
+                    self.check_part(history, &part, &Budget { max_steps: fair, ..*budget }, &mut sub_meter)
+                }
             };
             // With many keys it is asked here whether to stop: none may be large enough to ask.
-            stopped = stopped.or(meter.step(its.steps().min(fair)).err());
+            stopped = stopped.or(meter.step(sub_meter.steps().min(fair)).err());
             match known {
-                Known::Valid(by) => {
+                Outcome::Valid(by) => {
                     valid += 1;
                     algorithm = if cost(by) > cost(algorithm) { by } else { algorithm };
                 }
-                Known::Invalid(by, finding) => {
+                Outcome::Invalid(by, finding) => {
                     invalid += 1;
-                    if evidence.len() < MAX_OBJECTS_TOLD {
+                    if evidence.len() < MAX_OBJECTS_REPORTED {
                         evidence.push((by, Evidence::Finding(*finding)));
                     }
                 }
-                Known::Open(by, reason, placed) => {
+                Outcome::Unknown(by, reason, placed) => {
                     open.get_or_insert((by, reason, placed, part.keys[0].clone(), part.entries.len()));
                 }
             }
         }
-        let judgement = if let Some((by, _)) = evidence.first() {
+        let result = if let Some((by, _)) = evidence.first() {
             CheckResult::invalid(*by, evidence.into_iter().map(|(_, evidence)| evidence).collect())
         } else if let Some((by, reason, placed, key, size)) = open {
             let which = match key {
@@ -191,11 +193,11 @@ impl<M: Model> Checker for Sequential<M> {
         } else {
             CheckResult::valid(algorithm)
         };
-        let judgement = match (judgement.verdict, self.scope) {
-            (Verdict::Valid, _) | (_, Scope::Whole) => judgement,
-            _ => judgement.with("keys_valid", valid).with("keys_invalid", invalid),
+        let result = match (result.verdict, self.scope) {
+            (Verdict::Valid, _) | (_, Scope::Whole) => result,
+            _ => result.with("keys_valid", valid).with("keys_invalid", invalid),
         };
-        judgement
+        result
             .with("model", self.model.name())
             .with("objects", objects)
             .with("operations", operations)
@@ -204,52 +206,54 @@ impl<M: Model> Checker for Sequential<M> {
 }
 
 impl<M: Model> Sequential<M> {
-    fn judge(
+    fn check_part(
         &self,
         history: &History,
         part: &EntriesOf<M>,
         budget: &Budget<'_>,
         meter: &mut Meter<'_>,
-    ) -> Known {
-        let text = Text { model: &self.model, history, part };
-        match self.registers.map(|look| Rows::new(part, look)) {
+    ) -> Outcome {
+        let explainer = Explainer { model: &self.model, history, part };
+        match self.registers.map(|effect_of| Rows::new(part, effect_of)) {
             Some(Ok(rows)) => {
                 let mut placed = 0;
-                let known = self.judge_registers(&text, &rows, budget, meter, &mut placed);
-                known.unwrap_or_else(|Spent(reason)| Known::Open(SATURATION, reason, placed))
+                let known = self.check_registers(&explainer, &rows, budget, meter, &mut placed);
+                known.unwrap_or_else(|Spent(reason)| Outcome::Unknown(SATURATION, reason, placed))
             }
-            Some(Err(Unfit::MadeUp(op))) => Known::Invalid(SATURATION, Box::new(text.made_up(op))),
-            Some(Err(Unfit::NotUnique)) | None => self.judge_any(&text, budget, meter),
+            Some(Err(RowsError::Unwritten(op))) => {
+                Outcome::Invalid(SATURATION, Box::new(explainer.unwritten_value(op)))
+            }
+            Some(Err(RowsError::NotUnique)) | None => self.check_general(&explainer, budget, meter),
         }
     }
 
     /// Registers whose values are written once each: first an order is looked for that needs no guess,
     /// then a contradiction, and only then is there a search.
-    fn judge_registers(
+    fn check_registers(
         &self,
-        text: &Text<'_, M>,
+        explainer: &Explainer<'_, M>,
         rows: &Rows,
         budget: &Budget<'_>,
         meter: &mut Meter<'_>,
         placed: &mut usize,
-    ) -> Result<Known, Spent> {
-        let invalid = |cycle: &Cycle| Known::Invalid(SATURATION, Box::new(text.cycle(rows, cycle)));
+    ) -> Result<Outcome, Spent> {
+        let invalid = |cycle: &Cycle| Outcome::Invalid(SATURATION, Box::new(explainer.cycle(rows, cycle)));
         let suspects = match suspects(rows, meter)? {
-            None => return Ok(Known::Valid(ZONES)),
+            None => return Ok(Outcome::Valid(ZONES)),
             Some(suspects) => suspects,
         };
         let stuck = match try_order(rows, &[], &[], meter)? {
-            Tried::Order => return Ok(Known::Valid(WITNESS)),
-            Tried::Stuck(stuck, most) => {
+            GreedyOutcome::Order => return Ok(Outcome::Valid(WITNESS)),
+            GreedyOutcome::Stuck(stuck, most) => {
                 *placed = most;
                 stuck
             }
         };
         let members: Vec<u32> = rows.certain().collect();
         let chains = windows::chains(rows, &members);
-        let cheap = members.len().saturating_mul(chains) <= FEW_NUMBERS;
+        let cheap = members.len().saturating_mul(chains) <= FEW_CLOCK_ENTRIES;
         let all_at_once = cheap || chains <= FEW_CHAINS && fits(members.len(), chains, meter.bytes);
-        if members.len() > FEW {
+        if members.len() > SMALL_HISTORY {
             for suspects in [suspects, ends_of(&stuck)] {
                 if let Some(cycle) = windows::around(rows, &suspects, meter)? {
                     return Ok(invalid(&cycle));
@@ -265,7 +269,7 @@ impl<M: Model> Sequential<M> {
             Saturated::Contradiction(cycle) => {
                 // The same may follow from less.
                 let ends: Vec<u32> = cycle.edges.iter().map(|edge| edge.from).collect();
-                let smaller = match members.len() > FEW {
+                let smaller = match members.len() > SMALL_HISTORY {
                     true => windows::around(rows, &ends_of(&ends), meter).ok().flatten(),
                     false => None,
                 };
@@ -275,29 +279,36 @@ impl<M: Model> Sequential<M> {
         // With what is forced, and by the clock, or by where each operation can stand.
         let mut ranks = vec![u32::MAX; rows.all.len()];
         members.iter().zip(&forced.rank).for_each(|(&row, &rank)| ranks[row as usize] = rank);
-        for clock in [Vec::new(), ranks] {
-            match try_order(rows, &forced.pairs, &clock, meter)? {
-                Tried::Order => return Ok(Known::Valid(WITNESS)),
-                Tried::Stuck(_, most) => *placed = most.max(*placed),
+        for rank in [Vec::new(), ranks] {
+            match try_order(rows, &forced.pairs, &rank, meter)? {
+                GreedyOutcome::Order => return Ok(Outcome::Valid(WITNESS)),
+                GreedyOutcome::Stuck(_, most) => *placed = most.max(*placed),
             }
         }
-        let program = Program::of_rows(text.part, rows, &forced);
+        let program = Program::of_rows(explainer.part, rows, &forced);
         let searched = search(&self.model, &program, budget.max_bytes, meter);
         Ok(match searched.found {
-            Found::Order => Known::Valid(SEARCH),
-            Found::None => Known::Invalid(SEARCH, Box::new(text.searched(&searched, budget))),
-            Found::Spent(Spent(reason)) => Known::Open(SEARCH, reason, searched.furthest.max(*placed)),
+            SearchOutcome::Order => Outcome::Valid(SEARCH),
+            SearchOutcome::None => Outcome::Invalid(SEARCH, Box::new(explainer.searched(&searched, budget))),
+            SearchOutcome::Spent(Spent(reason)) => {
+                Outcome::Unknown(SEARCH, reason, searched.furthest.max(*placed))
+            }
         })
     }
 
     /// Anything: two searches take turns. One asks whether each object is linearizable, which is local, and
     /// stronger: if every object has an order that keeps real time, the whole has.
-    fn judge_any(&self, text: &Text<'_, M>, budget: &Budget<'_>, meter: &mut Meter<'_>) -> Known {
-        let part = text.part;
+    fn check_general(
+        &self,
+        explainer: &Explainer<'_, M>,
+        budget: &Budget<'_>,
+        meter: &mut Meter<'_>,
+    ) -> Outcome {
+        let part = explainer.part;
         let mut by = LINEARIZABLE;
         let mut may_be_linearizable = true;
         let mut open: Vec<Calls<M>> = part.calls();
-        open.retain(|calls| match self.model.special(calls, text.history) {
+        open.retain(|calls| match self.model.special(calls, explainer.history) {
             // Of several objects the last one's; of an object that is searched, the search.
             Some((name, Special::Valid)) => {
                 by = name;
@@ -318,27 +329,29 @@ impl<M: Model> Sequential<M> {
             if may_be_linearizable {
                 may_be_linearizable = self.drop_linearizable(&mut open, turn, budget, meter);
                 if open.is_empty() {
-                    return Known::Valid(by);
+                    return Outcome::Valid(by);
                 }
             }
             let rest = budget.max_steps.saturating_sub(meter.steps());
-            let mut its = Meter::new(budget, turn.min(rest));
-            let searched = search(&self.model, &program, budget.max_bytes, &mut its);
-            let spent = meter.step(its.steps());
+            let mut sub_meter = Meter::new(budget, turn.min(rest));
+            let searched = search(&self.model, &program, budget.max_bytes, &mut sub_meter);
+            let spent = meter.step(sub_meter.steps());
             if std::mem::take(&mut first_turn)
-                && !matches!(searched.found, Found::Order)
+                && !matches!(searched.found, SearchOutcome::Order)
                 && let Some(op) = self.unwritten(part)
             {
-                return Known::Invalid(SEARCH, Box::new(text.made_up(op)));
+                return Outcome::Invalid(SEARCH, Box::new(explainer.unwritten_value(op)));
             }
             match searched.found {
-                Found::Order => return Known::Valid(SEARCH),
-                Found::None => return Known::Invalid(SEARCH, Box::new(text.searched(&searched, budget))),
-                Found::Spent(Spent(reason)) => {
+                SearchOutcome::Order => return Outcome::Valid(SEARCH),
+                SearchOutcome::None => {
+                    return Outcome::Invalid(SEARCH, Box::new(explainer.searched(&searched, budget)));
+                }
+                SearchOutcome::Spent(Spent(reason)) => {
                     let out_of_steps = reason == Spent::steps().0;
                     if !out_of_steps || turn >= rest || spent.is_err() {
                         let reason = spent.err().map_or(reason, |Spent(reason)| reason);
-                        return Known::Open(SEARCH, reason, searched.furthest);
+                        return Outcome::Unknown(SEARCH, reason, searched.furthest);
                     }
                 }
             }

@@ -25,15 +25,15 @@
 //! | `rows.rs` | the same of registers, as numbers: who found whose value |
 //! | `witness.rs`, `saturate.rs`, `windows.rs`, `search.rs` | see above |
 //! | `meter.rs` | what is left of the budget |
-//! | `text.rs` | findings in words |
+//! | `explainer.rs` | findings in words |
 
 mod checker;
+mod explain;
 mod meter;
 mod program;
 mod rows;
 mod saturate;
 mod search;
-mod text;
 mod windows;
 mod witness;
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::hash::Hash;
 
-use super::rows::{FIRST, Rows};
+use super::rows::{INITIAL_VALUE, Rows};
 use super::saturate::Forced;
 use crate::event::Process;
 use crate::hash::FastHash;
@@ -33,7 +33,7 @@ pub(super) struct After {
 
 /// An operation that may take effect or not.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct May {
+pub(super) struct OptionalOp {
     pub(super) op: u32,
     pub(super) after: Option<After>,
     /// An earlier one of the same process position that asks the same of the same object: it is
@@ -49,7 +49,7 @@ pub(super) struct Program<I, O> {
     pub(super) setup: Vec<Op<I, O>>,
     /// The operations that certainly took effect, of each process in its order.
     pub(super) chains: Vec<Vec<u32>>,
-    pub(super) mays: Vec<May>,
+    pub(super) optional_ops: Vec<OptionalOp>,
     /// How many objects there are.
     pub(super) objects: usize,
     /// Of each operation what must come before it, beside what its chain says.
@@ -58,7 +58,7 @@ pub(super) struct Program<I, O> {
     /// change of the object. Known for registers with unique values only.
     pub(super) readers: Vec<Vec<u32>>,
     /// The same, of what each object holds at first.
-    pub(super) first_readers: Vec<Vec<u32>>,
+    pub(super) initial_readers: Vec<Vec<u32>>,
 }
 
 /// The program of a model.
@@ -153,11 +153,11 @@ impl<I: Clone + Eq + Hash, O: Clone> Program<I, O> {
             ops: Vec::with_capacity(all.entries.len()),
             setup: all.setup.clone(),
             chains: Vec::new(),
-            mays: Vec::new(),
+            optional_ops: Vec::new(),
             objects: all.keys.len(),
             after: Vec::new(),
             readers: Vec::new(),
-            first_readers: Vec::new(),
+            initial_readers: Vec::new(),
         };
         let mut chain_of: HashMap<Process, u32, FastHash> = HashMap::default();
         for (op, entry) in all.entries.iter().enumerate() {
@@ -173,22 +173,23 @@ impl<I: Clone + Eq + Hash, O: Clone> Program<I, O> {
             } else {
                 let after =
                     known.map(|chain| After { chain, count: program.chains[chain as usize].len() as u32 });
-                program.mays.push(May { op: op as u32, after, same_before: None });
+                program.optional_ops.push(OptionalOp { op: op as u32, after, same_before: None });
             }
         }
         program.after = vec![Vec::new(); program.ops.len()];
         program.readers = vec![Vec::new(); program.ops.len()];
-        program.first_readers = vec![Vec::new(); program.objects];
-        program.pair_up_the_same();
+        program.initial_readers = vec![Vec::new(); program.objects];
+        program.link_identical_ops();
         program
     }
 
-    fn pair_up_the_same(&mut self) {
+    fn link_identical_ops(&mut self) {
         let mut last: HashMap<(u32, &I, Option<After>), u32, FastHash> = HashMap::default();
-        for at in 0..self.mays.len() {
-            let may = self.mays[at];
-            let op = &self.ops[may.op as usize];
-            self.mays[at].same_before = last.insert((op.object, &op.input, may.after), at as u32);
+        for at in 0..self.optional_ops.len() {
+            let optional = self.optional_ops[at];
+            let op = &self.ops[optional.op as usize];
+            self.optional_ops[at].same_before =
+                last.insert((op.object, &op.input, optional.after), at as u32);
         }
     }
 
@@ -196,10 +197,10 @@ impl<I: Clone + Eq + Hash, O: Clone> Program<I, O> {
     /// chain of its own, or is left out; who reads what, and what is forced, the search is told.
     pub(super) fn of_rows(all: &Entries<I, O>, rows: &Rows, forced: &Forced) -> Self {
         let mut program = Program::new(all);
-        for may in std::mem::take(&mut program.mays) {
-            if rows.all[may.op as usize].certain {
-                program.chains.push(vec![may.op]);
-                program.after[may.op as usize].extend(may.after);
+        for optional in std::mem::take(&mut program.optional_ops) {
+            if rows.all[optional.op as usize].certain {
+                program.chains.push(vec![optional.op]);
+                program.after[optional.op as usize].extend(optional.after);
             }
         }
         for (row, after) in rows.certain().zip(&forced.after) {
@@ -208,8 +209,8 @@ impl<I: Clone + Eq + Hash, O: Clone> Program<I, O> {
         for row in rows.certain() {
             match rows.source(row) {
                 Some(source) => program.readers[source as usize].push(row),
-                None if rows.all[row as usize].finds == FIRST => {
-                    program.first_readers[rows.all[row as usize].object as usize].push(row);
+                None if rows.all[row as usize].reads_from == INITIAL_VALUE => {
+                    program.initial_readers[rows.all[row as usize].object as usize].push(row);
                 }
                 None => {}
             }
@@ -218,13 +219,13 @@ impl<I: Clone + Eq + Hash, O: Clone> Program<I, O> {
     }
 
     /// Chain and number of each operation that certainly took effect; no chain for the others.
-    pub(super) fn places(&self) -> Vec<(u32, u32)> {
-        let mut places = vec![(u32::MAX, 0); self.ops.len()];
+    pub(super) fn positions(&self) -> Vec<(u32, u32)> {
+        let mut positions = vec![(u32::MAX, 0); self.ops.len()];
         for (chain, ops) in self.chains.iter().enumerate() {
             for (number, &op) in ops.iter().enumerate() {
-                places[op as usize] = (chain as u32, number as u32);
+                positions[op as usize] = (chain as u32, number as u32);
             }
         }
-        places
+        positions
     }
 }

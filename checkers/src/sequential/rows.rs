@@ -13,48 +13,48 @@ use crate::value::Value;
 /// It looks at nothing.
 pub(super) const NOTHING: u32 = u32::MAX;
 /// It found the first value.
-pub(super) const FIRST: u32 = u32::MAX - 1;
+pub(super) const INITIAL_VALUE: u32 = u32::MAX - 1;
 /// It found what nobody wrote.
-const NOBODY: u32 = u32::MAX - 2;
+const UNWRITTEN: u32 = u32::MAX - 2;
 
 /// What an operation of a register did.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Deed {
+pub(super) enum Effect {
     /// It found this.
-    Found(Value),
+    Read(Value),
     /// It left this.
-    Left(Value),
+    Write(Value),
     /// It found the one and left the other.
-    Changed(Value, Value),
+    Swap(Value, Value),
     /// Something of which nothing follows here: a failed cas.
     Other,
 }
 
 /// How to know what an operation did.
-pub(super) type Look<I, O> = fn(&I, Option<&O>) -> Deed;
+pub(super) type EffectFn<I, O> = fn(&I, Option<&O>) -> Effect;
 
-impl Deed {
+impl Effect {
     pub(super) fn of(input: &RegisterInput, output: Option<&RegisterOutput>) -> Self {
         match (input, output) {
-            (RegisterInput::Read, Some(RegisterOutput::Holds(value))) => Deed::Found(value.clone()),
-            (RegisterInput::Write(value), _) => Deed::Left(value.clone()),
-            (RegisterInput::Cas { .. }, Some(RegisterOutput::Mismatch)) => Deed::Other,
-            (RegisterInput::Cas { from, to }, _) if from == to => Deed::Found(from.clone()),
-            (RegisterInput::Cas { from, to }, _) => Deed::Changed(from.clone(), to.clone()),
-            _ => Deed::Other,
+            (RegisterInput::Read, Some(RegisterOutput::Holds(value))) => Effect::Read(value.clone()),
+            (RegisterInput::Write(value), _) => Effect::Write(value.clone()),
+            (RegisterInput::Cas { .. }, Some(RegisterOutput::Mismatch)) => Effect::Other,
+            (RegisterInput::Cas { from, to }, _) if from == to => Effect::Read(from.clone()),
+            (RegisterInput::Cas { from, to }, _) => Effect::Swap(from.clone(), to.clone()),
+            _ => Effect::Other,
         }
     }
 
-    fn finds(&self) -> Option<&Value> {
+    fn value_read(&self) -> Option<&Value> {
         match self {
-            Deed::Found(value) | Deed::Changed(value, _) => Some(value),
+            Effect::Read(value) | Effect::Swap(value, _) => Some(value),
             _ => None,
         }
     }
 
-    fn leaves(&self) -> Option<&Value> {
+    fn value_written(&self) -> Option<&Value> {
         match self {
-            Deed::Left(value) | Deed::Changed(_, value) => Some(value),
+            Effect::Write(value) | Effect::Swap(_, value) => Some(value),
             _ => None,
         }
     }
@@ -66,10 +66,10 @@ pub(super) struct Row {
     pub(super) object: u32,
     /// A number for its process.
     pub(super) process: u32,
-    /// The row that left what it found; or [`FIRST`], [`NOTHING`].
-    pub(super) finds: u32,
+    /// The row that left what it found; or [`INITIAL_VALUE`], [`NOTHING`].
+    pub(super) reads_from: u32,
     /// Whether it leaves a value of its own.
-    pub(super) leaves: bool,
+    pub(super) is_write: bool,
     /// Whether it was answered: what its process does next comes after it.
     pub(super) answered: bool,
     /// Whether it took effect: it was answered, or one that took effect found what it left. Of the
@@ -88,48 +88,48 @@ pub(super) struct Rows {
 
 /// What keeps a history from being made of rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Unfit {
+pub(super) enum RowsError {
     /// Two operations leave the same value in one register, or one leaves the first value, or a failed
     /// cas says what a register was not.
     NotUnique,
     /// This operation, which took effect, found what nobody wrote.
-    MadeUp(u32),
+    Unwritten(u32),
 }
 
 impl Rows {
-    pub(super) fn new<I, O>(part: &Entries<I, O>, look: Look<I, O>) -> Result<Self, Unfit> {
-        let deeds: Vec<Deed> =
-            part.entries.iter().map(|entry| look(&entry.op.input, entry.op.output.as_ref())).collect();
+    pub(super) fn new<I, O>(part: &Entries<I, O>, effect_of: EffectFn<I, O>) -> Result<Self, RowsError> {
+        let effects: Vec<Effect> =
+            part.entries.iter().map(|entry| effect_of(&entry.op.input, entry.op.output.as_ref())).collect();
         let mut first = vec![Value::Nil; part.keys.len()];
         for op in &part.setup {
             first[op.object as usize] =
-                look(&op.input, op.output.as_ref()).leaves().cloned().unwrap_or_default();
+                effect_of(&op.input, op.output.as_ref()).value_written().cloned().unwrap_or_default();
         }
-        let mut makers: HashMap<(u32, &Value), u32, FastHash> = HashMap::default();
+        let mut writers: HashMap<(u32, &Value), u32, FastHash> = HashMap::default();
         let mut processes: HashMap<Process, u32, FastHash> = HashMap::default();
-        for (at, (entry, deed)) in part.entries.iter().zip(&deeds).enumerate() {
-            if *deed == Deed::Other {
-                return Err(Unfit::NotUnique);
+        for (at, (entry, effect)) in part.entries.iter().zip(&effects).enumerate() {
+            if *effect == Effect::Other {
+                return Err(RowsError::NotUnique);
             }
-            if let Some(value) = deed.leaves()
+            if let Some(value) = effect.value_written()
                 && (*value == first[entry.op.object as usize]
-                    || makers.insert((entry.op.object, value), at as u32).is_some())
+                    || writers.insert((entry.op.object, value), at as u32).is_some())
             {
-                return Err(Unfit::NotUnique);
+                return Err(RowsError::NotUnique);
             }
         }
-        let rows = part.entries.iter().zip(&deeds).map(|(entry, deed)| {
+        let rows = part.entries.iter().zip(&effects).map(|(entry, effect)| {
             let op = &entry.op;
             let new = processes.len() as u32;
             Row {
                 object: op.object,
                 process: *processes.entry(entry.process).or_insert(new),
-                finds: match deed.finds() {
+                reads_from: match effect.value_read() {
                     None => NOTHING,
-                    Some(value) if *value == first[op.object as usize] => FIRST,
-                    Some(value) => makers.get(&(op.object, value)).copied().unwrap_or(NOBODY),
+                    Some(value) if *value == first[op.object as usize] => INITIAL_VALUE,
+                    Some(value) => writers.get(&(op.object, value)).copied().unwrap_or(UNWRITTEN),
                 },
-                leaves: deed.leaves().is_some(),
+                is_write: effect.value_written().is_some(),
                 answered: entry.certain,
                 certain: entry.certain,
                 span: Span { call: op.call as u32, ret: op.ret.map_or(NEVER, |ret| ret as u32) },
@@ -137,8 +137,8 @@ impl Rows {
         });
         let mut rows = Rows { all: rows.collect(), objects: part.keys.len() };
         rows.took_effect();
-        match rows.all.iter().position(|row| row.certain && row.finds == NOBODY) {
-            Some(row) => Err(Unfit::MadeUp(row as u32)),
+        match rows.all.iter().position(|row| row.certain && row.reads_from == UNWRITTEN) {
+            Some(row) => Err(RowsError::Unwritten(row as u32)),
             None => Ok(rows),
         }
     }
@@ -147,8 +147,8 @@ impl Rows {
         for at in 0..self.all.len() {
             let mut row = self.all[at];
             // What it found was left by one that took effect, and so on.
-            while row.certain && row.finds < NOBODY && !self.all[row.finds as usize].certain {
-                let source = row.finds as usize;
+            while row.certain && row.reads_from < UNWRITTEN && !self.all[row.reads_from as usize].certain {
+                let source = row.reads_from as usize;
                 self.all[source].certain = true;
                 row = self.all[source];
             }
@@ -162,20 +162,20 @@ impl Rows {
 
     /// The row whose value this one found, if it is a row.
     pub(super) fn source(&self, row: u32) -> Option<u32> {
-        Some(self.all[row as usize].finds).filter(|&finds| finds < NOBODY)
+        Some(self.all[row as usize].reads_from).filter(|&reads_from| reads_from < UNWRITTEN)
     }
 
     /// Of each register its operations, for the test whether they are linearizable. Makers name values.
     pub(super) fn registers(&self) -> Vec<Vec<RegisterOp>> {
         let mut registers: Vec<Vec<RegisterOp>> = vec![Vec::new(); self.objects];
-        let name = |maker: u32| if maker < NOBODY { u64::from(maker) + 1 } else { INITIAL };
+        let name = |writer: u32| if writer < UNWRITTEN { u64::from(writer) + 1 } else { INITIAL };
         for (at, row) in self.all.iter().enumerate().filter(|(_, row)| row.certain) {
-            let (act, value) = match (row.leaves, row.finds) {
+            let (act, value) = match (row.is_write, row.reads_from) {
                 (true, NOTHING) => (Act::Write, name(at as u32)),
                 (true, _) => (Act::Cas, name(at as u32)),
-                (false, finds) => (Act::Read, name(finds)),
+                (false, reads_from) => (Act::Read, name(reads_from)),
             };
-            let op = RegisterOp { span: row.span, act, value, from: name(row.finds) };
+            let op = RegisterOp { span: row.span, act, value, from: name(row.reads_from) };
             registers[row.object as usize].push(op);
         }
         registers

@@ -17,7 +17,7 @@ use std::collections::HashMap;
 
 use super::meter::{Meter, Spent};
 use super::program::After;
-use super::rows::{FIRST, NOTHING, Rows};
+use super::rows::{INITIAL_VALUE, NOTHING, Rows};
 use crate::hash::FastHash;
 
 /// Above so many numbers the clocks are not kept, whatever the budget.
@@ -31,13 +31,13 @@ const PREMISES: usize = 128;
 
 /// Why one operation comes before another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Why {
+pub(super) enum EdgeKind {
     /// The same process did it before.
     Process,
     /// It found what that one wrote.
     Reads,
     /// It found the register as it was at first, and the other one changed it.
-    FindsFirst,
+    ReadsInitial,
     /// `from` comes before `reader`, which found what `to` wrote.
     Overwritten { reader: u32 },
     /// `from` found what `written` wrote, which comes before `to`.
@@ -49,7 +49,7 @@ pub(super) enum Why {
 pub(super) struct Edge {
     pub(super) from: u32,
     pub(super) to: u32,
-    pub(super) why: Why,
+    pub(super) why: EdgeKind,
 }
 
 /// What the forced orders say; operations are rows.
@@ -127,7 +127,7 @@ struct Graph<'r> {
     members: Vec<u32>,
     chains: Vec<Vec<u32>>,
     /// Chain and number of each operation.
-    places: Vec<(u32, u32)>,
+    positions: Vec<(u32, u32)>,
     /// In the order in which they were found: each follows from some before it.
     edges: Vec<Edge>,
     out: Out,
@@ -149,7 +149,7 @@ impl<'r> Graph<'r> {
             rows,
             members: members.to_vec(),
             chains: Vec::new(),
-            places: vec![(0, 0); count],
+            positions: vec![(0, 0); count],
             edges: Vec::new(),
             out: Out::default(),
             writes: HashMap::default(),
@@ -157,14 +157,14 @@ impl<'r> Graph<'r> {
             last_readers: vec![Vec::new(); count],
             clocks: Vec::new(),
         };
-        graph.line_up();
-        graph.who_changes();
-        graph.who_found_what();
+        graph.build_chains();
+        graph.index_writes();
+        graph.index_reads();
         Ok(graph)
     }
 
     /// A chain for each process, and one for each operation that was not answered.
-    fn line_up(&mut self) {
+    fn build_chains(&mut self) {
         let mut chain_of: HashMap<u32, u32, FastHash> = HashMap::default();
         let mut alone: Vec<(u32, Option<u32>)> = Vec::new();
         for at in 0..self.members.len() as u32 {
@@ -178,7 +178,7 @@ impl<'r> Graph<'r> {
                 });
                 let chain = &mut self.chains[chain as usize];
                 if let Some(&before) = chain.last() {
-                    self.edges.push(Edge { from: before, to: at, why: Why::Process });
+                    self.edges.push(Edge { from: before, to: at, why: EdgeKind::Process });
                 }
                 chain.push(at);
             } else {
@@ -186,21 +186,21 @@ impl<'r> Graph<'r> {
             }
         }
         for (at, before) in alone {
-            self.edges.extend(before.map(|from| Edge { from, to: at, why: Why::Process }));
+            self.edges.extend(before.map(|from| Edge { from, to: at, why: EdgeKind::Process }));
             self.chains.push(vec![at]);
         }
         for (chain, ops) in self.chains.iter().enumerate() {
             for (number, &op) in ops.iter().enumerate() {
-                self.places[op as usize] = (chain as u32, number as u32);
+                self.positions[op as usize] = (chain as u32, number as u32);
             }
         }
     }
 
-    fn who_changes(&mut self) {
+    fn index_writes(&mut self) {
         for (chain, ops) in self.chains.iter().enumerate() {
             for (number, &op) in ops.iter().enumerate() {
                 let row = &self.rows.all[self.members[op as usize] as usize];
-                if !row.leaves {
+                if !row.is_write {
                     continue;
                 }
                 let chains = self.writes.entry(row.object).or_default();
@@ -212,17 +212,17 @@ impl<'r> Graph<'r> {
         }
     }
 
-    fn who_found_what(&mut self) {
-        let mut first_readers: Vec<(u32, u32)> = Vec::new();
+    fn index_reads(&mut self) {
+        let mut initial_readers: Vec<(u32, u32)> = Vec::new();
         for at in 0..self.members.len() as u32 {
             let row = &self.rows.all[self.members[at as usize] as usize];
-            match row.finds {
+            match row.reads_from {
                 NOTHING => {}
-                FIRST => first_readers.push((row.object, at)),
+                INITIAL_VALUE => initial_readers.push((row.object, at)),
                 source => {
                     let Ok(source) = self.members.binary_search(&source) else { continue };
                     let source = source as u32;
-                    self.edges.push(Edge { from: source, to: at, why: Why::Reads });
+                    self.edges.push(Edge { from: source, to: at, why: EdgeKind::Reads });
                     self.reads.push((at, source));
                     self.last_readers[source as usize].push(at);
                 }
@@ -232,26 +232,26 @@ impl<'r> Graph<'r> {
             let readers = std::mem::take(&mut self.last_readers[at]);
             self.last_readers[at] = self.last_of_each_chain(readers);
         }
-        first_readers.sort_unstable();
-        for readers in first_readers.chunk_by(|one, other| one.0 == other.0) {
+        initial_readers.sort_unstable();
+        for readers in initial_readers.chunk_by(|one, other| one.0 == other.0) {
             let object = readers[0].0;
             let readers = self.last_of_each_chain(readers.iter().map(|(_, reader)| *reader).collect());
-            self.first_values_come_first(object, &readers);
+            self.order_initial_readers(object, &readers);
         }
     }
 
     /// Whoever found the first value comes before all changes. The last of each chain suffices, and
     /// for each chain its first change.
-    fn first_values_come_first(&mut self, object: u32, readers: &[u32]) {
+    fn order_initial_readers(&mut self, object: u32, readers: &[u32]) {
         for (chain, numbers) in self.writes.get(&object).into_iter().flatten() {
             let write = self.chains[*chain as usize][numbers[0] as usize];
             for &reader in readers {
                 // In one chain, one that comes before needs no edge.
                 if reader != write
-                    && (self.places[reader as usize].0 != *chain
-                        || self.places[reader as usize].1 > numbers[0])
+                    && (self.positions[reader as usize].0 != *chain
+                        || self.positions[reader as usize].1 > numbers[0])
                 {
-                    self.edges.push(Edge { from: reader, to: write, why: Why::FindsFirst });
+                    self.edges.push(Edge { from: reader, to: write, why: EdgeKind::ReadsInitial });
                 }
             }
         }
@@ -259,8 +259,8 @@ impl<'r> Graph<'r> {
 
     fn last_of_each_chain(&self, mut ops: Vec<u32>) -> Vec<u32> {
         if ops.len() > 1 {
-            ops.sort_unstable_by_key(|&op| std::cmp::Reverse(self.places[op as usize]));
-            ops.dedup_by_key(|op| self.places[*op as usize].0);
+            ops.sort_unstable_by_key(|&op| std::cmp::Reverse(self.positions[op as usize]));
+            ops.dedup_by_key(|op| self.positions[*op as usize].0);
         }
         ops
     }
@@ -278,16 +278,17 @@ impl<'r> Graph<'r> {
             if !fits {
                 break;
             }
-            self.count(&order, meter)?;
+            self.compute_clocks(&order, meter)?;
             let before = self.edges.len();
             self.follow(meter)?;
             if self.edges.len() == before {
                 break;
             }
         }
-        let (after, rank) = if fits { (self.told(meter)?, self.ranks(meter)?) } else { Default::default() };
+        let (after, rank) =
+            if fits { (self.prerequisites(meter)?, self.ranks(meter)?) } else { Default::default() };
         let row = |op: u32| self.members[op as usize];
-        let pairs = self.edges.iter().filter(|edge| !matches!(edge.why, Why::Process | Why::Reads));
+        let pairs = self.edges.iter().filter(|edge| !matches!(edge.why, EdgeKind::Process | EdgeKind::Reads));
         let pairs = pairs.map(|edge| (row(edge.from), row(edge.to))).collect();
         Ok(Saturated::Open(Forced { pairs, after, rank }))
     }
@@ -319,12 +320,12 @@ impl<'r> Graph<'r> {
         &self.clocks[op as usize * chains..][..chains]
     }
 
-    fn count(&mut self, order: &[u32], meter: &mut Meter<'_>) -> Result<(), Spent> {
+    fn compute_clocks(&mut self, order: &[u32], meter: &mut Meter<'_>) -> Result<(), Spent> {
         let chains = self.chains.len();
         self.clocks.clear();
         self.clocks.resize(self.members.len() * chains, 0);
         for &op in order {
-            let (chain, number) = self.places[op as usize];
+            let (chain, number) = self.positions[op as usize];
             let from = op as usize * chains;
             self.clocks[from + chain as usize] = self.clocks[from + chain as usize].max(number + 1);
             let out = self.out.of(op);
@@ -337,8 +338,8 @@ impl<'r> Graph<'r> {
                 } else {
                     (&high[..chains], &mut low[to..to + chains])
                 };
-                for (mine, known) in other.iter_mut().zip(one) {
-                    *mine = (*mine).max(*known);
+                for (entry, known) in other.iter_mut().zip(one) {
+                    *entry = (*entry).max(*known);
                 }
             }
         }
@@ -346,13 +347,13 @@ impl<'r> Graph<'r> {
     }
 
     fn before(&self, one: u32, other: u32) -> bool {
-        let (chain, number) = self.places[one as usize];
+        let (chain, number) = self.positions[one as usize];
         one != other && self.clock(other)[chain as usize] > number
     }
 
     /// The last change of its register in each chain that comes before `op` and is not it.
     fn last_writes_before(&self, op: u32) -> impl Iterator<Item = u32> {
-        let (own, number) = self.places[op as usize];
+        let (own, number) = self.positions[op as usize];
         let clock = self.clock(op);
         let object = self.rows.all[self.members[op as usize] as usize].object;
         let writes = self.writes.get(&object).into_iter().flatten();
@@ -367,30 +368,30 @@ impl<'r> Graph<'r> {
     fn follow(&mut self, meter: &mut Meter<'_>) -> Result<(), Spent> {
         let mut new: Vec<Edge> = Vec::new();
         for &(reader, source) in &self.reads {
-            let mut looked_at = 4;
+            let mut cost = 4;
             for write in self.last_writes_before(reader) {
-                looked_at += 4;
+                cost += 4;
                 if write != source && !self.before(write, source) {
-                    new.push(Edge { from: write, to: source, why: Why::Overwritten { reader } });
+                    new.push(Edge { from: write, to: source, why: EdgeKind::Overwritten { reader } });
                 }
             }
-            meter.spend(looked_at)?;
+            meter.spend(cost)?;
         }
         for write in 0..self.members.len() as u32 {
-            if !self.rows.all[self.members[write as usize] as usize].leaves {
+            if !self.rows.all[self.members[write as usize] as usize].is_write {
                 continue;
             }
-            let mut looked_at = 4;
+            let mut cost = 4;
             for written in self.last_writes_before(write) {
                 let readers = &self.last_readers[written as usize];
-                looked_at += 4 + readers.len() as u64;
+                cost += 4 + readers.len() as u64;
                 for &reader in readers {
                     if reader != write && !self.before(reader, write) {
-                        new.push(Edge { from: reader, to: write, why: Why::StillRead { written } });
+                        new.push(Edge { from: reader, to: write, why: EdgeKind::StillRead { written } });
                     }
                 }
             }
-            meter.spend(looked_at)?;
+            meter.spend(cost)?;
         }
         new.sort_by_key(|edge| (edge.from, edge.to));
         new.dedup_by_key(|edge| (edge.from, edge.to));
@@ -399,7 +400,7 @@ impl<'r> Graph<'r> {
     }
 
     /// See [`Forced::after`].
-    fn told(&self, meter: &mut Meter<'_>) -> Result<Vec<Vec<After>>, Spent> {
+    fn prerequisites(&self, meter: &mut Meter<'_>) -> Result<Vec<Vec<After>>, Spent> {
         let mut all = vec![Vec::new(); self.members.len()];
         for (chain, ops) in self.chains.iter().enumerate() {
             let mut known = vec![0; self.chains.len()];
@@ -441,15 +442,15 @@ impl<'r> Graph<'r> {
 
     /// A short cycle, and what its edges follow from, as far as there is time.
     fn cycle(&self, order: &[u32], meter: &mut Meter<'_>) -> Cycle {
-        let mut ways = Ways::new(self);
-        let mut cycle = ways.shortest(self.on_a_cycle(order));
+        let mut paths = PathFinder::new(self);
+        let mut cycle = paths.shortest(self.on_a_cycle(order));
         let starts: Vec<u32> =
             cycle.iter().take(STARTS).map(|&edge| self.edges[edge as usize].from).collect();
         for start in starts {
             if meter.spend(self.members.len() as u64).is_err() {
                 break;
             }
-            let other = ways.shortest(start);
+            let other = paths.shortest(start);
             if other.len() < cycle.len() {
                 cycle = other;
             }
@@ -462,8 +463,8 @@ impl<'r> Graph<'r> {
             }
             let edge = self.edges[at as usize];
             let premise = match edge.why {
-                Why::Overwritten { reader } => ways.way(edge.from, reader, at),
-                Why::StillRead { written } => ways.way(written, edge.to, at),
+                EdgeKind::Overwritten { reader } => paths.path(edge.from, reader, at),
+                EdgeKind::StillRead { written } => paths.path(written, edge.to, at),
                 _ => None,
             };
             for edge in premise.unwrap_or_default() {
@@ -482,8 +483,8 @@ impl<'r> Graph<'r> {
         let edges = numbers.iter().map(|&number| {
             let Edge { from, to, why } = self.edges[number as usize];
             let why = match why {
-                Why::Overwritten { reader } => Why::Overwritten { reader: row(reader) },
-                Why::StillRead { written } => Why::StillRead { written: row(written) },
+                EdgeKind::Overwritten { reader } => EdgeKind::Overwritten { reader: row(reader) },
+                EdgeKind::StillRead { written } => EdgeKind::StillRead { written: row(written) },
                 why => why,
             };
             Edge { from: row(from), to: row(to), why }
@@ -494,18 +495,18 @@ impl<'r> Graph<'r> {
     /// An operation on a cycle: whatever the order does not reach has something before it that it does
     /// not reach either, and going back ends in a circle.
     fn on_a_cycle(&self, order: &[u32]) -> u32 {
-        let mut knotted = vec![true; self.members.len()];
+        let mut unordered = vec![true; self.members.len()];
         for &op in order {
-            knotted[op as usize] = false;
+            unordered[op as usize] = false;
         }
         let mut before = vec![u32::MAX; self.members.len()];
         for edge in self.edges.iter().rev() {
-            if knotted[edge.from as usize] && knotted[edge.to as usize] {
+            if unordered[edge.from as usize] && unordered[edge.to as usize] {
                 before[edge.to as usize] = edge.from;
             }
         }
         let mut seen = vec![false; self.members.len()];
-        let mut at = knotted.iter().position(|&knotted| knotted).unwrap_or_default();
+        let mut at = unordered.iter().position(|&unordered| unordered).unwrap_or_default();
         while !std::mem::replace(&mut seen[at], true) {
             at = before[at] as usize;
         }
@@ -514,25 +515,25 @@ impl<'r> Graph<'r> {
 }
 
 /// Looks for ways along edges.
-struct Ways<'g, 'r> {
+struct PathFinder<'g, 'r> {
     graph: &'g Graph<'r>,
     /// By which edge each operation was reached.
     came_by: Vec<u32>,
     reached: Vec<u32>,
 }
 
-impl<'g, 'r> Ways<'g, 'r> {
+impl<'g, 'r> PathFinder<'g, 'r> {
     fn new(graph: &'g Graph<'r>) -> Self {
-        Ways { graph, came_by: vec![u32::MAX; graph.members.len()], reached: Vec::new() }
+        PathFinder { graph, came_by: vec![u32::MAX; graph.members.len()], reached: Vec::new() }
     }
 
     /// The shortest way around.
     fn shortest(&mut self, op: u32) -> Vec<u32> {
-        self.way(op, op, u32::MAX).unwrap_or_default()
+        self.path(op, op, u32::MAX).unwrap_or_default()
     }
 
     /// The shortest way from one operation to another, or around, by edges below this number.
-    fn way(&mut self, from: u32, to: u32, below: u32) -> Option<Vec<u32>> {
+    fn path(&mut self, from: u32, to: u32, below: u32) -> Option<Vec<u32>> {
         for op in self.reached.drain(..) {
             self.came_by[op as usize] = u32::MAX;
         }
@@ -541,13 +542,13 @@ impl<'g, 'r> Ways<'g, 'r> {
         let mut op = from;
         loop {
             for &edge in graph.out.of(op).iter().take_while(|&&edge| edge < below) {
-                let there = graph.edges[edge as usize].to;
-                if self.came_by[there as usize] != u32::MAX || there == from && to != from {
+                let target = graph.edges[edge as usize].to;
+                if self.came_by[target as usize] != u32::MAX || target == from && to != from {
                     continue;
                 }
-                self.came_by[there as usize] = edge;
-                self.reached.push(there);
-                if there == to {
+                self.came_by[target as usize] = edge;
+                self.reached.push(target);
+                if target == to {
                     return Some(self.back(from, to));
                 }
             }
@@ -557,15 +558,15 @@ impl<'g, 'r> Ways<'g, 'r> {
     }
 
     fn back(&self, from: u32, to: u32) -> Vec<u32> {
-        let mut way = Vec::new();
+        let mut path = Vec::new();
         let mut at = to;
         loop {
             let edge = self.came_by[at as usize];
-            way.push(edge);
+            path.push(edge);
             at = self.graph.edges[edge as usize].from;
             if at == from {
-                way.reverse();
-                return way;
+                path.reverse();
+                return path;
             }
         }
     }

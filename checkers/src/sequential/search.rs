@@ -27,7 +27,7 @@ const NONE: u32 = u32::MAX;
 
 /// How a search ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Found {
+pub(super) enum SearchOutcome {
     /// There is an order.
     Order,
     /// There is none.
@@ -38,8 +38,8 @@ pub(super) enum Found {
 
 /// What a search found.
 #[derive(Clone, Debug)]
-pub(super) struct Searched {
-    pub(super) found: Found,
+pub(super) struct SearchResult {
+    pub(super) found: SearchOutcome,
     /// The most operations that could be placed, of those that certainly took effect.
     pub(super) furthest: usize,
     /// The next operation of each process there.
@@ -54,7 +54,7 @@ struct Configuration<S> {
     /// What the objects hold that were changed.
     states: Shared<u32, S>,
     /// The operation that left what each object holds.
-    makers: Shared<u32, u32>,
+    writers: Shared<u32, u32>,
 }
 
 /// The makers follow from the rest: they are known only where a state has one maker.
@@ -74,10 +74,10 @@ impl<S> Hash for Configuration<S> {
 }
 
 /// A way on from a configuration.
-struct Way<S> {
+struct Transition<S> {
     op: u32,
     /// Its number among the optional operations, or [`NONE`].
-    may: u32,
+    optional: u32,
     /// What its object holds then.
     state: S,
 }
@@ -85,7 +85,7 @@ struct Way<S> {
 /// A configuration on the way, with what is still to be tried from it, the last first.
 struct Frame<S> {
     configuration: Rc<Configuration<S>>,
-    ways: Vec<Way<S>>,
+    transitions: Vec<Transition<S>>,
 }
 
 struct Search<'p, M: Model> {
@@ -93,7 +93,7 @@ struct Search<'p, M: Model> {
     program: &'p ProgramOf<M>,
     initial: M::State,
     /// Chain and number of each operation that certainly took effect.
-    place: Vec<(u32, u32)>,
+    positions: Vec<(u32, u32)>,
     /// Whether some operation must wait for those of another chain.
     waits: bool,
 }
@@ -104,63 +104,70 @@ pub(super) fn search<M: Model>(
     program: &ProgramOf<M>,
     max_bytes: usize,
     meter: &mut Meter<'_>,
-) -> Searched {
+) -> SearchResult {
     let waits = program.after.iter().any(|after| !after.is_empty());
-    let search = Search { model, program, initial: model.initial(), place: program.places(), waits };
-    let mut searched = Searched { found: Found::None, furthest: 0, blocked: Vec::new() };
+    let search = Search { model, program, initial: model.initial(), positions: program.positions(), waits };
+    let mut searched = SearchResult { found: SearchOutcome::None, furthest: 0, blocked: Vec::new() };
     searched.found = match search.run(max_bytes, meter, &mut searched) {
-        Ok(true) => Found::Order,
-        Ok(false) => Found::None,
-        Err(spent) => Found::Spent(spent),
+        Ok(true) => SearchOutcome::Order,
+        Ok(false) => SearchOutcome::None,
+        Err(spent) => SearchOutcome::Spent(spent),
     };
     searched
 }
 
 impl<M: Model> Search<'_, M> {
-    fn run(&self, max_bytes: usize, meter: &mut Meter<'_>, told: &mut Searched) -> Result<bool, Spent> {
+    fn run(
+        &self,
+        max_bytes: usize,
+        meter: &mut Meter<'_>,
+        progress: &mut SearchResult,
+    ) -> Result<bool, Spent> {
         let program = self.program;
         let total: usize = program.chains.iter().map(Vec::len).sum();
         let mut visited: HashSet<Rc<Configuration<M::State>>, FastHash> = HashSet::default();
         let each = size_of::<Configuration<M::State>>()
             + program.chains.len() * size_of::<u32>()
-            + program.mays.len() / 8
+            + program.optional_ops.len() / 8
             // What a change of a shared map adds.
             + 512;
         let mut stack: Vec<Frame<M::State>> = Vec::new();
         let mut waiting = 0;
         let mut next = Some(Configuration {
             done: vec![0; program.chains.len()].into(),
-            used: vec![0; program.mays.len().div_ceil(64)].into(),
+            used: vec![0; program.optional_ops.len().div_ceil(64)].into(),
             states: self.after_setup(),
-            makers: Shared::default(),
+            writers: Shared::default(),
         });
         loop {
             if let Some(mut configuration) = next.take() {
                 let placed = self.place_reads(&mut configuration, meter)?;
-                if placed >= told.furthest {
-                    told.furthest = placed;
-                    told.blocked = self.heads(&configuration).map(|(_, op)| op).collect();
+                if placed >= progress.furthest {
+                    progress.furthest = placed;
+                    progress.blocked = self.heads(&configuration).map(|(_, op)| op).collect();
                 }
                 if placed == total {
                     return Ok(true);
                 }
                 let configuration = Rc::new(configuration);
                 if visited.insert(configuration.clone()) {
-                    let ways = self.ways_on(&configuration);
-                    waiting += ways.len();
+                    let transitions = self.transitions_from(&configuration);
+                    waiting += transitions.len();
                     meter.step(1)?;
-                    meter.spend((program.chains.len() + program.mays.len() + 4 * ways.len()) as u64)?;
-                    stack.push(Frame { configuration, ways });
+                    meter.spend(
+                        (program.chains.len() + program.optional_ops.len() + 4 * transitions.len()) as u64,
+                    )?;
+                    stack.push(Frame { configuration, transitions });
                 }
-                if visited.capacity() * each + waiting * size_of::<Way<M::State>>() > max_bytes {
+                if visited.capacity() * each + waiting * size_of::<Transition<M::State>>() > max_bytes {
                     return Err(Spent::memory());
                 }
             }
             let Some(frame) = stack.last_mut() else { return Ok(false) };
-            match frame.ways.pop() {
-                Some(way) => {
+            match frame.transitions.pop() {
+                Some(transition) => {
                     waiting -= 1;
-                    next = Some(self.along(&frame.configuration, way));
+                    next = Some(self.apply(&frame.configuration, transition));
                 }
                 None => {
                     stack.pop();
@@ -230,43 +237,44 @@ impl<M: Model> Search<'_, M> {
 
     /// All that may come next, the most promising last: what lets go on the process whose next
     /// operation ended first, and else in the order of their ends.
-    fn ways_on(&self, configuration: &Configuration<M::State>) -> Vec<Way<M::State>> {
+    fn transitions_from(&self, configuration: &Configuration<M::State>) -> Vec<Transition<M::State>> {
         let urgent = self.heads(configuration).min_by_key(|(_, op)| self.op(*op).ret.unwrap_or(usize::MAX));
         let waits =
             |head: u32| !self.possible(self.state(configuration, self.op(head).object), self.op(head));
         let urgent = urgent.map(|(_, head)| (head, waits(head)));
-        let mut ways: Vec<(u8, usize, Way<M::State>)> = Vec::new();
-        let mut push = |way: Way<M::State>| {
-            let op = self.op(way.op);
-            let suits =
-                |head: u32| op.object == self.op(head).object && self.possible(&way.state, self.op(head));
+        let mut transitions: Vec<(u8, usize, Transition<M::State>)> = Vec::new();
+        let mut push = |transition: Transition<M::State>| {
+            let op = self.op(transition.op);
+            let suits = |head: u32| {
+                op.object == self.op(head).object && self.possible(&transition.state, self.op(head))
+            };
             let helps = match urgent {
-                Some((head, _)) if head == way.op => 0,
+                Some((head, _)) if head == transition.op => 0,
                 Some((head, true)) if suits(head) => 1,
-                _ if self.place[way.op as usize].0 == u32::MAX => 3,
+                _ if self.positions[transition.op as usize].0 == u32::MAX => 3,
                 _ => 2,
             };
-            ways.push((helps, op.ret.unwrap_or(usize::MAX), way));
+            transitions.push((helps, op.ret.unwrap_or(usize::MAX), transition));
         };
         for (_, op) in self.heads(configuration) {
             if !self.op(op).read_only && self.ready(configuration, &self.program.after[op as usize]) {
                 let states = self.states_after(configuration, op);
-                states.for_each(|state| push(Way { op, may: NONE, state }));
+                states.for_each(|state| push(Transition { op, optional: NONE, state }));
             }
         }
-        for (number, may) in self.program.mays.iter().enumerate() {
+        for (number, optional) in self.program.optional_ops.iter().enumerate() {
             let used = |at: usize| configuration.used[at / 64] >> (at % 64) & 1 == 1;
-            let first = may.same_before.is_none_or(|before| used(before as usize));
-            if used(number) || !first || !self.ready(configuration, may.after.as_slice()) {
+            let first = optional.same_before.is_none_or(|before| used(before as usize));
+            if used(number) || !first || !self.ready(configuration, optional.after.as_slice()) {
                 continue;
             }
-            let held = self.state(configuration, self.op(may.op).object);
-            for state in self.states_after(configuration, may.op).filter(|state| state != held) {
-                push(Way { op: may.op, may: number as u32, state });
+            let held = self.state(configuration, self.op(optional.op).object);
+            for state in self.states_after(configuration, optional.op).filter(|state| state != held) {
+                push(Transition { op: optional.op, optional: number as u32, state });
             }
         }
-        ways.sort_by_key(|(helps, ret, _)| std::cmp::Reverse((*helps, *ret)));
-        ways.into_iter().map(|(_, _, way)| way).collect()
+        transitions.sort_by_key(|(helps, ret, _)| std::cmp::Reverse((*helps, *ret)));
+        transitions.into_iter().map(|(_, _, transition)| transition).collect()
     }
 
     /// What the object of an operation can hold after it; nothing if it cannot be next.
@@ -275,50 +283,54 @@ impl<M: Model> Search<'_, M> {
         configuration: &Configuration<M::State>,
         at: u32,
     ) -> impl Iterator<Item = M::State> {
-        let next = (!self.leaves_somebody_behind(configuration, at)).then(|| {
+        let next = (!self.overwrites_needed_value(configuration, at)).then(|| {
             let op = self.op(at);
             self.model.step(self.state(configuration, op.object), &op.input, op.output.as_ref())
         });
         next.into_iter().flatten()
     }
 
-    fn along(&self, from: &Configuration<M::State>, way: Way<M::State>) -> Configuration<M::State> {
-        let object = self.op(way.op).object;
+    fn apply(
+        &self,
+        from: &Configuration<M::State>,
+        transition: Transition<M::State>,
+    ) -> Configuration<M::State> {
+        let object = self.op(transition.op).object;
         let mut done = from.done.clone();
         let mut used = from.used.clone();
-        match way.may {
-            NONE => done[self.place[way.op as usize].0 as usize] += 1,
-            may => used[may as usize / 64] |= 1 << (may % 64),
+        match transition.optional {
+            NONE => done[self.positions[transition.op as usize].0 as usize] += 1,
+            optional => used[optional as usize / 64] |= 1 << (optional % 64),
         }
         Configuration {
             done,
             used,
-            states: if way.state == self.initial {
+            states: if transition.state == self.initial {
                 from.states.without(&object)
             } else {
-                from.states.with(object, way.state)
+                from.states.with(object, transition.state)
             },
-            makers: if self.program.readers[way.op as usize].is_empty() {
-                from.makers.without(&object)
+            writers: if self.program.readers[transition.op as usize].is_empty() {
+                from.writers.without(&object)
             } else {
-                from.makers.with(object, way.op)
+                from.writers.with(object, transition.op)
             },
         }
     }
 
     /// Whether somebody else still has to find what the object holds, and never could afterwards.
-    fn leaves_somebody_behind(&self, configuration: &Configuration<M::State>, at: u32) -> bool {
+    fn overwrites_needed_value(&self, configuration: &Configuration<M::State>, at: u32) -> bool {
         let object = self.op(at).object;
-        let readers = match configuration.makers.get(&object) {
-            Some(&maker) => &self.program.readers[maker as usize],
+        let readers = match configuration.writers.get(&object) {
+            Some(&writer) => &self.program.readers[writer as usize],
             // Nobody who is waited for made it, or nobody made it yet.
             None if configuration.states.get(&object).is_none() => {
-                &self.program.first_readers[object as usize]
+                &self.program.initial_readers[object as usize]
             }
             None => return false,
         };
         readers.iter().any(|&reader| {
-            let (chain, number) = self.place[reader as usize];
+            let (chain, number) = self.positions[reader as usize];
             reader != at && chain != u32::MAX && configuration.done[chain as usize] <= number
         })
     }

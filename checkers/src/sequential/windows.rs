@@ -14,7 +14,7 @@ use super::saturate::{Cycle, Forced, Saturated, fits, saturate};
 /// How many operations around each suspect are looked at, one size after the other.
 const SIZES: [u32; 4] = [48, 384, 3_072, 24_576];
 /// How many operations a stretch of the whole has; the next one begins at its half.
-const STRETCH: u32 = 2_048;
+const WINDOW: u32 = 2_048;
 
 /// A contradiction among the operations around these, if there is one.
 pub(super) fn around(rows: &Rows, suspects: &[u32], meter: &mut Meter<'_>) -> Result<Option<Cycle>, Spent> {
@@ -38,13 +38,13 @@ pub(super) fn anywhere(rows: &Rows, meter: &mut Meter<'_>) -> Result<Saturated, 
     let mut pairs: Vec<(u32, u32)> = Vec::new();
     let mut from = 0;
     while from < all {
-        let to = (from + STRETCH).min(all);
+        let to = (from + WINDOW).min(all);
         match saturated(rows, &[(from, to)], meter)? {
             Some(Saturated::Contradiction(cycle)) => return Ok(Saturated::Contradiction(cycle)),
             Some(Saturated::Open(forced)) => pairs.extend(forced.pairs),
             None => {}
         }
-        from += STRETCH / 2;
+        from += WINDOW / 2;
     }
     pairs.sort_unstable();
     pairs.dedup();

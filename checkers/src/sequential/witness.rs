@@ -21,33 +21,33 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::meter::{Meter, Spent};
-use super::rows::{FIRST, NOTHING, Row, Rows};
+use super::rows::{INITIAL_VALUE, NOTHING, Row, Rows};
 
 /// How it ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Tried {
+pub(super) enum GreedyOutcome {
     /// There is an order.
     Order,
     /// These could not be placed, the next of each process; so many were.
     Stuck(Vec<u32>, usize),
 }
 
-/// Tries. `pairs` are known to be in this order in every order; `clock` says of each row when to place it,
+/// Tries. `pairs` are known to be in this order in every order; `rank` says of each row when to place it,
 /// or nothing.
 pub(super) fn try_order(
     rows: &Rows,
     pairs: &[(u32, u32)],
-    clock: &[u32],
+    rank: &[u32],
     meter: &mut Meter<'_>,
-) -> Result<Tried, Spent> {
-    let mut witness = Witness::new(rows, pairs, clock, meter)?;
+) -> Result<GreedyOutcome, Spent> {
+    let mut witness = Witness::new(rows, pairs, rank, meter)?;
     let order = witness.order(meter)?;
     let certain = rows.certain().count();
     if order.len() == certain && explains(rows, &order) {
-        return Ok(Tried::Order);
+        return Ok(GreedyOutcome::Order);
     }
     let ready = rows.certain().filter(|&row| witness.waits_for[row as usize] == 0);
-    Ok(Tried::Stuck(ready.filter(|&row| !witness.placed[row as usize]).collect(), order.len()))
+    Ok(GreedyOutcome::Stuck(ready.filter(|&row| !witness.placed[row as usize]).collect(), order.len()))
 }
 
 /// Whether an order of all that took effect keeps what each process did and explains what it found;
@@ -55,16 +55,16 @@ pub(super) fn try_order(
 fn explains(rows: &Rows, order: &[u32]) -> bool {
     let processes = rows.all.iter().map(|row| row.process + 1).max().unwrap_or(0);
     let mut last: Vec<Option<u32>> = vec![None; processes as usize];
-    let mut makers = vec![FIRST; rows.objects];
+    let mut writers = vec![INITIAL_VALUE; rows.objects];
     order.iter().all(|&at| {
         let row = &rows.all[at as usize];
         let follows = last[row.process as usize].is_none_or(|last| last < at);
-        let found = row.finds == NOTHING || row.finds == makers[row.object as usize];
+        let found = row.reads_from == NOTHING || row.reads_from == writers[row.object as usize];
         if row.answered {
             last[row.process as usize] = Some(at);
         }
-        if row.leaves {
-            makers[row.object as usize] = at;
+        if row.is_write {
+            writers[row.object as usize] = at;
         }
         follows && found && row.certain
     })
@@ -84,13 +84,13 @@ struct Witness<'r> {
     /// How many it waits for.
     waits_for: Vec<u32>,
     /// When its value was there first, by the clock.
-    clock: Vec<u32>,
+    rank: Vec<u32>,
     /// Of each value how many have yet to find it.
-    left: Vec<u32>,
+    pending_readers: Vec<u32>,
     /// The same, of each register's first value.
-    first_left: Vec<u32>,
+    pending_initial_readers: Vec<u32>,
     /// Of each register who left what it holds.
-    makers: Vec<u32>,
+    writers: Vec<u32>,
     /// Of each value those that may be next as soon as it is there, a list by links.
     waiting: Vec<u32>,
     next_waiting: Vec<u32>,
@@ -112,15 +112,10 @@ struct Witness<'r> {
 }
 
 impl<'r> Witness<'r> {
-    fn new(
-        rows: &'r Rows,
-        pairs: &[(u32, u32)],
-        clock: &[u32],
-        meter: &mut Meter<'_>,
-    ) -> Result<Self, Spent> {
+    fn new(rows: &'r Rows, pairs: &[(u32, u32)], rank: &[u32], meter: &mut Meter<'_>) -> Result<Self, Spent> {
         let count = rows.all.len();
         meter.spend(16 * count as u64 + 4 * pairs.len() as u64)?;
-        let before = before_in_its_process(rows);
+        let before = process_predecessors(rows);
         let mut waits_for = vec![0_u32; count];
         let mut starts = vec![0_u32; count + 2];
         let all = || {
@@ -145,10 +140,10 @@ impl<'r> Witness<'r> {
             starts,
             followers,
             waits_for,
-            clock: rows.all.iter().map(|row| row.span.ret).collect(),
-            left: vec![0; count],
-            first_left: vec![0; rows.objects],
-            makers: vec![FIRST; rows.objects],
+            rank: rows.all.iter().map(|row| row.span.ret).collect(),
+            pending_readers: vec![0; count],
+            pending_initial_readers: vec![0; rows.objects],
+            writers: vec![INITIAL_VALUE; rows.objects],
             waiting: vec![NOTHING; count],
             next_waiting: vec![NOTHING; count],
             first_waiting: vec![NOTHING; rows.objects],
@@ -162,18 +157,18 @@ impl<'r> Witness<'r> {
             now: Vec::new(),
         };
         for row in rows.all.iter().filter(|row| row.certain) {
-            match row.finds {
+            match row.reads_from {
                 NOTHING => {}
-                FIRST => witness.first_left[row.object as usize] += 1,
+                INITIAL_VALUE => witness.pending_initial_readers[row.object as usize] += 1,
                 source => {
-                    let clock = &mut witness.clock[source as usize];
-                    *clock = (*clock).min(row.span.ret);
-                    witness.left[source as usize] += 1;
+                    let rank = &mut witness.rank[source as usize];
+                    *rank = (*rank).min(row.span.ret);
+                    witness.pending_readers[source as usize] += 1;
                 }
             }
         }
-        if !clock.is_empty() {
-            witness.clock = clock.to_vec();
+        if !rank.is_empty() {
+            witness.rank = rank.to_vec();
         }
         witness.list_readers();
         Ok(witness)
@@ -181,8 +176,8 @@ impl<'r> Witness<'r> {
 
     fn list_readers(&mut self) {
         let mut starts = vec![0_u32; self.rows.all.len() + 2];
-        for (value, left) in self.left.iter().enumerate() {
-            starts[value + 2] = starts[value + 1] + left;
+        for (value, pending_readers) in self.pending_readers.iter().enumerate() {
+            starts[value + 2] = starts[value + 1] + pending_readers;
         }
         let mut readers = vec![0; starts.last().copied().unwrap_or(0) as usize];
         for row in self.rows.certain() {
@@ -199,7 +194,7 @@ impl<'r> Witness<'r> {
         let mut order = Vec::new();
         for row in self.rows.certain() {
             if self.waits_for[row as usize] == 0 {
-                self.may_be_next(row);
+                self.mark_ready(row);
             }
         }
         loop {
@@ -208,11 +203,13 @@ impl<'r> Witness<'r> {
                 self.placed[row as usize] = true;
                 self.place(row);
                 order.push(row);
-                self.somebody_waits(row, meter)?;
+                self.mark_needed(row, meter)?;
             }
             let Some(Reverse((_, object, row))) = self.registers.pop() else { return Ok(order) };
             meter.spend(4)?;
-            if self.left(object) == 0 && self.first_ready(object).is_some_and(|(_, first)| first == row) {
+            if self.pending_readers(object) == 0
+                && self.first_ready(object).is_some_and(|(_, first)| first == row)
+            {
                 self.ready[object as usize].pop();
                 self.now.push(row);
             }
@@ -224,60 +221,60 @@ impl<'r> Witness<'r> {
     }
 
     /// All that must come before it is placed.
-    fn may_be_next(&mut self, row: u32) {
-        let Row { object, finds, .. } = *self.row(row);
-        if finds == NOTHING {
-            let turn = self.turn(row);
-            self.ready[object as usize].push(Reverse((turn, row)));
-            self.announce(object);
-        } else if finds == self.makers[object as usize] && !self.row(row).leaves {
+    fn mark_ready(&mut self, row: u32) {
+        let Row { object, reads_from, .. } = *self.row(row);
+        if reads_from == NOTHING {
+            let priority = self.priority(row);
+            self.ready[object as usize].push(Reverse((priority, row)));
+            self.schedule(object);
+        } else if reads_from == self.writers[object as usize] && !self.row(row).is_write {
             self.now.push(row);
         } else {
-            let list = match finds {
-                FIRST => &mut self.first_waiting[object as usize],
+            let list = match reads_from {
+                INITIAL_VALUE => &mut self.first_waiting[object as usize],
                 source => &mut self.waiting[source as usize],
             };
             self.next_waiting[row as usize] = *list;
             *list = row;
-            if finds == self.makers[object as usize] {
-                self.announce(object);
+            if reads_from == self.writers[object as usize] {
+                self.schedule(object);
             }
         }
     }
 
     /// How many have yet to find what the register holds.
-    fn left(&self, object: u32) -> u32 {
-        match self.makers[object as usize] {
-            FIRST => self.first_left[object as usize],
-            maker => self.left[maker as usize],
+    fn pending_readers(&self, object: u32) -> u32 {
+        match self.writers[object as usize] {
+            INITIAL_VALUE => self.pending_initial_readers[object as usize],
+            writer => self.pending_readers[writer as usize],
         }
     }
 
     /// The change of a register whose turn it is; some stand there twice, since they became needed.
     fn first_ready(&mut self, object: u32) -> Option<(u64, u32)> {
         let ready = &mut self.ready[object as usize];
-        while let Some(&Reverse((turn, row))) = ready.peek() {
+        while let Some(&Reverse((priority, row))) = ready.peek() {
             if !self.placed[row as usize] {
-                return Some((turn, row));
+                return Some((priority, row));
             }
             ready.pop();
         }
         None
     }
 
-    fn turn(&self, row: u32) -> u64 {
-        let clock = u64::from(self.clock[row as usize]);
-        match (self.left[row as usize], self.needed[row as usize]) {
+    fn priority(&self, row: u32) -> u64 {
+        let rank = u64::from(self.rank[row as usize]);
+        match (self.pending_readers[row as usize], self.needed[row as usize]) {
             (0, _) => 0,
-            (_, true) => clock,
-            (_, false) => NOT_NEEDED + clock,
+            (_, true) => rank,
+            (_, false) => NOT_NEEDED + rank,
         }
     }
 
     /// Those that find this value wait from now on: what they need is needed.
-    fn somebody_waits(&mut self, maker: u32, meter: &mut Meter<'_>) -> Result<(), Spent> {
+    fn mark_needed(&mut self, writer: u32, meter: &mut Meter<'_>) -> Result<(), Spent> {
         let range =
-            self.reader_starts[maker as usize] as usize..self.reader_starts[maker as usize + 1] as usize;
+            self.reader_starts[writer as usize] as usize..self.reader_starts[writer as usize + 1] as usize;
         let mut open: Vec<u32> = self.readers[range].to_vec();
         while let Some(row) = open.pop() {
             meter.spend(2)?;
@@ -285,12 +282,12 @@ impl<'r> Witness<'r> {
                 continue;
             }
             open.extend(Some(self.before[row as usize]).filter(|&before| before != NOTHING));
-            open.extend(self.rows.source(row).filter(|&source| source != maker));
-            let Row { object, finds, .. } = *self.row(row);
-            if finds == NOTHING && self.waits_for[row as usize] == 0 {
-                let turn = self.turn(row);
-                self.ready[object as usize].push(Reverse((turn, row)));
-                self.announce(object);
+            open.extend(self.rows.source(row).filter(|&source| source != writer));
+            let Row { object, reads_from, .. } = *self.row(row);
+            if reads_from == NOTHING && self.waits_for[row as usize] == 0 {
+                let priority = self.priority(row);
+                self.ready[object as usize].push(Reverse((priority, row)));
+                self.schedule(object);
             }
         }
         Ok(())
@@ -298,17 +295,17 @@ impl<'r> Witness<'r> {
 
     /// Says what can be next of a register, if nobody has yet to find what it holds; or only the one that
     /// changes what it finds.
-    fn announce(&mut self, object: u32) {
-        match self.left(object) {
+    fn schedule(&mut self, object: u32) {
+        match self.pending_readers(object) {
             0 => {
-                if let Some((turn, row)) = self.first_ready(object) {
-                    self.registers.push(Reverse((turn, object, row)));
+                if let Some((priority, row)) = self.first_ready(object) {
+                    self.registers.push(Reverse((priority, object, row)));
                 }
             }
             1 => {
-                let list = match self.makers[object as usize] {
-                    FIRST => &mut self.first_waiting[object as usize],
-                    maker => &mut self.waiting[maker as usize],
+                let list = match self.writers[object as usize] {
+                    INITIAL_VALUE => &mut self.first_waiting[object as usize],
+                    writer => &mut self.waiting[writer as usize],
                 };
                 let row = std::mem::replace(list, NOTHING);
                 if row != NOTHING {
@@ -320,35 +317,35 @@ impl<'r> Witness<'r> {
     }
 
     fn place(&mut self, row: u32) {
-        let Row { object, finds, leaves, .. } = *self.row(row);
-        match finds {
+        let Row { object, reads_from, is_write, .. } = *self.row(row);
+        match reads_from {
             NOTHING => {}
-            FIRST => self.first_left[object as usize] -= 1,
-            source => self.left[source as usize] -= 1,
+            INITIAL_VALUE => self.pending_initial_readers[object as usize] -= 1,
+            source => self.pending_readers[source as usize] -= 1,
         }
-        if leaves {
-            self.makers[object as usize] = row;
-            self.found_now(row);
+        if is_write {
+            self.writers[object as usize] = row;
+            self.wake_readers(row);
         }
-        self.announce(object);
+        self.schedule(object);
         let followers = self.starts[row as usize] as usize..self.starts[row as usize + 1] as usize;
         for at in followers {
             let follower = self.followers[at];
             self.waits_for[follower as usize] -= 1;
             if self.waits_for[follower as usize] == 0 {
-                self.may_be_next(follower);
+                self.mark_ready(follower);
             }
         }
     }
 
     /// Whoever was waiting for this value and changes nothing is next; the others go on waiting.
-    fn found_now(&mut self, maker: u32) {
-        let mut row = std::mem::replace(&mut self.waiting[maker as usize], NOTHING);
+    fn wake_readers(&mut self, writer: u32) {
+        let mut row = std::mem::replace(&mut self.waiting[writer as usize], NOTHING);
         while row != NOTHING {
             let next = self.next_waiting[row as usize];
-            if self.row(row).leaves {
-                self.next_waiting[row as usize] = self.waiting[maker as usize];
-                self.waiting[maker as usize] = row;
+            if self.row(row).is_write {
+                self.next_waiting[row as usize] = self.waiting[writer as usize];
+                self.waiting[writer as usize] = row;
             } else {
                 self.now.push(row);
             }
@@ -358,7 +355,7 @@ impl<'r> Witness<'r> {
 }
 
 /// Of each operation that took effect the one that its process did before it, or [`NOTHING`].
-fn before_in_its_process(rows: &Rows) -> Vec<u32> {
+fn process_predecessors(rows: &Rows) -> Vec<u32> {
     let processes = rows.all.iter().map(|row| row.process + 1).max().unwrap_or(0);
     let mut last = vec![NOTHING; processes as usize];
     let mut before = vec![NOTHING; rows.all.len()];
@@ -377,31 +374,31 @@ mod tests {
     use crate::checker::Budget;
     use crate::linearizability::special::Span;
 
-    fn row(process: u32, finds: u32, leaves: bool, at: u32) -> Row {
+    fn row(process: u32, reads_from: u32, is_write: bool, at: u32) -> Row {
         let span = Span { call: 2 * at, ret: 2 * at + 1 };
-        Row { object: 0, process, finds, leaves, answered: true, certain: true, span }
+        Row { object: 0, process, reads_from, is_write, answered: true, certain: true, span }
     }
 
-    fn tried(all: Vec<Row>) -> Tried {
+    fn tried(all: Vec<Row>) -> GreedyOutcome {
         try_order(&Rows { all, objects: 1 }, &[], &[], &mut Meter::new(&Budget::default(), 1_000)).unwrap()
     }
 
     #[test]
     fn a_late_read_of_an_old_value_is_placed_where_it_was_there() {
         let late = vec![row(0, NOTHING, true, 0), row(0, NOTHING, true, 1), row(1, 0, false, 2)];
-        assert_eq!(tried(late), Tried::Order);
+        assert_eq!(tried(late), GreedyOutcome::Order);
     }
 
     #[test]
     fn two_changes_of_one_value_find_no_order() {
         let twice = vec![row(0, NOTHING, true, 0), row(1, 0, true, 1), row(2, 0, true, 2)];
-        assert_eq!(tried(twice), Tried::Stuck(vec![1, 2], 1));
+        assert_eq!(tried(twice), GreedyOutcome::Stuck(vec![1, 2], 1));
     }
 
     #[test]
     fn what_went_back_is_no_order() {
         let rows = |all| Rows { all, objects: 1 };
-        let back = rows(vec![row(0, NOTHING, true, 0), row(0, 0, false, 1), row(1, FIRST, false, 2)]);
+        let back = rows(vec![row(0, NOTHING, true, 0), row(0, 0, false, 1), row(1, INITIAL_VALUE, false, 2)]);
         assert!(explains(&back, &[2, 0, 1]));
         assert!(!explains(&back, &[0, 1, 2]) && !explains(&back, &[2, 1, 0]));
     }

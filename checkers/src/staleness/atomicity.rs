@@ -70,16 +70,16 @@ fn by_order(register: &Register, key: impl Fn(usize) -> usize) -> usize {
 }
 
 /// Numbers in an order, of which some are left. Taken out and put back in the reverse order.
-struct Left {
+struct LinkedOrder {
     before: Vec<u32>,
     after: Vec<u32>,
 }
 
-impl Left {
+impl LinkedOrder {
     /// `order` holds each number below its length once. The end is that length.
     fn new(order: &[u32]) -> Self {
         let end = order.len();
-        let mut left = Left { before: vec![0; end + 1], after: vec![0; end + 1] };
+        let mut left = LinkedOrder { before: vec![0; end + 1], after: vec![0; end + 1] };
         let mut last = end as u32;
         for &at in order {
             left.before[at as usize] = last;
@@ -100,13 +100,13 @@ impl Left {
         ((before as usize) < self.before.len() - 1).then_some(before)
     }
 
-    fn take_out(&mut self, at: u32) {
+    fn remove(&mut self, at: u32) {
         let (before, after) = (self.before[at as usize], self.after[at as usize]);
         self.after[before as usize] = after;
         self.before[after as usize] = before;
     }
 
-    fn put_back(&mut self, at: u32) {
+    fn restore(&mut self, at: u32) {
         let (before, after) = (self.before[at as usize], self.after[at as usize]);
         self.after[before as usize] = at;
         self.before[after as usize] = at;
@@ -115,7 +115,7 @@ impl Left {
 
 /// What was taken out.
 #[derive(Clone, Copy)]
-enum Taken {
+enum Removed {
     Write(u32),
     Read(u32),
 }
@@ -133,7 +133,7 @@ struct Frame {
     choices: Vec<u32>,
     demands: Vec<Demand>,
     /// How much had been taken out.
-    taken: usize,
+    removed: usize,
 }
 
 enum Epoch {
@@ -146,13 +146,13 @@ struct Search<'r> {
     register: &'r Register,
     k: usize,
     /// By invocation.
-    reads: Left,
+    reads: LinkedOrder,
     /// By invocation.
-    writes: Left,
+    writes: LinkedOrder,
     /// By return.
-    returns: Left,
-    read_gone: Vec<bool>,
-    taken: Vec<Taken>,
+    returns: LinkedOrder,
+    read_removed: Vec<bool>,
+    removed: Vec<Removed>,
 }
 
 impl<'r> Search<'r> {
@@ -163,11 +163,11 @@ impl<'r> Search<'r> {
         Search {
             register,
             k,
-            reads: Left::new(&numbers(register.reads.len())),
-            writes: Left::new(&numbers(register.writes.len())),
-            returns: Left::new(&by_ret),
-            read_gone: vec![false; register.reads.len()],
-            taken: Vec::new(),
+            reads: LinkedOrder::new(&numbers(register.reads.len())),
+            writes: LinkedOrder::new(&numbers(register.writes.len())),
+            returns: LinkedOrder::new(&by_ret),
+            read_removed: vec![false; register.reads.len()],
+            removed: Vec::new(),
         }
     }
 
@@ -194,7 +194,7 @@ impl<'r> Search<'r> {
                 open = still_open;
                 limit = limit.saturating_mul(2);
             }
-            self.taken.clear();
+            self.removed.clear();
         }
         Some(true)
     }
@@ -210,17 +210,17 @@ impl<'r> Search<'r> {
     }
 
     fn epoch(&mut self, first: u32, limit: u64, steps: &mut u64) -> Epoch {
-        let mark = self.taken.len();
+        let mark = self.removed.len();
         let mut used = 0;
-        let mut stack = vec![Frame { choices: vec![first], demands: Vec::new(), taken: mark }];
+        let mut stack = vec![Frame { choices: vec![first], demands: Vec::new(), removed: mark }];
         while let Some(frame) = stack.last_mut() {
-            let taken = frame.taken;
+            let removed = frame.removed;
             let Some(write) = frame.choices.pop() else {
                 stack.pop();
                 continue;
             };
             let demands = frame.demands.clone();
-            self.undo(taken);
+            self.undo(removed);
             if used >= limit {
                 self.undo(mark);
                 return Epoch::OutOfSteps;
@@ -232,7 +232,7 @@ impl<'r> Search<'r> {
                 return Epoch::Complete;
             }
             let choices = self.choices(&demands);
-            stack.push(Frame { choices, demands, taken: self.taken.len() });
+            stack.push(Frame { choices, demands, removed: self.removed.len() });
         }
         self.undo(mark);
         Epoch::Impossible
@@ -256,9 +256,9 @@ impl<'r> Search<'r> {
     /// Places a write before all that were placed so far; the demands then, or `None` if one cannot
     /// be met.
     fn place(&mut self, at: u32, mut demands: Vec<Demand>) -> Option<Vec<Demand>> {
-        self.writes.take_out(at);
-        self.returns.take_out(at);
-        self.taken.push(Taken::Write(at));
+        self.writes.remove(at);
+        self.returns.remove(at);
+        self.removed.push(Removed::Write(at));
         demands.retain(|demand| demand.write != at);
         for demand in &mut demands {
             demand.within -= 1;
@@ -266,12 +266,12 @@ impl<'r> Search<'r> {
         let register = self.register;
         let write = &register.writes[at as usize];
         for &read in &write.reads {
-            self.take_read(read);
+            self.remove_read(read);
         }
         while let Some(read) = self.reads.last()
             && register.reads[read as usize].call > write.ret
         {
-            self.take_read(read);
+            self.remove_read(read);
             let write = register.reads[read as usize].write;
             if !demands.iter().any(|demand| demand.write == write) {
                 demands.push(Demand { write, within: self.k - 1 });
@@ -286,24 +286,24 @@ impl<'r> Search<'r> {
         room.then_some(demands)
     }
 
-    fn take_read(&mut self, read: u32) {
-        if !self.read_gone[read as usize] {
-            self.read_gone[read as usize] = true;
-            self.reads.take_out(read);
-            self.taken.push(Taken::Read(read));
+    fn remove_read(&mut self, read: u32) {
+        if !self.read_removed[read as usize] {
+            self.read_removed[read as usize] = true;
+            self.reads.remove(read);
+            self.removed.push(Removed::Read(read));
         }
     }
 
     fn undo(&mut self, mark: usize) {
-        while self.taken.len() > mark {
-            match self.taken.pop() {
-                Some(Taken::Read(read)) => {
-                    self.reads.put_back(read);
-                    self.read_gone[read as usize] = false;
+        while self.removed.len() > mark {
+            match self.removed.pop() {
+                Some(Removed::Read(read)) => {
+                    self.reads.restore(read);
+                    self.read_removed[read as usize] = false;
                 }
-                Some(Taken::Write(write)) => {
-                    self.returns.put_back(write);
-                    self.writes.put_back(write);
+                Some(Removed::Write(write)) => {
+                    self.returns.restore(write);
+                    self.writes.restore(write);
                 }
                 None => {}
             }

@@ -23,7 +23,7 @@ const ALGORITHM: &str = "k-atomicity from the end (LBT), with bounds";
 /// The share of the budget that one key may take to find its k.
 const STEPS_PER_KEY: u64 = 2_000_000;
 /// How many findings a judgement carries.
-const MAX_TOLD: usize = 8;
+const MAX_REPORTED: usize = 8;
 const NS_PER_MS: f64 = 1e6;
 
 /// Measures how stale the reads of registers are, and judges that only against limits.
@@ -95,7 +95,7 @@ impl Checker for Staleness {
             );
         }
         let mut measured = Vec::new();
-        let mut made_up = Vec::new();
+        let mut unwritten = Vec::new();
         let mut unmeasured = Vec::new();
         let mut all_ns: Vec<u64> = Vec::new();
         let mut left = budget.max_steps;
@@ -112,8 +112,8 @@ impl Checker for Staleness {
                     measured.push(measure(history, key, &register, &mut steps, &mut all_ns));
                     left -= given - steps;
                 }
-                Err(Unmeasured::MadeUp(read)) => made_up.push((key, read)),
-                Err(Unmeasured::Twice(write, other)) => {
+                Err(Unmeasured::Unwritten(read)) => unwritten.push((key, read)),
+                Err(Unmeasured::DuplicateValue(write, other)) => {
                     let (write, other) = (history.origin(write), other.map(|at| history.origin(at)));
                     let other = other.map_or("what there is at first".to_owned(), |at| format!("event {at}"));
                     unmeasured.push((
@@ -127,8 +127,8 @@ impl Checker for Staleness {
         }
         all_ns.sort_unstable();
         let figures = Figures { measured: &measured, all_ns: &all_ns };
-        let judgement = self.verdict(history, keyed, &measured, &made_up, &unmeasured);
-        figures.add_to(history, keyed, judgement)
+        let result = self.verdict(history, keyed, &measured, &unwritten, &unmeasured);
+        figures.add_to(history, keyed, result)
     }
 }
 
@@ -212,7 +212,7 @@ impl Staleness {
         history: &History,
         keyed: bool,
         measured: &[Measured],
-        made_up: &[(Option<Value>, usize)],
+        unwritten: &[(Option<Value>, usize)],
         unmeasured: &[(Option<Value>, String)],
     ) -> CheckResult {
         let finding = |problem: &str, key: &Option<Value>, sentence: String, calls: &[usize]| {
@@ -223,9 +223,11 @@ impl Staleness {
             })
         };
         let mut evidence: Vec<Evidence> = Vec::new();
-        for (key, read) in made_up {
-            let sentence =
-                format!("{} found what no client had begun to write{HINT}", say(history, *read, keyed, key));
+        for (key, read) in unwritten {
+            let sentence = format!(
+                "{} found what no client had begun to write{HINT}",
+                describe(history, *read, keyed, key)
+            );
             evidence.push(finding("made-up", key, sentence, &[*read]));
         }
         if let Some(limit) = self.max_k {
@@ -265,16 +267,16 @@ impl Staleness {
         }
         if !evidence.is_empty() {
             let broken = evidence.len();
-            evidence.truncate(MAX_TOLD);
+            evidence.truncate(MAX_REPORTED);
             return CheckResult::invalid(ALGORITHM, evidence).with("limits_broken", broken);
         }
-        let doubt = measured.iter().find(|one| self.max_k.is_some_and(|limit| one.k.at_most > limit));
+        let undecided = measured.iter().find(|one| self.max_k.is_some_and(|limit| one.k.at_most > limit));
         if let Some((key, reason)) = unmeasured.first() {
             let key = key.as_ref().map(|key| format!("key {key}: ")).unwrap_or_default();
             return CheckResult::unknown(ALGORITHM, format!("{key}{reason}"))
                 .with("unmeasured", unmeasured.len());
         }
-        if let Some(one) = doubt {
+        if let Some(one) = undecided {
             let key = one.key.as_ref().map(|key| format!("key {key}: ")).unwrap_or_default();
             let reason = format!(
                 "{key}the budget ended before the smallest k was known; it is from {} to {}",
@@ -302,8 +304,8 @@ impl Stale {
     }
 
     fn sentence(&self, history: &History, keyed: bool, key: &Option<Value>) -> String {
-        let read = say(history, self.read, keyed, key);
-        let by = self.overwritten_by.map(|by| format!(" by {}", say(history, by, keyed, key)));
+        let read = describe(history, self.read, keyed, key);
+        let by = self.overwritten_by.map(|by| format!(" by {}", describe(history, by, keyed, key)));
         format!(
             "{read} found what had been overwritten{} for {} ms, with {} writes between for certain",
             by.unwrap_or_default(),
@@ -313,7 +315,7 @@ impl Stale {
     }
 }
 
-fn say(history: &History, call: usize, keyed: bool, key: &Option<Value>) -> String {
+fn describe(history: &History, call: usize, keyed: bool, key: &Option<Value>) -> String {
     let quoted = crate::evidence::QuotedOperation::at(history, call, keyed);
     let key = key.as_ref().map(|key| format!(" of key {key}")).unwrap_or_default();
     format!("{}{key} (event {})", quoted.text, history.origin(call))
@@ -343,7 +345,7 @@ struct Figures<'f> {
 }
 
 impl Figures<'_> {
-    fn add_to(&self, history: &History, keyed: bool, judgement: CheckResult) -> CheckResult {
+    fn add_to(&self, history: &History, keyed: bool, result: CheckResult) -> CheckResult {
         let mut keys_by_k: BTreeMap<String, usize> = BTreeMap::new();
         for Measured { k, .. } in self.measured {
             let name = if k.at_least == k.at_most {
@@ -372,7 +374,7 @@ impl Figures<'_> {
                 sentence: stale.sentence(history, keyed, &one.key),
             })
         };
-        judgement
+        result
             .with("keys", self.measured.len())
             .with("reads", self.all_ns.len())
             .with("stale_reads", self.all_ns.iter().filter(|&&ns| ns > 0).count())

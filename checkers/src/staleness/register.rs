@@ -41,19 +41,19 @@ pub(super) struct Register {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Unmeasured {
     /// These two write the same value, or the first one writes the first value.
-    Twice(usize, Option<usize>),
+    DuplicateValue(usize, Option<usize>),
     /// This read found what nobody had begun to write when it ended.
-    MadeUp(usize),
+    Unwritten(usize),
 }
 
 /// The position of an event as this module counts.
-fn place(position: usize) -> usize {
+fn tick(position: usize) -> usize {
     position + 1
 }
 
 /// Back to a position of the history.
-pub(super) fn position(place: usize) -> usize {
-    place.saturating_sub(1)
+pub(super) fn position(tick: usize) -> usize {
+    tick.saturating_sub(1)
 }
 
 impl Register {
@@ -76,21 +76,20 @@ impl Register {
             let RegisterInput::Write(value) = &call.input else { continue };
             if let Some(other) = by_value.insert(value, writes.len() as u32) {
                 let other = (other > 0).then(|| position(writes[other as usize].call));
-                return Err(Unmeasured::Twice(call.call, other));
+                return Err(Unmeasured::DuplicateValue(call.call, other));
             }
-            let ret = call.ret.map_or(usize::MAX, place);
-            writes.push(Write { call: place(call.call), ret, reads: Vec::new() });
+            let ret = call.ret.map_or(usize::MAX, tick);
+            writes.push(Write { call: tick(call.call), ret, reads: Vec::new() });
         }
         let mut reads = Vec::new();
         for call in calls {
             let (Some(RegisterOutput::Holds(value)), Some(ret)) = (&call.output, call.ret) else { continue };
-            let write =
-                by_value.get(value).copied().filter(|&write| writes[write as usize].call < place(ret));
-            let Some(write) = write else { return Err(Unmeasured::MadeUp(call.call)) };
+            let write = by_value.get(value).copied().filter(|&write| writes[write as usize].call < tick(ret));
+            let Some(write) = write else { return Err(Unmeasured::Unwritten(call.call)) };
             let found = &mut writes[write as usize];
             found.reads.push(reads.len() as u32);
-            found.ret = found.ret.min(place(ret));
-            reads.push(Read { call: place(call.call), write });
+            found.ret = found.ret.min(tick(ret));
+            reads.push(Read { call: tick(call.call), write });
         }
         // A write that may not have happened, and that nobody found, may be left out of any order.
         let mut number = vec![0; writes.len()];
@@ -164,6 +163,6 @@ impl Register {
 
 /// By how many ns the value that a read found had been overwritten when it began.
 pub(super) fn stale_for(history: &History, read: &Read, overwritten: &Write) -> u64 {
-    let time = |place: usize| history.get(position(place)).map_or(0, |event| event.time);
+    let time = |tick: usize| history.get(position(tick)).map_or(0, |event| event.time);
     time(read.call).saturating_sub(time(overwritten.ret))
 }

@@ -23,9 +23,12 @@ use std::sync::OnceLock;
 
 use super::lattice::{ALIASES, ANOMALIES, FRIENDLY, MODELS};
 
+#[doc(hidden)]
+pub use crate::compat::consistency::models::*;
+
 /// A consistency model.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Model(u8);
+pub struct ConsistencyModel(u8);
 
 /// A kind of anomaly.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -39,16 +42,16 @@ pub struct ModelSet(u64);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AnomalySet(u128);
 
-impl Model {
+impl ConsistencyModel {
     /// The model of this name, canonical (`PL-SI`) or not (`snapshot-isolation`).
     pub fn by_name(name: &str) -> Option<Self> {
         let canonical = ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |(_, to)| to);
-        MODELS.iter().position(|row| row.name == canonical).map(|at| Model(at as u8))
+        MODELS.iter().position(|row| row.name == canonical).map(|at| ConsistencyModel(at as u8))
     }
 
     /// Every model, by canonical name.
-    pub fn all() -> impl Iterator<Item = Model> {
-        (0..MODELS.len()).map(|at| Model(at as u8))
+    pub fn all() -> impl Iterator<Item = ConsistencyModel> {
+        (0..MODELS.len()).map(|at| ConsistencyModel(at as u8))
     }
 
     /// Every name that [`by_name`](Self::by_name) knows.
@@ -78,12 +81,12 @@ impl Model {
     }
 }
 
-impl fmt::Display for Model {
+impl fmt::Display for ConsistencyModel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
 }
-impl fmt::Debug for Model {
+impl fmt::Debug for ConsistencyModel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
@@ -111,7 +114,7 @@ impl Anomaly {
     }
 
     /// Whether it says that too little could be established, and nothing of the database.
-    pub fn is_doubt(self) -> bool {
+    pub fn is_inconclusive(self) -> bool {
         ["empty-transaction-graph", "cycle-search-incomplete", "duplicate-appends", "duplicate-writes"]
             .contains(&self.name())
     }
@@ -142,7 +145,7 @@ impl fmt::Debug for Anomaly {
 
 impl ModelSet {
     /// Whether the model is one of them.
-    pub fn contains(self, model: Model) -> bool {
+    pub fn contains(self, model: ConsistencyModel) -> bool {
         self.0 >> model.0 & 1 == 1
     }
     /// Whether there is none.
@@ -155,19 +158,19 @@ impl ModelSet {
         ModelSet(self.0 | other.0)
     }
     /// The models.
-    pub fn iter(self) -> impl Iterator<Item = Model> {
-        Model::all().filter(move |model| self.contains(*model))
+    pub fn iter(self) -> impl Iterator<Item = ConsistencyModel> {
+        ConsistencyModel::all().filter(move |model| self.contains(*model))
     }
     /// Their names as people use them, sorted.
     pub fn names(self) -> Vec<&'static str> {
-        let mut names: Vec<&str> = self.iter().map(Model::name).collect();
+        let mut names: Vec<&str> = self.iter().map(ConsistencyModel::name).collect();
         names.sort_unstable();
         names
     }
 }
 
-impl FromIterator<Model> for ModelSet {
-    fn from_iter<I: IntoIterator<Item = Model>>(models: I) -> Self {
+impl FromIterator<ConsistencyModel> for ModelSet {
+    fn from_iter<I: IntoIterator<Item = ConsistencyModel>>(models: I) -> Self {
         ModelSet(models.into_iter().fold(0, |set, model| set | 1 << model.0))
     }
 }
@@ -224,13 +227,13 @@ pub struct Boundary {
 /// All models that these anomalies rule out.
 pub fn ruled_out(anomalies: AnomalySet) -> ModelSet {
     let present = anomalies.closed();
-    Model::all().filter(|model| !model.proscribes().intersection(present).is_empty()).collect()
+    ConsistencyModel::all().filter(|model| !model.proscribes().intersection(present).is_empty()).collect()
 }
 
 /// The models that these anomalies rule out, weakest and stronger apart.
 pub fn boundary(anomalies: AnomalySet) -> Boundary {
     let out = ruled_out(anomalies);
-    let (also_not, not): (Vec<Model>, Vec<Model>) =
+    let (also_not, not): (Vec<ConsistencyModel>, Vec<ConsistencyModel>) =
         out.iter().partition(|model| model.implies().iter().any(|weaker| out.contains(weaker)));
     Boundary { not: not.into_iter().collect(), also_not: also_not.into_iter().collect() }
 }
@@ -323,14 +326,14 @@ mod tests {
     #[test]
     fn every_name_in_the_tables_is_in_the_tables() {
         for row in MODELS {
-            assert!(row.implies.iter().all(|name| Model::by_name(name).is_some()), "{}", row.name);
+            assert!(row.implies.iter().all(|name| ConsistencyModel::by_name(name).is_some()), "{}", row.name);
             assert!(row.proscribes.iter().all(|name| Anomaly::by_name(name).is_some()), "{}", row.name);
         }
         for (name, implies) in ANOMALIES {
             assert!(implies.iter().all(|other| Anomaly::by_name(other).is_some()), "{name}");
         }
         assert!(MODELS.len() <= 64 && ANOMALIES.len() <= 128);
-        assert_eq!(Model::by_name("strict-serializable"), Model::by_name("PL-SS"));
+        assert_eq!(ConsistencyModel::by_name("strict-serializable"), ConsistencyModel::by_name("PL-SS"));
     }
 
     #[test]
@@ -345,7 +348,10 @@ mod tests {
     fn a_mistake_of_the_workload_rules_out_nothing() {
         for name in ["duplicate-appends", "duplicate-writes", "empty-transaction-graph"] {
             let anomaly = Anomaly::by_name(name).unwrap();
-            assert!(anomaly.is_doubt() && ruled_out([anomaly].into_iter().collect()).is_empty(), "{name}");
+            assert!(
+                anomaly.is_inconclusive() && ruled_out([anomaly].into_iter().collect()).is_empty(),
+                "{name}"
+            );
         }
     }
 }

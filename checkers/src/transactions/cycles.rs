@@ -28,14 +28,14 @@ pub(super) struct Found {
     pub(super) cycles: Vec<Cycle>,
     /// Parts of the graph that should be acyclic and are not, where no cycle could be shown within the
     /// budget.
-    pub(super) unshown: AnomalySet,
+    pub(super) without_witness: AnomalySet,
     /// How many strongly connected components there are, and how many transactions the largest has.
     pub(super) components: usize,
     pub(super) largest: usize,
 }
 
 /// How many cycles of one kind are kept, the shortest of those that come first.
-const MAX_OF_A_KIND: usize = 16;
+const MAX_PER_KIND: usize = 16;
 
 /// The cycles of `graph`.
 pub(super) fn find(graph: &Graph, budget: &Budget<'_>) -> Found {
@@ -72,17 +72,19 @@ fn in_component(component: &Component, effort: &mut Effort<'_>, found: &mut Foun
         let cycle = search.shortest(kind, effort, |walk| {
             simple_cycles(walk)
                 .into_iter()
-                .filter_map(|steps| named(component, steps))
+                .filter_map(|steps| classify_cycle(component, steps))
                 .filter(|cycle| cycle.anomaly == kind.anomaly)
                 // One that Elle would name differently only if there is no other.
-                .map(|cycle| (cycle.steps.len() + if cycle.doubly_ordered { DOUBLY } else { 0 }, cycle))
+                .map(|cycle| {
+                    (cycle.steps.len() + if cycle.doubly_ordered { DOUBLY_ORDERED_PENALTY } else { 0 }, cycle)
+                })
                 .min_by_key(|(length, _)| *length)
         });
         if let Some(cycle) = cycle {
             here.insert(kind.anomaly);
             let so_far = found.cycles.iter().filter(|other| other.anomaly == kind.anomaly).count();
-            if so_far < MAX_OF_A_KIND {
-                found.cycles.push(outside(component, cycle));
+            if so_far < MAX_PER_KIND {
+                found.cycles.push(to_graph_numbering(component, cycle));
             }
         }
     }
@@ -91,7 +93,7 @@ fn in_component(component: &Component, effort: &mut Effort<'_>, found: &mut Foun
         for acyclic in &ACYCLIC {
             let Some(model) = acyclic.model() else { continue };
             if !out.contains(model) && has_cycle(component, acyclic) {
-                found.unshown.insert(acyclic.anomaly);
+                found.without_witness.insert(acyclic.anomaly);
                 out = out.union(ruled_out([acyclic.anomaly].into_iter().collect()));
             }
         }
@@ -99,11 +101,11 @@ fn in_component(component: &Component, effort: &mut Effort<'_>, found: &mut Foun
 }
 
 /// What a cycle weighs more that is doubly ordered.
-const DOUBLY: usize = 1 << 20;
+const DOUBLY_ORDERED_PENALTY: usize = 1 << 20;
 
 /// The cycle with its name; `None` if a milder relation hides a severer one of the same two transactions,
 /// for then it is another cycle, that is found by its own name.
-fn named(component: &Component, steps: Vec<Step>) -> Option<Cycle> {
+fn classify_cycle(component: &Component, steps: Vec<Step>) -> Option<Cycle> {
     let labels: Vec<u8> = steps.iter().map(|step| step.label).collect();
     let anomaly = classify(&labels)?;
     let severest: Vec<u8> = (0..steps.len())
@@ -129,7 +131,7 @@ fn severity(label: u8) -> u8 {
 }
 
 /// The cycle with numbers of the whole graph, beginning with its first transaction.
-fn outside(component: &Component, mut cycle: Cycle) -> Cycle {
+fn to_graph_numbering(component: &Component, mut cycle: Cycle) -> Cycle {
     for step in &mut cycle.steps {
         step.from = component.txns[step.from as usize];
     }

@@ -52,7 +52,7 @@ fn relation(label: u8) -> &'static str {
 }
 
 /// The cycle as evidence.
-pub(super) fn tell(
+pub(super) fn cycle_evidence(
     history: &History,
     txns: &[Txn],
     explain: &dyn Explain,
@@ -67,7 +67,7 @@ pub(super) fn tell(
             let (one, other) = (&txns[from as usize], &txns[to as usize]);
             let reason = match label {
                 PROCESS => plain(format!("process {} executed {a} before {b}", one.process)),
-                REALTIME => plain(in_time(history, one, other, &a, &b)),
+                REALTIME => plain(realtime_reason(history, one, other, &a, &b)),
                 _ => explain
                     .explain(from, to, label, &a, &b)
                     .unwrap_or_else(|| plain(format!("{a} precedes {b} ({})", relation(label)))),
@@ -107,7 +107,7 @@ fn plain(text: String) -> Reason {
     Reason { key: None, value: None, next: None, text }
 }
 
-fn in_time(history: &History, one: &Txn, other: &Txn, a: &str, b: &str) -> String {
+fn realtime_reason(history: &History, one: &Txn, other: &Txn, a: &str, b: &str) -> String {
     let time = |position: u32| history.get(position as usize).map(|event| event.time);
     let after = (one.ret != NONE)
         .then(|| Some(time(other.call)?.saturating_sub(time(one.ret)?)))

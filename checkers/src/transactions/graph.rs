@@ -129,7 +129,7 @@ pub(super) struct GraphBuilder {
 }
 
 /// Below this many edges, all pairs are written out.
-const FEW_PAIRS: usize = 64;
+const MAX_EXPLICIT_PAIRS: usize = 64;
 
 impl GraphBuilder {
     pub(super) fn new(txns: usize) -> Self {
@@ -156,7 +156,7 @@ impl GraphBuilder {
     /// nothing gets a way to itself: it would look like a cycle.
     pub(super) fn all_to_all(&mut self, sources: &[u32], targets: &[u32], label: u8) {
         let pairs = sources.len().saturating_mul(targets.len());
-        if pairs <= FEW_PAIRS.max(4 * (sources.len() + targets.len())) {
+        if pairs <= MAX_EXPLICIT_PAIRS.max(4 * (sources.len() + targets.len())) {
             for from in sources {
                 for to in targets {
                     self.edge(*from, *to, label);

@@ -134,20 +134,20 @@ impl TxnHistory {
     /// # Errors
     /// The first event whose value is not a transaction on such keys.
     pub fn new(history: &History, holds: Holds) -> Result<Self, DecodeError> {
-        let mut building = Building::default();
-        building.out.completions_only = history.completions_only();
-        building.out.txns.reserve(history.len() / 2);
-        building.out.mops.reserve(history.len());
-        walk(history, holds, &mut building)?;
-        Ok(building.out)
+        let mut builder = Builder::default();
+        builder.out.completions_only = history.completions_only();
+        builder.out.txns.reserve(history.len() / 2);
+        builder.out.mops.reserve(history.len());
+        walk(history, holds, &mut builder)?;
+        Ok(builder.out)
     }
 
     /// Whether [`new`](Self::new) takes a history; that costs less than to build it.
     ///
     /// # Errors
     /// As [`new`](Self::new).
-    pub fn understands(history: &History, holds: Holds) -> Result<(), DecodeError> {
-        walk(history, holds, &mut Nothing)
+    pub fn validate(history: &History, holds: Holds) -> Result<(), DecodeError> {
+        walk(history, holds, &mut Validator)
     }
 
     /// The value of a version; `None` if there is none of this number, as for [`NONE`].
@@ -226,23 +226,23 @@ enum Step<'h> {
 }
 
 /// Takes a history transaction by transaction.
-trait Taker<'h> {
+trait Visitor<'h> {
     fn step(&mut self, key: ValueRef<'h>, step: Step<'h>);
     /// All steps of the transaction were told.
-    fn end(&mut self, call: u32, ret: u32, process: Process, fate: OpStatus);
+    fn end(&mut self, call: u32, ret: u32, process: Process, status: OpStatus);
 }
 
 /// Takes it and forgets it.
-struct Nothing;
+struct Validator;
 
-impl<'h> Taker<'h> for Nothing {
+impl<'h> Visitor<'h> for Validator {
     #[inline]
     fn step(&mut self, _: ValueRef<'h>, _: Step<'h>) {}
     #[inline]
     fn end(&mut self, _: u32, _: u32, _: Process, _: OpStatus) {}
 }
 
-fn walk<'h>(history: &'h History, holds: Holds, taker: &mut impl Taker<'h>) -> Result<(), DecodeError> {
+fn walk<'h>(history: &'h History, holds: Holds, visitor: &mut impl Visitor<'h>) -> Result<(), DecodeError> {
     for call in 0..history.len() {
         let invocation = history.brief(call);
         if invocation.process.is_nemesis() {
@@ -253,16 +253,16 @@ fn walk<'h>(history: &'h History, holds: Holds, taker: &mut impl Taker<'h>) -> R
             _ if history.completions_only() => Some((call, invocation)),
             _ => continue,
         };
-        let fate = match completion.map(|(_, event)| event.event_type) {
+        let status = match completion.map(|(_, event)| event.event_type) {
             Some(EventType::Ok) => OpStatus::Ok,
             Some(EventType::Fail) => OpStatus::Fail,
             Some(EventType::Info | EventType::Invoke) | None => OpStatus::Info,
         };
         let (position, value) = match completion {
-            Some((at, event)) if fate == OpStatus::Ok => (at, event.value),
+            Some((at, event)) if status == OpStatus::Ok => (at, event.value),
             // An `info` that does not repeat the request may still have done what was asked.
             Some((at, event))
-                if fate == OpStatus::Info && answers::same_steps(invocation.value, event.value) =>
+                if status == OpStatus::Info && answers::same_steps(invocation.value, event.value) =>
             {
                 (at, event.value)
             }
@@ -275,14 +275,14 @@ fn walk<'h>(history: &'h History, holds: Holds, taker: &mut impl Taker<'h>) -> R
             let Some((f, key, value)) = parts(mop) else {
                 return Err(not_a_mop(position, mop));
             };
-            taker.step(key, step(holds, fate, position, mop, f, value)?);
+            visitor.step(key, step(holds, status, position, mop, f, value)?);
         }
-        if fate == OpStatus::Ok && !answers::same_steps(invocation.value, value) {
+        if status == OpStatus::Ok && !answers::same_steps(invocation.value, value) {
             return Err(answers::other_steps(history.event(call).f, invocation.value, value)
                 .at(history.origin(position)));
         }
         let ret = completion.map_or(NONE, |(at, _)| at as u32);
-        taker.end(call as u32, ret, invocation.process, fate);
+        visitor.end(call as u32, ret, invocation.process, status);
     }
     Ok(())
 }
@@ -290,14 +290,14 @@ fn walk<'h>(history: &'h History, holds: Holds, taker: &mut impl Taker<'h>) -> R
 #[inline]
 fn step<'h>(
     holds: Holds,
-    fate: OpStatus,
+    status: OpStatus,
     position: usize,
     mop: ValueRef<'h>,
     f: &str,
     value: ValueRef<'h>,
 ) -> Result<Step<'h>, DecodeError> {
     match (f, holds) {
-        ("r", _) if fate != OpStatus::Ok && value.is_nil() => Ok(Step::ReadUnknown),
+        ("r", _) if status != OpStatus::Ok && value.is_nil() => Ok(Step::ReadUnknown),
         ("r", Holds::Registers) => Ok(Step::ReadValue(value)),
         ("r", Holds::Lists) => match value.as_list() {
             None if !value.is_nil() => {
@@ -322,7 +322,7 @@ fn step<'h>(
 
 /// Takes it into columns.
 #[derive(Default)]
-struct Building<'h> {
+struct Builder<'h> {
     out: TxnHistory,
     /// Where the micro-operations of the transaction begin.
     first: u32,
@@ -330,7 +330,7 @@ struct Building<'h> {
     versions: Numbering<'h>,
 }
 
-impl<'h> Taker<'h> for Building<'h> {
+impl<'h> Visitor<'h> for Builder<'h> {
     #[inline]
     fn step(&mut self, key: ValueRef<'h>, step: Step<'h>) {
         let (number, new) = self.keys.of(0, key);
@@ -366,14 +366,14 @@ impl<'h> Taker<'h> for Building<'h> {
     }
 
     #[inline]
-    fn end(&mut self, call: u32, ret: u32, process: Process, fate: OpStatus) {
+    fn end(&mut self, call: u32, ret: u32, process: Process, status: OpStatus) {
         let mops = self.first..self.out.mops.len() as u32;
         self.first = mops.end;
-        self.out.txns.push(Txn { call, ret, process, fate, mops });
+        self.out.txns.push(Txn { call, ret, process, fate: status, mops });
     }
 }
 
-impl<'h> Building<'h> {
+impl<'h> Builder<'h> {
     #[inline]
     fn version(&mut self, key: u32, value: ValueRef<'h>) -> u32 {
         let (number, new) = self.versions.of(key, value);

@@ -6,7 +6,7 @@
 //! "Analysing Snapshot Isolation", PODC 2016). `-item` is without predicates; `-process` and `-realtime`
 //! need the order of a session or of time as well.
 
-use super::consistency::{Anomaly, Model};
+use super::consistency::{Anomaly, ConsistencyModel};
 use super::graph::{PROCESS, REALTIME, RW, RWP, WR, WRP, WW, WWP};
 
 const WRITES: u8 = WW | WWP;
@@ -135,8 +135,8 @@ impl Acyclic {
     }
 
     /// The model.
-    pub(super) fn model(&self) -> Option<Model> {
-        Model::by_name(self.model)
+    pub(super) fn model(&self) -> Option<ConsistencyModel> {
+        ConsistencyModel::by_name(self.model)
     }
 }
 

@@ -12,9 +12,9 @@ use crate::hash::FastHash;
 use super::history::NONE;
 
 /// An array has at most so many places for each value that its group has.
-const SPARSE: usize = 8;
+const SLOTS_PER_VALUE: usize = 8;
 /// And so many besides.
-const AT_LEAST: usize = 16;
+const MIN_SLOTS: usize = 16;
 
 /// The numbers of some groups of values.
 #[derive(Debug, Default)]
@@ -54,7 +54,7 @@ impl<'h> Numbering<'h> {
         if known != NONE {
             return (known, false);
         }
-        if integer as usize >= table.count as usize * SPARSE + AT_LEAST {
+        if integer as usize >= table.count as usize * SLOTS_PER_VALUE + MIN_SLOTS {
             table.hashed = true;
             let number = *self.integers.entry((group, integer)).or_insert(self.count);
             return self.counted(group, number);
@@ -90,9 +90,9 @@ mod tests {
     use crate::value::Value;
 
     fn encoded(value: &Value) -> Vec<u8> {
-        let mut tape = Vec::new();
-        ValueWriter::new(&mut tape).value(value).unwrap();
-        tape
+        let mut bytes = Vec::new();
+        ValueWriter::new(&mut bytes).value(value).unwrap();
+        bytes
     }
 
     #[test]
@@ -101,14 +101,14 @@ mod tests {
         values.extend((0..400).map(|n| Value::from(n * 104_729 % 50_021 - 1_000)));
         values.extend([Value::from("a"), Value::from(i64::MAX), Value::from(i64::MIN), Value::from(true)]);
         values.extend(values.clone());
-        let tapes: Vec<Vec<u8>> = values.iter().map(encoded).collect();
+        let encodings: Vec<Vec<u8>> = values.iter().map(encoded).collect();
         let mut numbering = Numbering::default();
         let mut expected: HashMap<(u32, &[u8]), u32> = HashMap::new();
-        for (at, tape) in tapes.iter().enumerate() {
+        for (at, bytes) in encodings.iter().enumerate() {
             for group in [0, 3, at as u32 % 5] {
                 let next = expected.len() as u32;
-                let number = *expected.entry((group, tape)).or_insert(next);
-                let found = numbering.of(group, ValueRef::new(tape));
+                let number = *expected.entry((group, bytes)).or_insert(next);
+                let found = numbering.of(group, ValueRef::new(bytes));
                 assert_eq!(found, (number, number == next), "{} of {group}", values[at]);
             }
         }

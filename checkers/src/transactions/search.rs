@@ -26,7 +26,7 @@ const AFTER_ANTI: u8 = 2;
 const STATES: u32 = 4;
 
 /// After a cycle was found, how many edges may be looked at to find a shorter one.
-const EFFORT: u64 = 1 << 22;
+const SHORTENING_EDGES: u64 = 1 << 22;
 
 /// What bounds the search over all components.
 pub(super) struct Effort<'s> {
@@ -61,14 +61,14 @@ impl<'s> Effort<'s> {
 }
 
 /// A component with only some labels; vertices doubled where anti-dependencies must not be adjacent.
-struct Part<'c> {
+struct Subgraph<'c> {
     of: &'c Component,
     base: u8,
     anti: u8,
     adjacent: bool,
 }
 
-impl Digraph for Part<'_> {
+impl Digraph for Subgraph<'_> {
     fn vertices(&self) -> usize {
         if self.adjacent { self.of.vertices } else { 2 * self.of.vertices }
     }
@@ -94,7 +94,7 @@ impl Digraph for Part<'_> {
 /// Whether the part of the component that a model wants acyclic is not.
 pub(super) fn has_cycle(component: &Component, acyclic: &Acyclic) -> bool {
     let Acyclic { base, anti, adjacent, .. } = *acyclic;
-    let part = Part { of: component, base, anti, adjacent };
+    let part = Subgraph { of: component, base, anti, adjacent };
     let mut found = false;
     components(&part, |members| found |= members.len() > 1);
     found
@@ -138,39 +138,39 @@ impl<'c> Search<'c> {
         }
         // Where the anti-dependency is followed by none, the way back follows the topological order.
         let order = (kind.mode == Mode::Single).then(|| {
-            let part = Part { of: self.of, base: kind.base | kind.extra, anti: 0, adjacent: true };
+            let part = Subgraph { of: self.of, base: kind.base | kind.extra, anti: 0, adjacent: true };
             components(&part, |_| {})
         });
         let mut best: Option<(usize, T)> = None;
-        let mut extra_effort = EFFORT;
+        let mut shortening_edges = SHORTENING_EDGES;
         for start in starts {
             let limit = best.as_ref().map_or(usize::MAX, |(length, _)| *length);
-            if limit <= 2 || (best.is_some() && extra_effort == 0) {
+            if limit <= 2 || (best.is_some() && shortening_edges == 0) {
                 break;
             }
-            let mut looked = 0;
-            let bound = if best.is_some() { extra_effort } else { effort.left };
-            let walk = self.walk(kind, &start, order.as_deref(), limit, bound, &mut looked);
+            let mut visited = 0;
+            let bound = if best.is_some() { shortening_edges } else { effort.left };
+            let walk = self.walk(kind, &start, order.as_deref(), limit, bound, &mut visited);
             if best.is_some() {
-                extra_effort = extra_effort.saturating_sub(looked);
+                shortening_edges = shortening_edges.saturating_sub(visited);
             }
-            if !effort.spend(looked + 1) {
+            if !effort.spend(visited + 1) {
                 self.incomplete |= best.is_none();
                 break;
             }
-            if let Some((length, made)) = walk.as_deref().and_then(&accept)
+            if let Some((length, cycle)) = walk.as_deref().and_then(&accept)
                 && length < limit
             {
-                best = Some((length, made));
+                best = Some((length, cycle));
             }
         }
-        best.map(|(_, made)| made)
+        best.map(|(_, cycle)| cycle)
     }
 
     /// The edges with which a closed walk of this kind may begin.
     fn starts(&self, kind: &Kind) -> Vec<Start> {
         let adjacent = !matches!(kind.mode, Mode::Single | Mode::Nonadjacent);
-        let part = Part { of: self.of, base: kind.base | kind.extra, anti: kind.anti, adjacent };
+        let part = Subgraph { of: self.of, base: kind.base | kind.extra, anti: kind.anti, adjacent };
         let number = components(&part, |_| {});
         let mut starts = Vec::new();
         // Components with a step of the extra relation in them.
@@ -215,10 +215,10 @@ impl<'c> Search<'c> {
         order: Option<&[u32]>,
         limit: usize,
         bound: u64,
-        looked: &mut u64,
+        visited: &mut u64,
     ) -> Option<Vec<Step>> {
-        let home = start.from;
-        let beyond = |vertex: u32| order.is_some_and(|order| order[vertex as usize] > order[home as usize]);
+        let origin = start.from;
+        let beyond = |vertex: u32| order.is_some_and(|order| order[vertex as usize] > order[origin as usize]);
         if beyond(start.to) {
             return None;
         }
@@ -233,18 +233,18 @@ impl<'c> Search<'c> {
         let mut front = vec![start.to * STATES + u32::from(first)];
         self.reached[front[0] as usize] = self.round;
         self.parent[front[0] as usize] = (NONE, start.label);
-        let mut behind: Vec<u32> = Vec::new();
+        let mut next_front: Vec<u32> = Vec::new();
         let mut length = 1;
         while !front.is_empty() && length + 1 < limit {
             let mut at = 0;
             while let Some(&node) = front.get(at) {
                 at += 1;
                 let (vertex, state) = (node / STATES, (node % STATES) as u8);
-                if *looked > bound {
+                if *visited > bound {
                     return None;
                 }
                 for (to, label) in self.of.edges.out(vertex) {
-                    *looked += 1;
+                    *visited += 1;
                     let next = match label {
                         PASS => state,
                         label if label & kind.extra != 0 => SATISFIED,
@@ -257,33 +257,33 @@ impl<'c> Search<'c> {
                     if beyond(to) {
                         continue;
                     }
-                    let made = to * STATES + u32::from(next);
-                    if self.reached[made as usize] == self.round {
+                    let next_node = to * STATES + u32::from(next);
+                    if self.reached[next_node as usize] == self.round {
                         continue;
                     }
-                    self.reached[made as usize] = self.round;
-                    self.parent[made as usize] = (node, label);
-                    if to == home && next == SATISFIED {
-                        return Some(self.path(home, made));
+                    self.reached[next_node as usize] = self.round;
+                    self.parent[next_node as usize] = (node, label);
+                    if to == origin && next == SATISFIED {
+                        return Some(self.path(origin, next_node));
                     }
-                    if label == PASS { front.push(made) } else { behind.push(made) }
+                    if label == PASS { front.push(next_node) } else { next_front.push(next_node) }
                 }
             }
-            std::mem::swap(&mut front, &mut behind);
-            behind.clear();
+            std::mem::swap(&mut front, &mut next_front);
+            next_front.clear();
             length += 1;
         }
         None
     }
 
-    /// The steps from `home` to the vertex and state `last`, without hubs and barriers.
-    fn path(&self, home: u32, last: u32) -> Vec<Step> {
+    /// The steps from `origin` to the vertex and state `last`, without hubs and barriers.
+    fn path(&self, origin: u32, last: u32) -> Vec<Step> {
         let mut steps = Vec::new();
         let mut node = last;
         loop {
             let (parent, label) = self.parent[node as usize];
             if parent == NONE {
-                steps.push(Step { from: home, label });
+                steps.push(Step { from: origin, label });
                 break;
             }
             if label != PASS {

@@ -7,7 +7,7 @@ use checkers::{Budget, CheckResult, Checker, Verdict};
 
 use crate::corpus_path::corpus;
 use crate::isolation_oracle;
-use crate::isolation_text::{Op, Shape, Txn, by_hand, history, random};
+use crate::isolation_text::{Op, Shape, Txn, history, parse_sessions, random};
 use crate::simulate::Random;
 use crate::text::lines;
 
@@ -15,7 +15,7 @@ fn cases() -> u64 {
     if std::env::var_os("STORMGLASS_NIGHTLY").is_some() { 100_000 } else { 5_000 }
 }
 
-fn judge(txns: &[Txn], holds: Holds, level: Level) -> CheckResult {
+fn check(txns: &[Txn], holds: Holds, level: Level) -> CheckResult {
     Isolation::new(level, holds).check(&history(txns, holds), &Budget::default())
 }
 
@@ -26,25 +26,25 @@ fn against_brute_force(holds: Holds, levels: &[Level], shapes: &[Shape]) {
         let txns = random(&mut Random(seed), shape);
         // Nothing was observed: every level is `unknown`.
         let reads = |txn: &Txn| txn.ops.iter().any(|op| matches!(op, Op::R(..)));
-        if !txns.iter().any(|txn| txn.fate == checkers::OpStatus::Ok && reads(txn)) {
-            let unknown = |level: &Level| judge(&txns, holds, *level).verdict != Verdict::Valid;
+        if !txns.iter().any(|txn| txn.status == checkers::OpStatus::Ok && reads(txn)) {
+            let unknown = |level: &Level| check(&txns, holds, *level).verdict != Verdict::Valid;
             assert!(levels.iter().all(unknown), "seed {seed}");
             continue;
         }
         for (at, level) in levels.iter().enumerate() {
             let expected = isolation_oracle::holds(&txns, holds, *level);
-            let judgement = judge(&txns, holds, *level);
-            let found = match judgement.verdict {
+            let result = check(&txns, holds, *level);
+            let found = match result.verdict {
                 Verdict::Valid => true,
                 Verdict::Invalid => false,
-                Verdict::Unknown => panic!("seed {seed}, {level:?}: {}", judgement.reason),
+                Verdict::Unknown => panic!("seed {seed}, {level:?}: {}", result.reason),
             };
             assert_eq!(
                 found,
                 expected,
                 "seed {seed}, {level:?}: {} {}\n{}",
-                judgement.verdict,
-                judgement.reason,
+                result.verdict,
+                result.reason,
                 lines(&history(&txns, holds))
             );
             seen[at][usize::from(found)] += 1;
@@ -119,16 +119,16 @@ fn a_level_that_holds_implies_the_weaker_ones() {
         for seed in 0..cases() / 5 {
             let shape = Shape { sessions: 3, txns: 8, ops: 3, keys: 3, holds };
             let txns = random(&mut Random(1_000_000 + seed), shape);
-            if txns.iter().all(|txn| txn.fate != checkers::OpStatus::Ok) {
+            if txns.iter().all(|txn| txn.status != checkers::OpStatus::Ok) {
                 continue;
             }
             for level in Level::all() {
                 // Where nothing was read all of them are unknown.
-                if judge(&txns, holds, level).verdict != Verdict::Valid {
+                if check(&txns, holds, level).verdict != Verdict::Valid {
                     continue;
                 }
                 for weaker in level.implies() {
-                    let verdict = judge(&txns, holds, *weaker).verdict;
+                    let verdict = check(&txns, holds, *weaker).verdict;
                     assert_eq!(verdict, Verdict::Valid, "seed {seed}: {level:?} without {weaker:?}");
                 }
             }
@@ -139,9 +139,9 @@ fn a_level_that_holds_implies_the_weaker_ones() {
 #[test]
 fn awdit_histories_have_their_verdicts() {
     let Some(corpus) = corpus() else { return eprintln!("no corpus here") };
-    for (folder, levels) in [("read-committed", 1), ("read-atomic", 2), ("causal", 3)] {
-        let folder = corpus.join("transactions/awdit").join(folder);
-        for place in [folder.clone(), folder.join("generated")] {
+    for (dir, levels) in [("read-committed", 1), ("read-atomic", 2), ("causal", 3)] {
+        let dir = corpus.join("transactions/awdit").join(dir);
+        for place in [dir.clone(), dir.join("generated")] {
             for entry in std::fs::read_dir(&place).unwrap() {
                 let path = entry.unwrap().path();
                 if path.extension().is_none_or(|extension| extension != "txt") {
@@ -151,9 +151,9 @@ fn awdit_histories_have_their_verdicts() {
                 let history = formats::awdit::read(file).unwrap();
                 for (at, level) in SATURATED.iter().enumerate() {
                     let checker = Isolation::new(*level, Holds::Registers);
-                    let judgement = checker.check(&history, &Budget::default());
+                    let result = checker.check(&history, &Budget::default());
                     let expected = if at < levels { Verdict::Valid } else { Verdict::Invalid };
-                    assert_eq!(judgement.verdict, expected, "{}: {level:?} {judgement:#?}", path.display());
+                    assert_eq!(result.verdict, expected, "{}: {level:?} {result:#?}", path.display());
                 }
             }
         }
@@ -162,5 +162,5 @@ fn awdit_histories_have_their_verdicts() {
 
 #[test]
 fn by_hand_is_read() {
-    assert_eq!(by_hand("w x 1 | r x 1\nr y -").len(), 3);
+    assert_eq!(parse_sessions("w x 1 | r x 1\nr y -").len(), 3);
 }

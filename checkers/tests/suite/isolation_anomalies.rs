@@ -5,21 +5,21 @@ use checkers::transactions::isolation::{Isolation, Level};
 use checkers::{Budget, Checker, Evidence, Verdict};
 
 use crate::isolation_oracle;
-use crate::isolation_text::{by_hand, history};
+use crate::isolation_text::{history, parse_sessions};
 
 /// The names of the levels that a history breaks; evidence quotes operations and, where it argues,
 /// says something in each step.
 fn broken(sessions: &str, holds: Holds) -> String {
-    let txns = by_hand(sessions);
+    let txns = parse_sessions(sessions);
     let history = history(&txns, holds);
     let mut names = Vec::new();
     for level in Level::all() {
-        let judgement = Isolation::new(level, holds).check(&history, &Budget::default());
+        let result = Isolation::new(level, holds).check(&history, &Budget::default());
         let expected = isolation_oracle::holds(&txns, holds, level);
-        assert_eq!(judgement.verdict == Verdict::Valid, expected, "{level:?}: {judgement:#?}\n{sessions}");
-        if judgement.verdict == Verdict::Invalid {
+        assert_eq!(result.verdict == Verdict::Valid, expected, "{level:?}: {result:#?}\n{sessions}");
+        if result.verdict == Verdict::Invalid {
             names.push(level.name());
-            let Some(Evidence::Finding(finding)) = judgement.evidence.first() else { panic!("no finding") };
+            let Some(Evidence::Finding(finding)) = result.evidence.first() else { panic!("no finding") };
             assert!(!finding.operations.is_empty() && !finding.sentence.is_empty(), "{finding:#?}");
             assert!(finding.steps.iter().all(|step| step.len() > 8), "{finding:#?}");
         }
@@ -145,19 +145,19 @@ fn lists() {
 
 #[test]
 fn doubled_values_are_a_doubt_and_not_an_excuse() {
-    let judge = |sessions, level| {
-        let history = history(&by_hand(sessions), Holds::Registers);
+    let check = |sessions, level| {
+        let history = history(&parse_sessions(sessions), Holds::Registers);
         Isolation::new(level, Holds::Registers).check(&history, &Budget::default())
     };
-    let doubt = judge("w x 1\nw x 1\n | r x 1", Level::ReadCommitted);
-    assert_eq!(doubt.verdict, Verdict::Unknown);
-    assert!(doubt.reason.contains("120 = 1"), "{}", doubt.reason);
+    let ambiguous = check("w x 1\nw x 1\n | r x 1", Level::ReadCommitted);
+    assert_eq!(ambiguous.verdict, Verdict::Unknown);
+    assert!(ambiguous.reason.contains("120 = 1"), "{}", ambiguous.reason);
     // Nobody read it; or only one of them can have written it.
-    assert_eq!(judge("w x 1\nw x 1\n | r y -", Level::Serializable).verdict, Verdict::Valid);
-    assert_eq!(judge("!w x 1\nw x 1\n | r x 1", Level::Serializable).verdict, Verdict::Valid);
+    assert_eq!(check("w x 1\nw x 1\n | r y -", Level::Serializable).verdict, Verdict::Valid);
+    assert_eq!(check("!w x 1\nw x 1\n | r x 1", Level::Serializable).verdict, Verdict::Valid);
     // What is wrong without it stays wrong.
-    let wrong = judge("w x 1, w y 1\nw x 1\n | r x 1 | r y 1, r z 9", Level::ReadCommitted);
+    let wrong = check("w x 1, w y 1\nw x 1\n | r x 1 | r y 1, r z 9", Level::ReadCommitted);
     assert_eq!(wrong.verdict, Verdict::Invalid);
     // Nothing happened: nothing is proved.
-    assert_eq!(judge("!w x 1", Level::ReadCommitted).verdict, Verdict::Unknown);
+    assert_eq!(check("!w x 1", Level::ReadCommitted).verdict, Verdict::Unknown);
 }

@@ -98,11 +98,11 @@ impl Database {
     }
 
     fn commit(&mut self, mops: &[Mop], since: u64) -> bool {
-        let clash = mops.iter().any(|mop| match mop {
+        let conflict = mops.iter().any(|mop| match mop {
             Mop::Write(key, _) => self.keys.get(*key as usize).is_some_and(|key| key.written > since),
             Mop::Read(..) => false,
         });
-        if clash {
+        if conflict {
             return false;
         }
         self.clock += 1;

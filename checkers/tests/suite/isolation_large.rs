@@ -8,7 +8,7 @@ use checkers::{Budget, CheckResult, Checker, Event, Evidence, History, Value, Ve
 use crate::isolation_database::{Load, Mode, run};
 use crate::simulate::Random;
 
-fn judge(history: &History, holds: Holds, level: Level) -> CheckResult {
+fn check(history: &History, holds: Holds, level: Level) -> CheckResult {
     Isolation::new(level, holds).check(history, &Budget::default())
 }
 
@@ -18,8 +18,8 @@ fn a_serial_database_keeps_every_level() {
         for info in [0, 5] {
             let history = run(Load { holds, info, ..Load::registers(1_500) });
             for level in Level::all() {
-                let judgement = judge(&history, holds, level);
-                assert_eq!(judgement.verdict, Verdict::Valid, "{level:?}: {}", judgement.reason);
+                let result = check(&history, holds, level);
+                assert_eq!(result.verdict, Verdict::Valid, "{level:?}: {}", result.reason);
             }
         }
     }
@@ -35,10 +35,10 @@ fn a_database_of_snapshots_is_not_serializable() {
                 Level::Serializable | Level::StrongSessionSerializable | Level::StrictSerializable
             );
             let expected = if serial { Verdict::Invalid } else { Verdict::Valid };
-            let judgement = judge(&history, holds, level);
-            assert_eq!(judgement.verdict, expected, "{level:?}: {}", judgement.reason);
+            let result = check(&history, holds, level);
+            assert_eq!(result.verdict, expected, "{level:?}: {}", result.reason);
             if serial {
-                assert!(judgement.evidence[0].positions().len() <= 12, "{:#?}", judgement.evidence);
+                assert!(result.evidence[0].positions().len() <= 12, "{:#?}", result.evidence);
             }
         }
     }
@@ -70,18 +70,18 @@ fn one_read_that_goes_back_is_found_and_named() {
     while done < 6 {
         let position = 20_000 + random.below(15_000) as usize;
         let Some((mop, old)) = older_answer(&history, position) else { continue };
-        let spoiled = with_answer(&history, position, mop, &old);
-        let call = spoiled.partner(position).unwrap();
+        let mutated = with_answer(&history, position, mop, &old);
+        let call = mutated.partner(position).unwrap();
         for level in [Level::Pram, Level::WeakCausal, Level::CausalMemory, Level::Causal] {
-            let judgement = judge(&spoiled, Holds::Registers, level);
-            assert_eq!(judgement.verdict, Verdict::Invalid, "{level:?}");
-            let Evidence::Finding(finding) = &judgement.evidence[0] else { panic!("no finding") };
+            let result = check(&mutated, Holds::Registers, level);
+            assert_eq!(result.verdict, Verdict::Invalid, "{level:?}");
+            let Evidence::Finding(finding) = &result.evidence[0] else { panic!("no finding") };
             assert!(finding.operations.len() <= 24, "{level:?}: {finding:#?}");
             assert!(finding.operations.iter().any(|op| op.call == call), "{level:?}: {finding:#?}");
         }
-        let judgement = judge(&spoiled, Holds::Registers, Level::StrongSessionSnapshotIsolation);
-        assert_eq!(judgement.verdict, Verdict::Invalid, "{}", judgement.reason);
-        assert!(judgement.evidence[0].positions().contains(&call), "{:#?}", judgement.evidence);
+        let result = check(&mutated, Holds::Registers, Level::StrongSessionSnapshotIsolation);
+        assert_eq!(result.verdict, Verdict::Invalid, "{}", result.reason);
+        assert!(result.evidence[0].positions().contains(&call), "{:#?}", result.evidence);
         done += 1;
     }
 }
@@ -121,15 +121,15 @@ fn a_budget_ends_in_unknown_with_what_was_established() {
     let history = run(Load::registers(3_000));
     let budget = Budget { max_steps: 2_000, ..Budget::default() };
     for level in [Level::Causal, Level::CausalMemory, Level::Serializable, Level::SnapshotIsolation] {
-        let judgement = Isolation::new(level, Holds::Registers).check(&history, &budget);
-        assert_eq!(judgement.verdict, Verdict::Unknown, "{level:?}");
-        assert!(judgement.reason.contains("2000 steps"), "{}", judgement.reason);
+        let result = Isolation::new(level, Holds::Registers).check(&history, &budget);
+        assert_eq!(result.verdict, Verdict::Unknown, "{level:?}");
+        assert!(result.reason.contains("2000 steps"), "{}", result.reason);
     }
     let stop = || Some("time limit of 1 s".to_owned());
     let budget = Budget { stop: Some(&stop), ..Budget::default() };
-    let judgement = Isolation::new(Level::Serializable, Holds::Registers).check(&history, &budget);
-    assert_eq!(judgement.verdict, Verdict::Unknown);
-    assert!(judgement.reason.contains("time limit of 1 s"), "{}", judgement.reason);
+    let result = Isolation::new(Level::Serializable, Holds::Registers).check(&history, &budget);
+    assert_eq!(result.verdict, Verdict::Unknown);
+    assert!(result.reason.contains("time limit of 1 s"), "{}", result.reason);
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn an_excerpt_without_time_is_never_proved_strict() {
         builder.finish()
     };
     let fine = completions("[[\"r\",\"x\",1]]\n[[\"w\",\"x\",1]]");
-    assert_eq!(judge(&fine, Holds::Registers, Level::Serializable).verdict, Verdict::Valid);
-    assert_eq!(judge(&fine, Holds::Registers, Level::StrictSerializable).verdict, Verdict::Unknown);
-    assert_eq!(judge(&fine, Holds::Registers, Level::StrongSnapshotIsolation).verdict, Verdict::Unknown);
+    assert_eq!(check(&fine, Holds::Registers, Level::Serializable).verdict, Verdict::Valid);
+    assert_eq!(check(&fine, Holds::Registers, Level::StrictSerializable).verdict, Verdict::Unknown);
+    assert_eq!(check(&fine, Holds::Registers, Level::StrongSnapshotIsolation).verdict, Verdict::Unknown);
 }

@@ -6,18 +6,18 @@ use checkers::transactions::isolation::{Isolation, Level};
 use checkers::{Budget, Checker, Event, Evidence, History, Process, Value, Verdict};
 
 use crate::isolation_database::{Load, run};
-use crate::isolation_text::{by_hand, history};
+use crate::isolation_text::{history, parse_sessions};
 use crate::simulate::Random;
 
 /// Keys and processes of what is injected are nobody else's.
-const APART: i64 = 1 << 40;
-const STRANGERS: u64 = 1 << 20;
+const KEY_OFFSET: i64 = 1 << 40;
+const PROCESS_OFFSET: u64 = 1 << 20;
 
 fn moved(value: &Value) -> Value {
     let Value::List(mops) = value else { return value.clone() };
     Value::list(mops.iter().map(|mop| {
         let parts = mop.as_list().unwrap();
-        Value::list([parts[0].clone(), Value::Int(parts[1].as_int().unwrap() + APART), parts[2].clone()])
+        Value::list([parts[0].clone(), Value::Int(parts[1].as_int().unwrap() + KEY_OFFSET), parts[2].clone()])
     }))
 }
 
@@ -32,11 +32,12 @@ fn injected(large: &History, small: &History, random: &mut Random) -> (History, 
         })
         .collect();
     let mut events: Vec<Event> = Vec::new();
-    let mut theirs = small.events().map(|event| event.to_event()).zip(places).peekable();
+    let mut pending = small.events().map(|event| event.to_event()).zip(places).peekable();
     let mut positions = Vec::new();
     for (at, event) in large.events().enumerate() {
-        while let Some((mut event, _)) = theirs.next_if(|(_, place)| *place == at) {
-            event.process = Process::client(u64::from(event.process.number().unwrap()) + STRANGERS).unwrap();
+        while let Some((mut event, _)) = pending.next_if(|(_, place)| *place == at) {
+            event.process =
+                Process::client(u64::from(event.process.number().unwrap()) + PROCESS_OFFSET).unwrap();
             event.value = moved(&event.value);
             positions.push(events.len());
             events.push(event);
@@ -85,23 +86,23 @@ const LISTS: [(Level, &str); 9] = [
 fn a_violation_in_a_large_history_is_found_and_named() {
     for (holds, violations) in [(Holds::Registers, &REGISTERS[..]), (Holds::Lists, &LISTS[..])] {
         let large = run(Load { holds, info: 1, ..Load::registers(4_000) });
-        let judge =
+        let check =
             |history: &History, level| Isolation::new(level, holds).check(history, &Budget::default());
         let mut random = Random(9);
         let mut broken = Vec::new();
         for (weakest, violation) in violations {
-            let small = history(&by_hand(violation), holds);
+            let small = history(&parse_sessions(violation), holds);
             let (whole, positions) = injected(&large, &small, &mut random);
             for level in Level::all() {
-                let alone = judge(&small, level);
-                let judgement = judge(&whole, level);
-                assert_eq!(judgement.verdict, alone.verdict, "{level:?}: {violation} {}", judgement.reason);
+                let alone = check(&small, level);
+                let result = check(&whole, level);
+                assert_eq!(result.verdict, alone.verdict, "{level:?}: {violation} {}", result.reason);
                 if level == *weakest {
-                    assert_eq!(judgement.verdict, Verdict::Invalid, "{level:?}: {violation}");
+                    assert_eq!(result.verdict, Verdict::Invalid, "{level:?}: {violation}");
                 }
-                if judgement.verdict == Verdict::Invalid {
+                if result.verdict == Verdict::Invalid {
                     broken.push(level);
-                    for evidence in &judgement.evidence {
+                    for evidence in &result.evidence {
                         let about = evidence.positions();
                         assert!(!about.is_empty(), "{level:?}: {violation} {evidence:#?}");
                         let known = about.iter().all(|at| positions.contains(at));
@@ -119,13 +120,13 @@ fn a_violation_in_a_large_history_is_found_and_named() {
 fn a_refutation_that_needs_cases_tells_them() {
     let text = "w x 1, w u 1\nw x 2, w v 2\nw y 1, w p 1\nw y 2, w q 2\n\
                 | r x 1, r p 1, r q 2\n | r x 2, r p 1, r q 2\n | r u 1, r v 2, r y 1\n | r u 1, r v 2, r y 2";
-    let small = history(&by_hand(text), Holds::Registers);
+    let small = history(&parse_sessions(text), Holds::Registers);
     let large = run(Load { info: 1, ..Load::registers(3_000) });
     let (whole, positions) = injected(&large, &small, &mut Random(4));
     for level in [Level::SnapshotIsolation, Level::Serializable, Level::StrongSessionSerializable] {
-        let judgement = Isolation::new(level, Holds::Registers).check(&whole, &Budget::default());
-        assert_eq!(judgement.verdict, Verdict::Invalid, "{level:?}: {}", judgement.reason);
-        let Evidence::Finding(finding) = &judgement.evidence[0] else { panic!("no finding") };
+        let result = Isolation::new(level, Holds::Registers).check(&whole, &Budget::default());
+        assert_eq!(result.verdict, Verdict::Invalid, "{level:?}: {}", result.reason);
+        let Evidence::Finding(finding) = &result.evidence[0] else { panic!("no finding") };
         assert!(finding.operations.iter().all(|op| positions.contains(&op.call)), "{finding:#?}");
         assert_eq!(finding.operations.len(), 8, "{finding:#?}");
         for case in ["case 1: if ", "case 2: if ", "case 1: but just as well ", "case 2: but just as well "] {
@@ -142,7 +143,7 @@ fn a_refutation_by_search_shows_the_write_skew() {
     for text in
         ["w x 1, w y 1\nr x 1, w y 2\nr y 1, w x 2", "w x 1, w y 1\nr x 1, r y 1, w y 2\nr x 1, r y 1, w x 2"]
     {
-        let history = history(&by_hand(text), Holds::Registers);
+        let history = history(&parse_sessions(text), Holds::Registers);
         let reason =
             Isolation::new(Level::Serializable, Holds::Registers).check(&history, &Budget::default()).reason;
         assert!(reason.contains("(write skew)") && reason.matches("-rw->").count() == 2, "{reason}");

@@ -23,7 +23,7 @@ struct Read {
 /// For each key the order of its versions, by who wrote them.
 type Versions = BTreeMap<u64, Vec<usize>>;
 
-struct World<'a> {
+struct Execution<'a> {
     txns: Vec<&'a Txn>,
     holds: Holds,
     reads: Vec<Vec<Read>>,
@@ -37,18 +37,18 @@ struct World<'a> {
 
 /// Whether a level holds.
 pub fn holds(txns: &[Txn], holds: Holds, level: Level) -> bool {
-    let unanswered: Vec<usize> = (0..txns.len()).filter(|at| txns[*at].fate == OpStatus::Info).collect();
+    let unanswered: Vec<usize> = (0..txns.len()).filter(|at| txns[*at].status == OpStatus::Info).collect();
     (0..1u32 << unanswered.len()).any(|chosen| {
         let happened = |at: &usize| match unanswered.iter().position(|other| other == at) {
             Some(bit) => chosen >> bit & 1 == 1,
-            None => txns[*at].fate == OpStatus::Ok,
+            None => txns[*at].status == OpStatus::Ok,
         };
         let txns: Vec<&Txn> = (0..txns.len()).filter(happened).map(|at| &txns[at]).collect();
-        World::new(txns, holds).is_some_and(|world| world.keeps(level))
+        Execution::new(txns, holds).is_some_and(|execution| execution.keeps(level))
     })
 }
 
-impl<'a> World<'a> {
+impl<'a> Execution<'a> {
     /// `None` if a read cannot be explained by whole transactions that happened.
     fn new(txns: Vec<&'a Txn>, holds: Holds) -> Option<Self> {
         let before = |test: &dyn Fn(&Txn, &Txn) -> bool| -> Vec<u32> {
@@ -58,14 +58,15 @@ impl<'a> World<'a> {
             (0..txns.len()).map(all).collect()
         };
         let session = before(&|a, b| a.session == b.session && a.call < b.call);
-        let answered = before(&|a, b| a.fate == OpStatus::Ok && a.ret < b.call);
-        let mut world = World { saw: vec![0; txns.len()], reads: Vec::new(), session, answered, txns, holds };
-        for at in 0..world.txns.len() {
-            let reads = world.reads_of(at)?;
-            world.saw[at] = reads.iter().fold(0, |saw, read| saw | read.seen);
-            world.reads.push(reads);
+        let answered = before(&|a, b| a.status == OpStatus::Ok && a.ret < b.call);
+        let mut execution =
+            Execution { saw: vec![0; txns.len()], reads: Vec::new(), session, answered, txns, holds };
+        for at in 0..execution.txns.len() {
+            let reads = execution.reads_of(at)?;
+            execution.saw[at] = reads.iter().fold(0, |saw, read| saw | read.seen);
+            execution.reads.push(reads);
         }
-        Some(world)
+        Some(execution)
     }
 
     fn writes(&self, at: usize, key: u64) -> Vec<i64> {
@@ -90,15 +91,15 @@ impl<'a> World<'a> {
                     own.entry(*key).or_default().push(*value);
                     continue;
                 }
-                Op::R(_, _) if self.txns[txn].fate != OpStatus::Ok => continue,
+                Op::R(_, _) if self.txns[txn].status != OpStatus::Ok => continue,
                 Op::R(key, seen) => (*key, seen),
             };
-            let mine = own.get(&key).cloned().unwrap_or_default();
+            let own_writes = own.get(&key).cloned().unwrap_or_default();
             let list = match self.holds {
-                Holds::Registers if mine.last() == seen.first() && !mine.is_empty() => continue,
-                Holds::Registers if !mine.is_empty() => return None,
+                Holds::Registers if own_writes.last() == seen.first() && !own_writes.is_empty() => continue,
+                Holds::Registers if !own_writes.is_empty() => return None,
                 Holds::Registers => seen.clone(),
-                Holds::Lists => seen.strip_suffix(&mine[..])?.to_vec(),
+                Holds::Lists => seen.strip_suffix(&own_writes[..])?.to_vec(),
             };
             let writer = |value: &i64| {
                 (0..self.txns.len()).find(|other| *other != txn && self.writes(*other, key).contains(value))
@@ -117,7 +118,7 @@ impl<'a> World<'a> {
     }
 
     fn keeps(&self, level: Level) -> bool {
-        let everybody: Vec<usize> = (0..self.txns.len()).collect();
+        let all_txns: Vec<usize> = (0..self.txns.len()).collect();
         let causes = closure(&union(&self.session, &self.saw));
         let sessions: Vec<usize> = {
             let mut all: Vec<usize> = self.txns.iter().map(|txn| txn.session).collect();
@@ -126,13 +127,11 @@ impl<'a> World<'a> {
             all
         };
         match level {
-            Level::ReadCommitted | Level::ReadAtomic | Level::Causal => {
-                some_order(&everybody, &mut |order| {
-                    respects(order, &causes) && self.lists_agree(order) && self.axiom(order, level, &causes)
-                })
-            }
+            Level::ReadCommitted | Level::ReadAtomic | Level::Causal => some_order(&all_txns, &mut |order| {
+                respects(order, &causes) && self.lists_agree(order) && self.axiom(order, level, &causes)
+            }),
             Level::Serializable | Level::StrongSessionSerializable | Level::StrictSerializable => {
-                some_order(&everybody, &mut |order| {
+                some_order(&all_txns, &mut |order| {
                     let kept = match level {
                         Level::Serializable => true,
                         Level::StrongSessionSerializable => respects(order, &self.session),
@@ -144,7 +143,7 @@ impl<'a> World<'a> {
             Level::SnapshotIsolation
             | Level::StrongSessionSnapshotIsolation
             | Level::StrongSnapshotIsolation => {
-                some_order(&everybody, &mut |order| self.snapshots(order, level))
+                some_order(&all_txns, &mut |order| self.snapshots(order, level))
             }
             Level::Pram | Level::CausalMemory => self.some_versions(&mut |versions| {
                 sessions.iter().all(|session| {
@@ -153,7 +152,7 @@ impl<'a> World<'a> {
                         _ => causes.clone(),
                     };
                     self.add_versions(&mut before, versions);
-                    some_order(&everybody, &mut |order| {
+                    some_order(&all_txns, &mut |order| {
                         respects(order, &before) && self.session_explained(order, *session)
                     })
                 })

@@ -16,7 +16,7 @@ pub enum Op {
 #[derive(Clone, Debug)]
 pub struct Txn {
     pub session: usize,
-    pub fate: OpStatus,
+    pub status: OpStatus,
     pub ops: Vec<Op>,
     pub call: usize,
     pub ret: usize,
@@ -30,7 +30,7 @@ pub fn history(txns: &[Txn], holds: Holds) -> History {
         let process = Process::client(txn.session as u64).unwrap();
         let asked: Vec<Value> = txn.ops.iter().map(|op| value(op, holds, false)).collect();
         let answered: Vec<Value> = txn.ops.iter().map(|op| value(op, holds, true)).collect();
-        let (kind, answered) = match txn.fate {
+        let (kind, answered) = match txn.status {
             OpStatus::Ok => (EventType::Ok, answered),
             OpStatus::Fail => (EventType::Fail, asked.clone()),
             OpStatus::Info => (EventType::Info, asked.clone()),
@@ -60,7 +60,7 @@ fn value(op: &Op, holds: Holds, answered: bool) -> Value {
 /// One line per session, `|` between transactions and `,` between micro-operations: `w x 1, r y -`;
 /// lists are read as `r x 1 2`. `!` before a transaction says that it failed, `?` that it was never
 /// answered. The transactions of a column run at the same time, after those of the column before.
-pub fn by_hand(sessions: &str) -> Vec<Txn> {
+pub fn parse_sessions(sessions: &str) -> Vec<Txn> {
     let rows: Vec<Vec<&str>> = sessions
         .lines()
         .map(str::trim)
@@ -74,7 +74,7 @@ pub fn by_hand(sessions: &str) -> Vec<Txn> {
             let Some(text) = row.get(column).map(|text| text.trim()).filter(|text| !text.is_empty()) else {
                 continue;
             };
-            let (fate, text) = match text.split_at(1) {
+            let (status, text) = match text.split_at(1) {
                 ("!", rest) => (OpStatus::Fail, rest),
                 ("?", rest) => (OpStatus::Info, rest),
                 _ => (OpStatus::Ok, text),
@@ -82,7 +82,7 @@ pub fn by_hand(sessions: &str) -> Vec<Txn> {
             let call = column * 2 * rows.len() + session;
             txns.push(Txn {
                 session,
-                fate,
+                status,
                 ops: text.split(',').map(op).collect(),
                 call,
                 ret: call + rows.len(),
@@ -138,17 +138,17 @@ pub fn random(random: &mut Random, shape: Shape) -> Vec<Txn> {
                 })
                 .collect();
             open.push(txns.len());
-            txns.push(Txn { session, fate: OpStatus::Ok, ops, call: time, ret: 0 });
+            txns.push(Txn { session, status: OpStatus::Ok, ops, call: time, ret: 0 });
             begun += 1;
         } else {
             let at = open.swap_remove(random.below(open.len() as u64) as usize);
             txns[at].ret = time;
-            txns[at].fate = match random.below(12) {
+            txns[at].status = match random.below(12) {
                 0 => OpStatus::Fail,
                 1 => OpStatus::Info,
                 _ => OpStatus::Ok,
             };
-            if txns[at].fate == OpStatus::Info {
+            if txns[at].status == OpStatus::Info {
                 let session = txns[at].session;
                 alive.retain(|other| *other != session);
                 alive.push(next_session);
@@ -172,9 +172,9 @@ fn answer_registers(random: &mut Random, txns: &mut [Txn]) {
             match op {
                 Op::W(key, value) => own.push((*key, *value)),
                 Op::R(key, seen) => {
-                    let mine = own.iter().rev().find(|(k, _)| k == key).map(|(_, value)| *value);
-                    if let Some(mine) = mine.filter(|_| random.below(40) != 0) {
-                        *seen = vec![mine];
+                    let own_writes = own.iter().rev().find(|(k, _)| k == key).map(|(_, value)| *value);
+                    if let Some(own_writes) = own_writes.filter(|_| random.below(40) != 0) {
+                        *seen = vec![own_writes];
                         continue;
                     }
                     let odd = random.below(60) == 0;
@@ -186,7 +186,7 @@ fn answer_registers(random: &mut Random, txns: &mut [Txn]) {
                         });
                         if odd {
                             choices.extend(written);
-                        } else if other != at && from.fate != OpStatus::Fail {
+                        } else if other != at && from.status != OpStatus::Fail {
                             choices.extend(written.next_back());
                         }
                     }
@@ -199,7 +199,7 @@ fn answer_registers(random: &mut Random, txns: &mut [Txn]) {
 
 fn answer_lists(random: &mut Random, txns: &mut [Txn]) {
     // The order in which appends land, near the order of time; reads see some length of it.
-    let mut order: Vec<usize> = (0..txns.len()).filter(|at| txns[*at].fate != OpStatus::Fail).collect();
+    let mut order: Vec<usize> = (0..txns.len()).filter(|at| txns[*at].status != OpStatus::Fail).collect();
     for at in 1..order.len() {
         if random.below(3) == 0 {
             order.swap(at - 1, at);
@@ -207,7 +207,7 @@ fn answer_lists(random: &mut Random, txns: &mut [Txn]) {
     }
     let mut lists: Vec<(u64, i64, usize)> = Vec::new();
     for at in order {
-        if txns[at].fate == OpStatus::Info && random.below(2) == 0 {
+        if txns[at].status == OpStatus::Info && random.below(2) == 0 {
             continue;
         }
         for op in &txns[at].ops {

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use checkers::transactions::{ClosedPredicate, Promise};
+use checkers::transactions::{ClosedPredicate, Guarantee};
 use checkers::{Budget, Checker, Event, EventType, History, OpStatus, Process, Value, Verdict};
 
 use crate::simulate::Random;
@@ -54,7 +54,7 @@ enum Mop {
 #[derive(Clone, Debug)]
 struct Txn {
     mops: Vec<Mop>,
-    fate: OpStatus,
+    status: OpStatus,
     call: usize,
     ret: usize,
 }
@@ -75,7 +75,7 @@ impl Txn {
 
     /// Executes it; whether what it answered is what it would have seen. Of what was not answered nobody knows.
     fn execute(&self, state: &mut State) -> bool {
-        let known = self.fate == OpStatus::Ok;
+        let known = self.status == OpStatus::Ok;
         self.mops.iter().all(|mop| match mop {
             Mop::Set(key, Some(value)) => {
                 state.insert(*key, *value);
@@ -105,12 +105,12 @@ fn simulate(random: &mut Random) -> (State, Vec<Txn>, History) {
     let wrong = 2 + random.below(10);
     let (count, processes) = (2 + random.below(3) as usize, 1 + random.below(3) as usize);
     let mut txns: Vec<Txn> = Vec::new();
-    let mut doing: Vec<Option<usize>> = vec![None; processes];
+    let mut pending: Vec<Option<usize>> = vec![None; processes];
     let mut names: Vec<u64> = (1..=processes as u64).collect();
     let mut events: Vec<(usize, u64, bool)> = Vec::new();
-    while doing.iter().any(Option::is_some) || txns.len() < count {
+    while pending.iter().any(Option::is_some) || txns.len() < count {
         let process = random.below(processes as u64) as usize;
-        let Some(at) = doing[process] else {
+        let Some(at) = pending[process] else {
             if txns.len() < count {
                 let mops = (0..1 + random.below(3))
                     .map(|_| {
@@ -130,13 +130,13 @@ fn simulate(random: &mut Random) -> (State, Vec<Txn>, History) {
                         }
                     })
                     .collect();
-                doing[process] = Some(txns.len());
-                txns.push(Txn { mops, fate: OpStatus::Ok, call: events.len(), ret: usize::MAX });
+                pending[process] = Some(txns.len());
+                txns.push(Txn { mops, status: OpStatus::Ok, call: events.len(), ret: usize::MAX });
                 events.push((txns.len() - 1, names[process], true));
             }
             continue;
         };
-        let fate = [
+        let status = [
             OpStatus::Ok,
             OpStatus::Ok,
             OpStatus::Ok,
@@ -145,7 +145,7 @@ fn simulate(random: &mut Random) -> (State, Vec<Txn>, History) {
             OpStatus::Fail,
             OpStatus::Info,
         ][random.below(7) as usize];
-        let happens = fate == OpStatus::Ok || fate == OpStatus::Info && random.below(2) == 0;
+        let happens = status == OpStatus::Ok || status == OpStatus::Info && random.below(2) == 0;
         let mut view = if random.below(wrong) == 0 {
             past[random.below(past.len() as u64) as usize].clone()
         } else {
@@ -173,10 +173,10 @@ fn simulate(random: &mut Random) -> (State, Vec<Txn>, History) {
             }
         }
         past.push(held.clone());
-        (txn.fate, txn.ret) = (fate, events.len());
-        doing[process] = None;
+        (txn.status, txn.ret) = (status, events.len());
+        pending[process] = None;
         events.push((at, names[process], false));
-        if fate == OpStatus::Info {
+        if status == OpStatus::Info {
             names[process] += 100;
         }
     }
@@ -194,7 +194,7 @@ fn record(initial: &State, txns: &[Txn], events: &[(usize, u64, bool)]) -> Histo
     let begin = begin.map(|kind| Event::new(0, process(0), kind, "init", map(initial)));
     let events = events.iter().map(|(at, number, invoked)| {
         let txn = &txns[*at];
-        let kind = match txn.fate {
+        let kind = match txn.status {
             _ if *invoked => EventType::Invoke,
             OpStatus::Ok => EventType::Ok,
             OpStatus::Fail => EventType::Fail,
@@ -235,24 +235,24 @@ fn some_order(items: &[usize], test: &mut dyn FnMut(&[usize]) -> bool) -> bool {
 }
 
 fn some_subset(txns: &[Txn], test: &mut dyn FnMut(&[usize]) -> bool) -> bool {
-    let unanswered: Vec<usize> = (0..txns.len()).filter(|at| txns[*at].fate == OpStatus::Info).collect();
+    let unanswered: Vec<usize> = (0..txns.len()).filter(|at| txns[*at].status == OpStatus::Info).collect();
     (0..1u32 << unanswered.len()).any(|chosen| {
         let happened = |at: &usize| match unanswered.iter().position(|other| other == at) {
             Some(bit) => chosen >> bit & 1 == 1,
-            None => txns[*at].fate == OpStatus::Ok,
+            None => txns[*at].status == OpStatus::Ok,
         };
         test(&(0..txns.len()).filter(happened).collect::<Vec<_>>())
     })
 }
 
-fn serializable(initial: &State, txns: &[Txn], in_time: bool) -> bool {
+fn serializable(initial: &State, txns: &[Txn], real_time: bool) -> bool {
     some_subset(txns, &mut |happened| {
         some_order(happened, &mut |order| {
             let mut state = initial.clone();
             let timely = |(at, one): (usize, &usize)| {
                 let late =
-                    |other: &usize| txns[*other].fate == OpStatus::Ok && txns[*other].ret < txns[*one].call;
-                !in_time || !order[at + 1..].iter().any(late)
+                    |other: &usize| txns[*other].status == OpStatus::Ok && txns[*other].ret < txns[*one].call;
+                !real_time || !order[at + 1..].iter().any(late)
             };
             order.iter().enumerate().all(timely) && order.iter().all(|at| txns[*at].execute(&mut state))
         })
@@ -280,9 +280,9 @@ fn snapshots(initial: &State, txns: &[Txn]) -> bool {
             }
             order.iter().enumerate().all(|(committed, at)| {
                 (0..=committed).any(|snapshot| {
-                    let clash =
+                    let conflict =
                         |other: &usize| (0..3).any(|key| txns[*other].writes(key) && txns[*at].writes(key));
-                    !order[snapshot..committed].iter().any(clash)
+                    !order[snapshot..committed].iter().any(conflict)
                         && txns[*at].execute(&mut states[snapshot].clone())
                 })
             })
@@ -311,7 +311,7 @@ fn adya(initial: &State, txns: &[Txn], reads_count: bool) -> bool {
             }
             // Each read may choose among several versions.
             let mut choices: Vec<Vec<Vec<(usize, usize)>>> = Vec::new();
-            for at in happened.iter().filter(|at| txns[**at].fate == OpStatus::Ok) {
+            for at in happened.iter().filter(|at| txns[**at].status == OpStatus::Ok) {
                 let mut own: Vec<i64> = Vec::new();
                 for mop in &txns[*at].mops {
                     match mop {
@@ -421,16 +421,16 @@ fn what_is_refuted_no_order_explains() {
     for case in 0..cases() {
         let (initial, txns, history) = simulate(&mut random);
         for (at, model) in models.into_iter().enumerate() {
-            let promise = Promise::models(&[model]).unwrap();
-            let judgement = ClosedPredicate { promise }.check(&history, &Budget::default());
+            let promise = Guarantee::models(&[model]).unwrap();
+            let result = ClosedPredicate { promise }.check(&history, &Budget::default());
             let right = match model {
                 "read-uncommitted" => adya(&initial, &txns, false),
                 "read-committed" => adya(&initial, &txns, true),
                 "snapshot-isolation" => snapshots(&initial, &txns),
                 _ => serializable(&initial, &txns, model == "strict-serializable"),
             };
-            let found = judgement.verdict == Verdict::Invalid;
-            assert!(!found || !right, "case {case}, {model}: {initial:?} {txns:#?}\n{judgement:#?}");
+            let found = result.verdict == Verdict::Invalid;
+            assert!(!found || !right, "case {case}, {model}: {initial:?} {txns:#?}\n{result:#?}");
             wrong[at] += u64::from(!right);
             caught[at] += u64::from(found);
         }
@@ -443,15 +443,15 @@ fn what_is_refuted_no_order_explains() {
 #[test]
 fn a_transaction_may_see_what_it_has_written_itself() {
     let initial = State::from([(0, 2)]);
-    let txn = |mops, fate, call| Txn { mops, fate, call, ret: call + 1 };
+    let txn = |mops, status, call| Txn { mops, status, call, ret: call + 1 };
     let seen = Mop::Where(Predicate::True, State::from([(0, 4)]));
     let txns = [
         txn(vec![Mop::Set(0, Some(4))], OpStatus::Fail, 0),
         txn(vec![Mop::Set(0, Some(4)), seen, Mop::Read(0, Some(4)), Mop::Set(0, Some(2))], OpStatus::Ok, 2),
     ];
     let history = record(&initial, &txns, &[(0, 1, true), (0, 1, false), (1, 2, true), (1, 2, false)]);
-    let judgement = ClosedPredicate::default().check(&history, &Budget::default());
-    assert_ne!(judgement.verdict, Verdict::Invalid, "{}", judgement.reason);
+    let result = ClosedPredicate::default().check(&history, &Budget::default());
+    assert_ne!(result.verdict, Verdict::Invalid, "{}", result.reason);
 }
 
 #[test]
@@ -460,7 +460,7 @@ fn what_a_predicate_read_finds_it_has_read() {
     let whole = || Mop::Where(Predicate::True, State::from([(0, 0), (1, 0)]));
     let txn = |key, call| Txn {
         mops: vec![whole(), Mop::Set(key, Some(1))],
-        fate: OpStatus::Ok,
+        status: OpStatus::Ok,
         call,
         ret: call + 2,
     };
@@ -468,9 +468,9 @@ fn what_a_predicate_read_finds_it_has_read() {
     let initial = State::from([(0, 0), (1, 0)]);
     let history = record(&initial, &txns, &[(0, 1, true), (1, 2, true), (0, 1, false), (1, 2, false)]);
     assert!(!serializable(&initial, &txns, false) && snapshots(&initial, &txns));
-    let judge = |model| {
-        ClosedPredicate { promise: Promise::models(&[model]).unwrap() }.check(&history, &Budget::default())
+    let check = |model| {
+        ClosedPredicate { promise: Guarantee::models(&[model]).unwrap() }.check(&history, &Budget::default())
     };
-    assert_eq!(judge("serializable").verdict, Verdict::Invalid);
-    assert_eq!(judge("snapshot-isolation").verdict, Verdict::Valid);
+    assert_eq!(check("serializable").verdict, Verdict::Invalid);
+    assert_eq!(check("snapshot-isolation").verdict, Verdict::Valid);
 }

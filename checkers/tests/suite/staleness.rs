@@ -45,27 +45,22 @@ fn the_smallest_k_agrees_with_brute_force() {
     for seed in 0..cases(5_000) {
         let mut random = Random(seed.wrapping_mul(0x5851_f42d_4c95_7f2d) + 5);
         let history = small(&mut random, &UNIQUE_REGISTER, 9);
-        let judgement = Staleness::default().check(&history, &Budget::default());
-        if judgement.verdict == Verdict::Unknown {
-            assert!(
-                judgement.reason.contains("nothing to measure"),
-                "{}\n{}",
-                judgement.reason,
-                lines(&history)
-            );
+        let result = Staleness::default().check(&history, &Budget::default());
+        if result.verdict == Verdict::Unknown {
+            assert!(result.reason.contains("nothing to measure"), "{}\n{}", result.reason, lines(&history));
             continue;
         }
         let ops = ops(&history);
         let truth = (1..=ops.len() + 1).find(|&k| k_atomic(k, &[Value::Nil], &ops));
         let Some(truth) = truth else {
-            assert_eq!(judgement.verdict, Verdict::Invalid, "{}", lines(&history));
+            assert_eq!(result.verdict, Verdict::Invalid, "{}", lines(&history));
             tally[0] += 1;
             continue;
         };
-        assert_eq!(judgement.verdict, Verdict::Valid, "{}", lines(&history));
-        let told = (&judgement.details["k_at_least"], &judgement.details["k_at_most"]);
+        assert_eq!(result.verdict, Verdict::Valid, "{}", lines(&history));
+        let bounds = (&result.details["k_at_least"], &result.details["k_at_most"]);
         assert_eq!(
-            told,
+            bounds,
             (&checkers::value::to_value(&truth), &checkers::value::to_value(&truth)),
             "{}",
             lines(&history)
@@ -100,18 +95,18 @@ fn lagging(count: u64, behind: u64) -> History {
 
 #[test]
 fn a_reader_that_lags_is_measured_in_writes_and_in_milliseconds() {
-    let judgement = Staleness::default().check(&lagging(1_000, 3), &Budget::default());
-    assert_eq!(judgement.verdict, Verdict::Valid);
-    assert_eq!((&judgement.details["k_at_least"], &judgement.details["k_at_most"]), (&number(4), &number(4)));
+    let result = Staleness::default().check(&lagging(1_000, 3), &Budget::default());
+    assert_eq!(result.verdict, Verdict::Valid);
+    assert_eq!((&result.details["k_at_least"], &result.details["k_at_most"]), (&number(4), &number(4)));
     // Overwritten by the write that came next, two before the last one.
-    assert_eq!(judgement.details["stale_ms_p50"], checkers::value::to_value(&2.0));
-    assert_eq!(judgement.details["stale_reads"], checkers::value::to_value(&1_000));
-    assert_eq!(judgement.details["worst_by_writes"]["writes_between"], checkers::value::to_value(&3));
+    assert_eq!(result.details["stale_ms_p50"], checkers::value::to_value(&2.0));
+    assert_eq!(result.details["stale_reads"], checkers::value::to_value(&1_000));
+    assert_eq!(result.details["worst_by_writes"]["writes_between"], checkers::value::to_value(&3));
 
     let limit = Staleness { max_k: Some(3), max_stale_ns: Some(1_000_000) };
-    let judgement = limit.check(&lagging(1_000, 3), &Budget::default());
-    assert_eq!(judgement.verdict, Verdict::Invalid);
-    let Evidence::Finding(finding) = &judgement.evidence[1] else { panic!() };
+    let result = limit.check(&lagging(1_000, 3), &Budget::default());
+    assert_eq!(result.verdict, Verdict::Invalid);
+    let Evidence::Finding(finding) = &result.evidence[1] else { panic!() };
     assert_eq!(
         finding.sentence,
         "process 1: read null (event 10) found what had been overwritten by process 0: write 1 (event 0) for \
@@ -122,30 +117,30 @@ fn a_reader_that_lags_is_measured_in_writes_and_in_milliseconds() {
 
 #[test]
 fn what_nobody_wrote_is_no_staleness() {
-    let made_up = history("0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :read nil\n1 :ok :read 7\n");
-    let judgement = Staleness::default().check(&made_up, &Budget::default());
-    assert_eq!(judgement.verdict, Verdict::Invalid);
+    let unwritten = history("0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :read nil\n1 :ok :read 7\n");
+    let result = Staleness::default().check(&unwritten, &Budget::default());
+    assert_eq!(result.verdict, Verdict::Invalid);
     assert_eq!(
-        judgement.reason,
+        result.reason,
         "process 1: read 7 (event 2) found what no client had begun to write; if it was there at the start, say so with --initial"
     );
     let twice = history("0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :write 1\n0 :ok :write 1\n");
-    let judgement = Staleness::default().check(&twice, &Budget::default());
-    assert_eq!(judgement.verdict, Verdict::Unknown);
-    assert!(judgement.reason.contains("must be unique"), "{}", judgement.reason);
+    let result = Staleness::default().check(&twice, &Budget::default());
+    assert_eq!(result.verdict, Verdict::Unknown);
+    assert!(result.reason.contains("must be unique"), "{}", result.reason);
 }
 
 #[test]
 fn a_long_history_is_measured_and_one_stale_read_in_it_found() {
     for (clients, keys, info) in [(5, 0, 0), (5, 10, 5), (25, 0, 1)] {
         let history = simulate(Plan { clients, keys, info, ..Plan::register(20_000) });
-        let judgement = Staleness { max_k: Some(1), max_stale_ns: None }.check(&history, &Budget::default());
-        assert_eq!(judgement.verdict, Verdict::Valid, "{}", judgement.reason);
-        let (spoiled, read) = make_stale(&history, 90);
-        let judgement = Staleness { max_k: Some(1), max_stale_ns: None }.check(&spoiled, &Budget::default());
-        assert_eq!(judgement.verdict, Verdict::Invalid);
-        assert_eq!(judgement.details["worst_by_time"]["read"], checkers::value::to_value(&read));
-        let k = (&judgement.details["k_at_least"], &judgement.details["k_at_most"]);
+        let result = Staleness { max_k: Some(1), max_stale_ns: None }.check(&history, &Budget::default());
+        assert_eq!(result.verdict, Verdict::Valid, "{}", result.reason);
+        let (mutated, read) = make_stale(&history, 90);
+        let result = Staleness { max_k: Some(1), max_stale_ns: None }.check(&mutated, &Budget::default());
+        assert_eq!(result.verdict, Verdict::Invalid);
+        assert_eq!(result.details["worst_by_time"]["read"], checkers::value::to_value(&read));
+        let k = (&result.details["k_at_least"], &result.details["k_at_most"]);
         assert_eq!(k.0, k.1);
     }
 }

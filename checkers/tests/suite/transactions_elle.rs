@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use checkers::formats::edn;
-use checkers::transactions::consistency::{Anomaly, Model};
-use checkers::transactions::{ClosedPredicate, ListAppend, Promise, RwRegister};
+use checkers::transactions::consistency::{Anomaly, ConsistencyModel};
+use checkers::transactions::{ClosedPredicate, Guarantee, ListAppend, RwRegister};
 use checkers::{Budget, CheckResult, Checker, History, Value, Verdict};
 
 use crate::corpus_path::corpus;
@@ -19,23 +19,23 @@ struct Answer {
     also_not: Option<Vec<String>>,
 }
 
-fn detail(judgement: &CheckResult, name: &str) -> Vec<String> {
-    match judgement.details.get(name) {
+fn detail(result: &CheckResult, name: &str) -> Vec<String> {
+    match result.details.get(name) {
         Some(Value::List(all)) => all.iter().filter_map(|word| word.as_str().map(str::to_owned)).collect(),
         _ => Vec::new(),
     }
 }
 
-fn ours(judgement: &CheckResult, with_also_not: bool) -> Answer {
+fn answer_of(result: &CheckResult, with_also_not: bool) -> Answer {
     Answer {
-        verdict: judgement.verdict,
-        types: detail(judgement, "anomaly-types"),
-        not: detail(judgement, "not"),
-        also_not: with_also_not.then(|| detail(judgement, "also-not")),
+        verdict: result.verdict,
+        types: detail(result, "anomaly-types"),
+        not: detail(result, "not"),
+        also_not: with_also_not.then(|| detail(result, "also-not")),
     }
 }
 
-fn elles(entry: &Edn, types: &str) -> Answer {
+fn elle_answer(entry: &Edn, types: &str) -> Answer {
     let words = |key: &str| entry.get(key).map(Edn::words).unwrap_or_default();
     let also_not = entry.get("also-not").map(Edn::words);
     Answer {
@@ -50,18 +50,20 @@ fn elles(entry: &Edn, types: &str) -> Answer {
     }
 }
 
-fn promise(opts: &Edn) -> Promise {
+fn guarantee(opts: &Edn) -> Guarantee {
     let words = |key: &str| opts.get(key).map(Edn::words).unwrap_or_default();
     let models = match opts.get("consistency-models") {
-        None => Promise::default().models,
-        Some(_) => words("consistency-models").iter().map(|name| Model::by_name(name).unwrap()).collect(),
+        None => Guarantee::default().models,
+        Some(_) => {
+            words("consistency-models").iter().map(|name| ConsistencyModel::by_name(name).unwrap()).collect()
+        }
     };
     let anomalies = words("anomalies").iter().map(|name| Anomaly::by_name(name).unwrap()).collect();
-    Promise { models, anomalies }
+    Guarantee { models, anomalies }
 }
 
-fn judge(kind: &str, opts: &Edn, history: &History) -> Option<CheckResult> {
-    let promise = promise(opts);
+fn check(kind: &str, opts: &Edn, history: &History) -> Option<CheckResult> {
+    let promise = guarantee(opts);
     let budget = Budget::default();
     Some(match kind {
         "append" | "list-append" => ListAppend { promise }.check(history, &budget),
@@ -89,8 +91,8 @@ fn judge(kind: &str, opts: &Edn, history: &History) -> Option<CheckResult> {
 }
 
 /// Read as any user would; two of Elle's have a process with several operations outstanding, which is refused.
-fn load(folder: &Path, file: &str) -> Option<History> {
-    let text = std::fs::read_to_string(folder.join(file)).ok()?;
+fn load(dir: &Path, file: &str) -> Option<History> {
+    let text = std::fs::read_to_string(dir.join(file)).ok()?;
     let overlapping = ["append-007-unobserved-write-test.edn", "wr-077-checker-test.edn"].contains(&file);
     match edn::read(text.as_bytes()) {
         Ok(read) => Some(read),
@@ -251,9 +253,9 @@ const DIFFERENCES: &[Difference] = &[
     },
 ];
 
-fn against(index: &Path, folder: &Path, kind_key: &str, types_key: &str) -> (usize, Vec<String>) {
+fn against(index: &Path, dir: &Path, kind_key: &str, types_key: &str) -> (usize, Vec<String>) {
     let text = std::fs::read_to_string(index).unwrap();
-    let (mut judged, mut differing) = (0, Vec::new());
+    let (mut checked, mut differing) = (0, Vec::new());
     for entry in terms(&text) {
         let file = entry.get("file").and_then(Edn::word).unwrap();
         let kind = entry.get(kind_key).and_then(Edn::word).unwrap();
@@ -264,36 +266,35 @@ fn against(index: &Path, folder: &Path, kind_key: &str, types_key: &str) -> (usi
             continue;
         }
         // Two of the hand-made index are Elle's own examples. One has no processes, and stands there twice.
-        let elsewhere = folder.join("../elle");
-        let here =
-            if folder.join(file).exists() || file == "paper-example.edn" { folder } else { &elsewhere };
+        let elsewhere = dir.join("../elle");
+        let here = if dir.join(file).exists() || file == "paper-example.edn" { dir } else { &elsewhere };
         let Some(history) = load(here, file) else { continue };
-        let Some(judgement) = judge(kind, opts, &history) else { continue };
-        judged += 1;
-        let mut theirs = elles(&entry, types_key);
-        let mut own = ours(&judgement, theirs.also_not.is_some());
+        let Some(result) = check(kind, opts, &history) else { continue };
+        checked += 1;
+        let mut expected = elle_answer(&entry, types_key);
+        let mut actual = answer_of(&result, expected.also_not.is_some());
         // Elle says nothing of a history that keeps the promise.
-        if theirs.verdict == Verdict::Valid && own.verdict == Verdict::Valid {
-            (own.not, own.also_not) = (Vec::new(), None);
-            theirs.also_not = None;
+        if expected.verdict == Verdict::Valid && actual.verdict == Verdict::Valid {
+            (actual.not, actual.also_not) = (Vec::new(), None);
+            expected.also_not = None;
         }
         if let Some(known) = DIFFERENCES.iter().find(|known| known.file == file && !known.why.is_empty()) {
             let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
             let (types, not) = (words(known.types), words(known.not));
-            if theirs == own {
+            if expected == actual {
                 differing.push(format!("{file}: no difference any more"));
             }
-            theirs = Answer { verdict: known.verdict, types, not, also_not: None };
-            own.also_not = None;
+            expected = Answer { verdict: known.verdict, types, not, also_not: None };
+            actual.also_not = None;
         }
-        if own != theirs {
+        if actual != expected {
             differing.push(format!(
-                "{file} {opts:?}\n   elle {theirs:?}\n   ours {own:?}\n   {}",
-                judgement.reason
+                "{file} {opts:?}\n   elle {expected:?}\n   ours {actual:?}\n   {}",
+                result.reason
             ));
         }
     }
-    (judged, differing)
+    (checked, differing)
 }
 
 #[test]
@@ -302,11 +303,10 @@ fn we_say_what_elle_says_or_why_not() {
         eprintln!("skipped: no corpus");
         return;
     };
-    let folder = corpus.join("transactions");
+    let dir = corpus.join("transactions");
     let (unit, one) =
-        against(&folder.join("elle-unit/index.edn"), &folder.join("elle-unit"), "kind", "anomaly-types");
-    let (edge, other) =
-        against(&folder.join("edge/expected-elle.edn"), &folder.join("edge"), "model", "types");
+        against(&dir.join("elle-unit/index.edn"), &dir.join("elle-unit"), "kind", "anomaly-types");
+    let (edge, other) = against(&dir.join("edge/expected-elle.edn"), &dir.join("edge"), "model", "types");
     assert!(unit >= 40 && edge >= 39, "{unit} and {edge} histories are not all");
     assert!(one.is_empty() && other.is_empty(), "{}\n{}", one.join("\n"), other.join("\n"));
 }

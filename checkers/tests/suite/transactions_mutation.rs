@@ -19,13 +19,13 @@ impl Random {
 fn simulate(random: &mut Random, txns: usize, lists: bool) -> Vec<Event> {
     let mut events = Vec::new();
     let mut held: BTreeMap<i64, Vec<Value>> = BTreeMap::new();
-    let mut doing: Vec<Option<(Value, Option<Value>)>> = vec![None; 10];
+    let mut pending: Vec<Option<(Value, Option<Value>)>> = vec![None; 10];
     let (mut begun, mut writes) = (0, 0);
-    while begun < txns || doing.iter().any(Option::is_some) {
+    while begun < txns || pending.iter().any(Option::is_some) {
         let client = random.below(10);
         let process = Process::client(client as u64).unwrap();
         let time = events.len() as u64 * 1000;
-        match doing[client].take() {
+        match pending[client].take() {
             None if begun == txns => {}
             None => {
                 let mops: Vec<Value> = (0..1 + random.below(4))
@@ -41,7 +41,7 @@ fn simulate(random: &mut Random, txns: usize, lists: bool) -> Vec<Event> {
                 begun += 1;
                 let mops = Value::list(mops);
                 events.push(Event::new(time, process, EventType::Invoke, "txn", mops.clone()));
-                doing[client] = Some((mops, None));
+                pending[client] = Some((mops, None));
             }
             Some((mops, None)) => {
                 let answers = mops.as_list().unwrap().iter().map(|mop| {
@@ -59,7 +59,7 @@ fn simulate(random: &mut Random, txns: usize, lists: bool) -> Vec<Event> {
                     Value::list(mop.to_vec())
                 });
                 let answers = Value::list(answers.collect::<Vec<_>>());
-                doing[client] = Some((mops, Some(answers)));
+                pending[client] = Some((mops, Some(answers)));
             }
             Some((_, Some(answers))) => events.push(Event::new(time, process, EventType::Ok, "txn", answers)),
         }
@@ -67,8 +67,8 @@ fn simulate(random: &mut Random, txns: usize, lists: bool) -> Vec<Event> {
     events
 }
 
-/// Replaces the answer of one read, which `spoil` picks and changes; the position of its invocation.
-fn spoil(events: &mut [Event], from: usize, spoil: impl Fn(&Value) -> Option<Value>) -> Option<usize> {
+/// Replaces the answer of one read, which `mutate` picks and changes; the position of its invocation.
+fn mutate(events: &mut [Event], from: usize, mutate: impl Fn(&Value) -> Option<Value>) -> Option<usize> {
     for at in from..events.len() {
         if events[at].event_type != EventType::Ok {
             continue;
@@ -80,7 +80,7 @@ fn spoil(events: &mut [Event], from: usize, spoil: impl Fn(&Value) -> Option<Val
         if parts[0].as_str() != Some("r") {
             continue;
         }
-        let Some(wrong) = spoil(&parts[2]) else { continue };
+        let Some(wrong) = mutate(&parts[2]) else { continue };
         *mop = Value::list([parts[0].clone(), parts[1].clone(), wrong]);
         events[at].value = Value::list(mops);
         let process = events[at].process;
@@ -89,14 +89,14 @@ fn spoil(events: &mut [Event], from: usize, spoil: impl Fn(&Value) -> Option<Val
     None
 }
 
-fn names(judgement: &CheckResult, call: usize) -> bool {
-    judgement.evidence.iter().any(|evidence| evidence.positions().contains(&call))
+fn names(result: &CheckResult, call: usize) -> bool {
+    result.evidence.iter().any(|evidence| evidence.positions().contains(&call))
 }
 
 #[test]
 fn a_wrong_answer_in_a_large_history_of_lists_is_found_and_named() {
-    type Spoil = fn(&Value) -> Option<Value>;
-    let ways: [(&str, Spoil); 5] = [
+    type Mutation = fn(&Value) -> Option<Value>;
+    let ways: [(&str, Mutation); 5] = [
         ("nothing read", |list| list.as_list().filter(|list| list.len() >= 15).map(|_| Value::list([]))),
         ("old state read", |list| {
             list.as_list().filter(|list| list.len() >= 20).map(|list| Value::list(list[..4].to_vec()))
@@ -123,18 +123,14 @@ fn a_wrong_answer_in_a_large_history_of_lists_is_found_and_named() {
         let check = |events: &[Event]| {
             ListAppend::default().check(&History::new(events.iter().cloned()).unwrap(), &Budget::default())
         };
-        let judgement = check(&events);
-        assert_eq!(judgement.verdict, Verdict::Valid, "round {round}: {}", judgement.reason);
+        let result = check(&events);
+        assert_eq!(result.verdict, Verdict::Valid, "round {round}: {}", result.reason);
         for (what, way) in ways {
             let mut events = events.clone();
-            let call = spoil(&mut events, 500 + random.below(3000), way).unwrap();
-            let judgement = check(&events);
-            assert_eq!(judgement.verdict, Verdict::Invalid, "round {round}, {what}");
-            assert!(
-                names(&judgement, call),
-                "round {round}, {what}: {call} is not in {:?}",
-                judgement.evidence
-            );
+            let call = mutate(&mut events, 500 + random.below(3000), way).unwrap();
+            let result = check(&events);
+            assert_eq!(result.verdict, Verdict::Invalid, "round {round}, {what}");
+            assert!(names(&result, call), "round {round}, {what}: {call} is not in {:?}", result.evidence);
         }
     }
 }
@@ -148,20 +144,20 @@ fn a_wrong_answer_in_a_large_history_of_registers_is_found_and_named() {
             let checker = RwRegister { wfr_keys: true, linearizable_keys: true, ..RwRegister::default() };
             checker.check(&History::new(events.iter().cloned()).unwrap(), &Budget::default())
         };
-        let judgement = check(&events);
-        assert_eq!(judgement.verdict, Verdict::Valid, "round {round}: {}", judgement.reason);
-        type Spoil = fn(&Value) -> Option<Value>;
-        let ways: [(&str, Spoil); 2] = [
+        let result = check(&events);
+        assert_eq!(result.verdict, Verdict::Valid, "round {round}: {}", result.reason);
+        type Mutation = fn(&Value) -> Option<Value>;
+        let ways: [(&str, Mutation); 2] = [
             ("nobody wrote it", |held| held.as_int().map(|_| Value::Int(1 << 40))),
             ("as it was before all", |held| held.as_int().filter(|n| n % 90 > 40).map(|_| Value::Nil)),
         ];
         for (what, way) in ways {
             let mut events = events.clone();
-            let call = spoil(&mut events, 500 + random.below(3000), way).unwrap();
-            let judgement = check(&events);
-            assert_eq!(judgement.verdict, Verdict::Invalid, "round {round}, {what}");
-            let told = names(&judgement, call) || what != "nobody wrote it";
-            assert!(told, "round {round}, {what}: {call} is not in {:?}", judgement.evidence);
+            let call = mutate(&mut events, 500 + random.below(3000), way).unwrap();
+            let result = check(&events);
+            assert_eq!(result.verdict, Verdict::Invalid, "round {round}, {what}");
+            let quoted = names(&result, call) || what != "nobody wrote it";
+            assert!(quoted, "round {round}, {what}: {call} is not in {:?}", result.evidence);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use checkers::transactions::{ListAppend, Promise, RwRegister};
+use checkers::transactions::{Guarantee, ListAppend, RwRegister};
 use checkers::{Budget, Checker, Event, EventType, History, Process, Value, Verdict};
 
 fn cases() -> u64 {
@@ -31,7 +31,7 @@ enum Mop {
 #[derive(Clone, Debug)]
 struct Txn {
     mops: Vec<Mop>,
-    fate: EventType,
+    status: EventType,
     /// Positions of invocation and completion.
     call: usize,
     ret: usize,
@@ -54,13 +54,13 @@ fn simulate(random: &mut Random, shape: Shape) -> (Vec<Txn>, History) {
     let mut past: Vec<BTreeMap<i64, Vec<i64>>> = vec![held.clone()];
     let mut txns: Vec<Txn> = Vec::new();
     let mut events: Vec<(usize, usize, bool)> = Vec::new();
-    let mut doing: Vec<Option<usize>> = vec![None; processes];
+    let mut pending: Vec<Option<usize>> = vec![None; processes];
     let mut names: Vec<u64> = (0..processes as u64).collect();
     let mut next_value = 1;
     let wrong = 2 + random.below(12);
-    while doing.iter().any(Option::is_some) || txns.len() < count {
+    while pending.iter().any(Option::is_some) || txns.len() < count {
         let process = random.below(processes as u64) as usize;
-        let Some(at) = doing[process] else {
+        let Some(at) = pending[process] else {
             if txns.len() < count {
                 let mops = (0..1 + random.below(3))
                     .map(|_| {
@@ -73,14 +73,14 @@ fn simulate(random: &mut Random, shape: Shape) -> (Vec<Txn>, History) {
                         Mop::Write(key, value)
                     })
                     .collect();
-                doing[process] = Some(txns.len());
+                pending[process] = Some(txns.len());
                 events.push((txns.len(), names[process] as usize, true));
-                txns.push(Txn { mops, fate: EventType::Ok, call: events.len() - 1, ret: usize::MAX });
+                txns.push(Txn { mops, status: EventType::Ok, call: events.len() - 1, ret: usize::MAX });
             }
             continue;
         };
         // Executed at one instant, the completion, or by mistake on an old state.
-        let fate =
+        let status =
             [EventType::Ok, EventType::Ok, EventType::Ok, EventType::Ok, EventType::Fail, EventType::Info]
                 [random.below(6) as usize];
         let mut view = if random.one_in(wrong) {
@@ -88,9 +88,9 @@ fn simulate(random: &mut Random, shape: Shape) -> (Vec<Txn>, History) {
         } else {
             held.clone()
         };
-        let happens = fate == EventType::Ok
-            || (fate == EventType::Info && random.one_in(2))
-            || (fate == EventType::Fail && random.one_in(wrong * 2));
+        let happens = status == EventType::Ok
+            || (status == EventType::Info && random.one_in(2))
+            || (status == EventType::Fail && random.one_in(wrong * 2));
         for mop in &mut txns[at].mops {
             match mop {
                 Mop::Write(key, value) => {
@@ -118,11 +118,11 @@ fn simulate(random: &mut Random, shape: Shape) -> (Vec<Txn>, History) {
             }
         }
         past.push(held.clone());
-        doing[process] = None;
-        txns[at].fate = fate;
+        pending[process] = None;
+        txns[at].status = status;
         txns[at].ret = events.len();
         events.push((at, names[process] as usize, false));
-        if fate == EventType::Info {
+        if status == EventType::Info {
             names[process] += 100;
         }
     }
@@ -133,7 +133,7 @@ fn simulate(random: &mut Random, shape: Shape) -> (Vec<Txn>, History) {
 fn record(txns: &[Txn], events: &[(usize, usize, bool)], shape: Shape) -> History {
     let events = events.iter().enumerate().map(|(time, (at, process, invoked))| {
         let txn = &txns[*at];
-        let event_type = if *invoked { EventType::Invoke } else { txn.fate };
+        let event_type = if *invoked { EventType::Invoke } else { txn.status };
         let answered = event_type == EventType::Ok;
         let mops = txn.mops.iter().map(|mop| match mop {
             Mop::Write(key, value) => {
@@ -156,17 +156,17 @@ fn record(txns: &[Txn], events: &[(usize, usize, bool)], shape: Shape) -> Histor
 }
 
 /// Whether some serial order of all that was answered, and of some of what was not, explains what was read.
-fn serializable(txns: &[Txn], shape: Shape, in_time: bool) -> bool {
-    fn go(txns: &[Txn], shape: Shape, in_time: bool, placed: u32, held: &BTreeMap<i64, Vec<i64>>) -> bool {
-        let ok = |at: usize| txns[at].fate == EventType::Ok;
+fn serializable(txns: &[Txn], shape: Shape, real_time: bool) -> bool {
+    fn go(txns: &[Txn], shape: Shape, real_time: bool, placed: u32, held: &BTreeMap<i64, Vec<i64>>) -> bool {
+        let ok = |at: usize| txns[at].status == EventType::Ok;
         if (0..txns.len()).all(|at| placed >> at & 1 == 1 || !ok(at)) {
             return true;
         }
         (0..txns.len()).any(|at| {
-            let early = in_time
+            let early = real_time
                 && (0..txns.len())
                     .any(|b| ok(b) && placed >> b & 1 == 0 && b != at && txns[b].ret < txns[at].call);
-            if placed >> at & 1 == 1 || txns[at].fate == EventType::Fail || early {
+            if placed >> at & 1 == 1 || txns[at].status == EventType::Fail || early {
                 return false;
             }
             let mut held = held.clone();
@@ -185,14 +185,14 @@ fn serializable(txns: &[Txn], shape: Shape, in_time: bool) -> bool {
                     same || !ok(at)
                 }
             });
-            fits && go(txns, shape, in_time, placed | 1 << at, &held)
+            fits && go(txns, shape, real_time, placed | 1 << at, &held)
         })
     }
-    go(txns, shape, in_time, 0, &BTreeMap::new())
+    go(txns, shape, real_time, 0, &BTreeMap::new())
 }
 
-fn promise(in_time: bool) -> Promise {
-    Promise::models(&[if in_time { "strict-serializable" } else { "serializable" }]).unwrap()
+fn guarantee(real_time: bool) -> Guarantee {
+    Guarantee::models(&[if real_time { "strict-serializable" } else { "serializable" }]).unwrap()
 }
 
 #[test]
@@ -202,17 +202,17 @@ fn list_append_is_right_about_serializability() {
     let (mut valid, mut invalid, mut unknown) = (0, 0, 0);
     for case in 0..cases() {
         let (txns, history) = simulate(&mut random, shape);
-        for in_time in [false, true] {
-            let judgement = ListAppend { promise: promise(in_time) }.check(&history, &Budget::default());
-            let right = serializable(&txns, shape, in_time);
-            let told = format!("case {case}, in time {in_time}: {txns:#?}\n{judgement:#?}");
-            match judgement.verdict {
-                Verdict::Valid => assert!(right, "{told}"),
-                Verdict::Invalid => assert!(!right && !judgement.evidence.is_empty(), "{told}"),
+        for real_time in [false, true] {
+            let result = ListAppend { promise: guarantee(real_time) }.check(&history, &Budget::default());
+            let right = serializable(&txns, shape, real_time);
+            let context = format!("case {case}, in time {real_time}: {txns:#?}\n{result:#?}");
+            match result.verdict {
+                Verdict::Valid => assert!(right, "{context}"),
+                Verdict::Invalid => assert!(!right && !result.evidence.is_empty(), "{context}"),
                 Verdict::Unknown => unknown += 1,
             }
-            valid += u64::from(judgement.verdict == Verdict::Valid);
-            invalid += u64::from(judgement.verdict == Verdict::Invalid);
+            valid += u64::from(result.verdict == Verdict::Valid);
+            invalid += u64::from(result.verdict == Verdict::Invalid);
         }
     }
     assert!(valid > cases() / 4 && invalid > cases() / 4 && unknown < cases(), "{valid} {invalid} {unknown}");
@@ -225,15 +225,15 @@ fn what_list_append_says_of_elements_written_twice_is_no_less_true() {
     let mut invalid = 0;
     for case in 0..cases() {
         let (txns, history) = simulate(&mut random, shape);
-        let judgement = ListAppend::default().check(&history, &Budget::default());
+        let result = ListAppend::default().check(&history, &Budget::default());
         let right = serializable(&txns, shape, true);
-        let told = format!("case {case}: {txns:#?}\n{judgement:#?}");
-        match judgement.verdict {
-            Verdict::Valid => assert!(right, "{told}"),
-            Verdict::Invalid => assert!(!right, "{told}"),
+        let context = format!("case {case}: {txns:#?}\n{result:#?}");
+        match result.verdict {
+            Verdict::Valid => assert!(right, "{context}"),
+            Verdict::Invalid => assert!(!right, "{context}"),
             Verdict::Unknown => {}
         }
-        invalid += u64::from(judgement.verdict == Verdict::Invalid);
+        invalid += u64::from(result.verdict == Verdict::Invalid);
     }
     assert!(invalid > cases() / 10, "{invalid}");
 }
@@ -246,21 +246,21 @@ fn what_rw_register_refutes_no_order_explains() {
         let (mut caught, mut wrong) = (0, 0);
         for case in 0..cases() {
             let (txns, history) = simulate(&mut random, shape);
-            for in_time in [false, true] {
+            for real_time in [false, true] {
                 let checker = RwRegister {
-                    promise: promise(in_time),
+                    promise: guarantee(real_time),
                     wfr_keys: case % 2 == 0,
                     // What each key promises follows from strict serializability, and not from less.
-                    sequential_keys: in_time && case % 3 == 0,
-                    linearizable_keys: in_time && case % 5 > 0,
+                    sequential_keys: real_time && case % 3 == 0,
+                    linearizable_keys: real_time && case % 5 > 0,
                     ..RwRegister::default()
                 };
-                let judgement = checker.check(&history, &Budget::default());
-                let right = serializable(&txns, shape, in_time);
-                let told = format!("case {case}, in time {in_time}: {txns:#?}\n{judgement:#?}");
-                assert!(judgement.verdict != Verdict::Invalid || !right, "{told}");
+                let result = checker.check(&history, &Budget::default());
+                let right = serializable(&txns, shape, real_time);
+                let context = format!("case {case}, in time {real_time}: {txns:#?}\n{result:#?}");
+                assert!(result.verdict != Verdict::Invalid || !right, "{context}");
                 wrong += u64::from(!right);
-                caught += u64::from(judgement.verdict == Verdict::Invalid);
+                caught += u64::from(result.verdict == Verdict::Invalid);
             }
         }
         // How much is found of what is wrong, so that nobody weakens it unseen.

@@ -12,12 +12,12 @@
 
 use std::collections::HashSet;
 
+use super::anomaly_log::{AnomalyLog, quoted};
 use super::consistency::Anomaly;
 use super::explain::{Explain, Reason};
 use super::graph::{GraphBuilder, RW, RWP, WR, WRP, WW};
+use super::guarantee::{Guarantee, Inferred, check_guarantee};
 use super::history::NONE;
-use super::judge::{Inferred, Promise, judge};
-use super::notes::{Notes, quoted};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -33,7 +33,7 @@ use universe::{Mop, Predicate, State, Universe};
 /// Which algorithm answers.
 const ALGORITHM: &str = "closed-predicate";
 /// What an edge takes while the graph is built.
-const BYTES_AN_EDGE: u64 = 64;
+const BYTES_PER_EDGE: u64 = 64;
 const PREDICATE_READ_MISS: Anomaly = Anomaly::known("predicate-read-miss");
 const GARBAGE_READ: Anomaly = Anomaly::known("garbage-read");
 const G1A: Anomaly = Anomaly::known("G1a");
@@ -42,7 +42,7 @@ const G1A: Anomaly = Anomaly::known("G1a");
 #[derive(Clone, Debug, Default)]
 pub struct ClosedPredicate {
     /// What should hold.
-    pub promise: Promise,
+    pub promise: Guarantee,
 }
 
 impl Checker for ClosedPredicate {
@@ -64,12 +64,12 @@ impl Checker for ClosedPredicate {
             Ok(universe) => universe,
             Err(error) => return CheckResult::unknown(ALGORITHM, error.to_string()),
         };
-        if let Some(reason) = too_much(&universe, budget) {
+        if let Some(reason) = exceeds_budget(&universe, budget) {
             return CheckResult::unknown(ALGORITHM, reason);
         }
-        let mut notes = Notes::new(history);
+        let mut log = AnomalyLog::new(history);
         let dependencies = Dependencies { universe: &universe };
-        dependencies.anomalies(&mut notes);
+        dependencies.anomalies(&mut log);
         let mut graph = GraphBuilder::new(universe.txns.len());
         for to in 0..universe.txns.len() as u32 {
             dependencies.of(to, &mut |dependency| {
@@ -77,19 +77,19 @@ impl Checker for ClosedPredicate {
             });
         }
         let txns = &universe.txns;
-        let inferred = Inferred { algorithm: ALGORITHM, history, txns, notes, graph, explain: &dependencies };
-        judge(inferred, &self.promise, budget)
+        let inferred = Inferred { algorithm: ALGORITHM, history, txns, log, graph, explain: &dependencies };
+        check_guarantee(inferred, &self.promise, budget)
     }
 }
 
 /// Why the dependencies cannot be written down within the budget: a predicate read says something of every version,
 /// and a read of what was there at first comes before all that was written later.
-fn too_much(universe: &Universe<'_>, budget: &Budget<'_>) -> Option<&'static str> {
+fn exceeds_budget(universe: &Universe<'_>, budget: &Budget<'_>) -> Option<&'static str> {
     let versions: u64 = universe.versions.iter().map(|versions| versions.len() as u64).sum();
-    let (mut looks, mut edges) = (0_u64, 0_u64);
+    let (mut steps, mut edges) = (0_u64, 0_u64);
     let later =
-        |key: u32, state: Option<State<'_>>| match state.map(|state| (universe.place(key, state), state)) {
-            Some((Some(place), _)) => universe.after(key, place).len() as u64,
+        |key: u32, state: Option<State<'_>>| match state.map(|state| (universe.index(key, state), state)) {
+            Some((Some(index), _)) => universe.after(key, index).len() as u64,
             _ => 1,
         };
     for mop in universe.mops.iter().flatten() {
@@ -100,18 +100,18 @@ fn too_much(universe: &Universe<'_>, budget: &Budget<'_>) -> Option<&'static str
                 edges = edges.saturating_add(later(*key, state));
             }
             Mop::ReadWhere { found, .. } => {
-                looks = looks.saturating_add(versions + universe.keys.len() as u64);
+                steps = steps.saturating_add(versions + universe.keys.len() as u64);
                 let found = found.iter().map(|(key, value)| later(*key, Some(State::Held(*value))));
                 edges = found.fold(edges, u64::saturating_add).saturating_add(universe.keys.len() as u64);
             }
         }
     }
-    if looks > budget.max_steps {
+    if steps > budget.max_steps {
         return Some(
             "every predicate read says something of every version, and that is more than the budget allows",
         );
     }
-    (edges.saturating_mul(BYTES_AN_EDGE) > budget.max_bytes as u64)
+    (edges.saturating_mul(BYTES_PER_EDGE) > budget.max_bytes as u64)
         .then_some("there are more dependencies than the budget of memory allows")
 }
 
@@ -175,7 +175,7 @@ impl<'h> Dependencies<'_, 'h> {
         let Some(first) = versions.first().filter(|first| first.writer != NONE && first.writer != txn) else {
             return;
         };
-        if self.universe.left(txn, key, state) {
+        if self.universe.is_final_write(txn, key, state) {
             let (from, next) = (first.writer, Some(state));
             each(Dependency { from, to: txn, label: WW, key, state: first.state, next, through: None });
         }
@@ -192,9 +192,9 @@ impl<'h> Dependencies<'_, 'h> {
     ) {
         let (wr, rw) = if through.is_some() { (WRP, RWP) } else { (WR, RW) };
         let text = through.map(|(_, text)| text);
-        let place = self.universe.place(key, state);
-        let before_all = place.is_none() && state == State::Unborn;
-        if let Some(version) = place.map(|place| self.universe.versions[key as usize][place])
+        let index = self.universe.index(key, state);
+        let before_all = index.is_none() && state == State::Unborn;
+        if let Some(version) = index.map(|index| self.universe.versions[key as usize][index])
             && version.writer != NONE
         {
             each(Dependency {
@@ -207,11 +207,11 @@ impl<'h> Dependencies<'_, 'h> {
                 through: text,
             });
         }
-        let later = match place {
+        let later = match index {
             // A read of what was there before the beginning.
             None if before_all && through.is_none() => &self.universe.versions[key as usize][..],
             None => &[],
-            Some(place) => self.universe.after(key, place),
+            Some(index) => self.universe.after(key, index),
         };
         // A read of a key goes before the next version, which may be any; one by predicate before every one
         // that changes whether the key meets it.
@@ -244,8 +244,8 @@ impl<'h> Dependencies<'_, 'h> {
         predicate: Predicate<'h>,
         each: &mut dyn FnMut(Dependency<'h>),
     ) {
-        let Some(place) = self.universe.place(key, state) else { return };
-        for version in self.universe.after(key, place) {
+        let Some(index) = self.universe.index(key, state) else { return };
+        for version in self.universe.after(key, index) {
             if version.writer != NONE && predicate.matches(state) == predicate.matches(version.state) {
                 let (to, next) = (version.writer, Some(version.state));
                 each(Dependency { from: txn, to, label: RW, key, state, next, through: None });
@@ -272,7 +272,7 @@ impl<'h> Dependencies<'_, 'h> {
         set
     }
 
-    fn anomalies(&self, notes: &mut Notes<'_>) {
+    fn anomalies(&self, log: &mut AnomalyLog<'_>) {
         for (txn, mops) in (0u32..).zip(&self.universe.mops) {
             let call = self.universe.txns[txn as usize].call;
             let mut own = HashSet::<u32, FastHash>::default();
@@ -289,16 +289,16 @@ impl<'h> Dependencies<'_, 'h> {
                     Mop::Read { key, value: Some(value) }
                         if !own_values.contains(&(*key, value.as_bytes())) =>
                     {
-                        self.unexplained(notes, call, *key, *value);
+                        self.unexplained(log, call, *key, *value);
                     }
                     Mop::Read { .. } => {}
                     Mop::ReadWhere { predicate, found, text } => {
                         for (key, value) in found {
                             if !own_values.contains(&(*key, value.as_bytes())) {
-                                self.unexplained(notes, call, *key, *value);
+                                self.unexplained(log, call, *key, *value);
                             }
                         }
-                        self.misses(notes, call, *predicate, found, &own, *text);
+                        self.misses(log, call, *predicate, found, &own, *text);
                     }
                 }
             }
@@ -306,18 +306,18 @@ impl<'h> Dependencies<'_, 'h> {
     }
 
     /// A value that no transaction wrote which may have happened.
-    fn unexplained(&self, notes: &mut Notes<'_>, call: u32, key: u32, value: ValueRef<'h>) {
+    fn unexplained(&self, log: &mut AnomalyLog<'_>, call: u32, key: u32, value: ValueRef<'h>) {
         if self.universe.holds(key, State::Held(value)) {
             return;
         }
         let name = self.universe.keys[key as usize];
         match self.universe.others.get(&(key, value.as_bytes())) {
-            None => notes.note(GARBAGE_READ, Some(name.to_value()), &[call], |names| {
+            None => log.record(GARBAGE_READ, Some(name.to_value()), &[call], |names| {
                 format!("{} read key {} as {}, which nobody wrote", names[0], quoted(name), quoted(value))
             }),
             Some(writer) if self.universe.txns[*writer as usize].fate == OpStatus::Fail => {
                 let calls = [call, self.universe.txns[*writer as usize].call];
-                notes.note(G1A, Some(name.to_value()), &calls, |names| {
+                log.record(G1A, Some(name.to_value()), &calls, |names| {
                     format!(
                         "{} read key {} as {}, which {} wrote; but that transaction failed",
                         names[0],
@@ -334,7 +334,7 @@ impl<'h> Dependencies<'_, 'h> {
     /// Keys that a predicate read should have found, whichever version it saw.
     fn misses(
         &self,
-        notes: &mut Notes<'_>,
+        log: &mut AnomalyLog<'_>,
         call: u32,
         predicate: Predicate<'h>,
         found: &[(u32, ValueRef<'h>)],
@@ -353,7 +353,7 @@ impl<'h> Dependencies<'_, 'h> {
             let name = self.universe.keys[key as usize];
             let states: Vec<String> =
                 versions.iter().take(8).map(|version| version.state.to_string()).collect();
-            notes.note(PREDICATE_READ_MISS, Some(name.to_value()), &[call], |names| {
+            log.record(PREDICATE_READ_MISS, Some(name.to_value()), &[call], |names| {
                 format!(
                     "{}'s predicate read {} did not find key {}, although every version of it meets the predicate: {}",
                     names[0],
@@ -368,15 +368,17 @@ impl<'h> Dependencies<'_, 'h> {
 
 impl Explain for Dependencies<'_, '_> {
     fn explain(&self, from: u32, to: u32, label: u8, a: &str, b: &str) -> Option<Reason> {
-        let mut told = None;
+        let mut matching = None;
         for txn in [from, to] {
             self.of(txn, &mut |dependency| {
-                if told.is_none() && (dependency.from, dependency.to, dependency.label) == (from, to, label) {
-                    told = Some(dependency);
+                if matching.is_none()
+                    && (dependency.from, dependency.to, dependency.label) == (from, to, label)
+                {
+                    matching = Some(dependency);
                 }
             });
         }
-        let Dependency { key, state, next, through, .. } = told?;
+        let Dependency { key, state, next, through, .. } = matching?;
         let name = self.universe.keys[key as usize];
         let (key, through) = (quoted(name), through.map(quoted).unwrap_or_default());
         let after = next.map(|next| next.to_string()).unwrap_or_default();

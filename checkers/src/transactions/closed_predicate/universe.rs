@@ -99,7 +99,7 @@ pub(super) struct Universe<'h> {
     /// What failed transactions wrote, and what the initial one was asked to write.
     pub(super) others: HashMap<(u32, &'h [u8]), u32, FastHash>,
     /// Where the only version of a key with a state stands; [`NONE`] if there are several.
-    places: HashMap<(u32, State<'h>), u32, FastHash>,
+    indexes: HashMap<(u32, State<'h>), u32, FastHash>,
     numbers: HashMap<&'h [u8], u32, FastHash>,
     initial: Option<u32>,
 }
@@ -108,17 +108,17 @@ impl<'h> Universe<'h> {
     pub(super) fn new(history: &'h History) -> Result<Self, DecodeError> {
         let mut universe = Universe::default();
         for operation in history.operations() {
-            let fate = operation.status();
+            let status = operation.status();
             let (position, value) = match operation.completion {
-                Some((at, event)) if fate == OpStatus::Ok => (at, event.value),
+                Some((at, event)) if status == OpStatus::Ok => (at, event.value),
                 _ => (operation.call, operation.invocation.value),
             };
             let txn = universe.txns.len() as u32;
             let is_initial = &**operation.invocation.f == "init";
             let mops = if is_initial {
-                universe.initial(position, txn, fate, value, operation.invocation.value)?
+                universe.initial(position, txn, status, value, operation.invocation.value)?
             } else {
-                let mops = universe.transaction(position, fate, value)?;
+                let mops = universe.transaction(position, status, value)?;
                 answers::transaction(operation.invocation.f, operation.invocation.value, value)
                     .map_err(|mismatch| mismatch.at(history.origin(position)))?;
                 mops
@@ -128,7 +128,7 @@ impl<'h> Universe<'h> {
                 call: operation.call as u32,
                 ret: operation.completion.map_or(NONE, |(at, _)| at as u32),
                 process: operation.process(),
-                fate,
+                fate: status,
                 mops: 0..0,
             });
         }
@@ -150,19 +150,19 @@ impl<'h> Universe<'h> {
         &mut self,
         position: usize,
         txn: u32,
-        fate: OpStatus,
+        status: OpStatus,
         value: ValueRef<'h>,
-        asked: ValueRef<'h>,
+        request: ValueRef<'h>,
     ) -> Result<Vec<Mop<'h>>, DecodeError> {
         let bad = |problem: &str| DecodeError { position, problem: problem.to_owned() };
         if self.initial.is_some() || txn > 0 {
             return Err(bad("`init` must be the first operation, and the only one of its kind"));
         }
-        if fate != OpStatus::Ok {
+        if status != OpStatus::Ok {
             return Err(bad("`init` was not acknowledged, so nobody knows where the history begins"));
         }
         self.initial = Some(txn);
-        for (key, value) in asked.as_map().into_iter().flatten() {
+        for (key, value) in request.as_map().into_iter().flatten() {
             let key = self.key(key);
             self.others.insert((key, value.as_bytes()), txn);
         }
@@ -173,7 +173,7 @@ impl<'h> Universe<'h> {
     fn transaction(
         &mut self,
         position: usize,
-        fate: OpStatus,
+        status: OpStatus,
         value: ValueRef<'h>,
     ) -> Result<Vec<Mop<'h>>, DecodeError> {
         let mut mops = Vec::new();
@@ -188,10 +188,10 @@ impl<'h> Universe<'h> {
                 "insert" | "w" if value.is_nil() => return Err(wrong("nil cannot be written; use `delete`")),
                 "insert" | "w" => mops.push(Mop::Write { key: self.key(key), state: State::Held(value) }),
                 "delete" => mops.push(Mop::Write { key: self.key(key), state: State::Dead }),
-                "r" if fate == OpStatus::Ok => {
+                "r" if status == OpStatus::Ok => {
                     mops.push(Mop::Read { key: self.key(key), value: (!value.is_nil()).then_some(value) });
                 }
-                "rp" if fate == OpStatus::Ok => {
+                "rp" if status == OpStatus::Ok => {
                     let predicate = Predicate::new(key).ok_or_else(|| {
                         wrong("a predicate is `true`, [\"=\", value] or [\"mod\", m, remainder]")
                     })?;
@@ -210,12 +210,12 @@ impl<'h> Universe<'h> {
     fn collect(&mut self) {
         self.versions = vec![Vec::new(); self.keys.len()];
         for (txn, mops) in (0u32..).zip(&self.mops) {
-            let fate = self.txns[txn as usize].fate;
+            let status = self.txns[txn as usize].fate;
             let mut last: HashMap<u32, State<'h>, FastHash> = HashMap::default();
             let mut order = Vec::new();
             for mop in mops {
                 let Mop::Write { key, state } = mop else { continue };
-                if fate == OpStatus::Fail {
+                if status == OpStatus::Fail {
                     if let State::Held(value) = state {
                         self.others.entry((*key, value.as_bytes())).or_insert(txn);
                     }
@@ -238,31 +238,31 @@ impl<'h> Universe<'h> {
             }
         }
         for (key, versions) in (0u32..).zip(&self.versions) {
-            for (place, version) in (0u32..).zip(versions) {
-                self.places.entry((key, version.state)).and_modify(|place| *place = NONE).or_insert(place);
+            for (index, version) in (0u32..).zip(versions) {
+                self.indexes.entry((key, version.state)).and_modify(|index| *index = NONE).or_insert(index);
             }
         }
     }
 
-    /// The versions of a key, and which of them may follow that at `place`, as far as is known.
-    pub(super) fn after(&self, key: u32, place: usize) -> &[Version<'h>] {
+    /// The versions of a key, and which of them may follow that at `index`, as far as is known.
+    pub(super) fn after(&self, key: u32, index: usize) -> &[Version<'h>] {
         let versions = &self.versions[key as usize];
         // All follow the first; of several later ones the order is not known.
-        if place == 0 && !versions.is_empty() { &versions[1..] } else { &[] }
+        if index == 0 && !versions.is_empty() { &versions[1..] } else { &[] }
     }
 
     /// Which version of the key a read has seen, if that can be told.
-    pub(super) fn place(&self, key: u32, state: State<'h>) -> Option<usize> {
-        self.places.get(&(key, state)).filter(|place| **place != NONE).map(|place| *place as usize)
+    pub(super) fn index(&self, key: u32, state: State<'h>) -> Option<usize> {
+        self.indexes.get(&(key, state)).filter(|index| **index != NONE).map(|index| *index as usize)
     }
 
     /// Whether some version of the key has this state.
     pub(super) fn holds(&self, key: u32, state: State<'h>) -> bool {
-        self.places.contains_key(&(key, state))
+        self.indexes.contains_key(&(key, state))
     }
 
     /// Whether this is what the transaction left in the key.
-    pub(super) fn left(&self, txn: u32, key: u32, state: State<'h>) -> bool {
+    pub(super) fn is_final_write(&self, txn: u32, key: u32, state: State<'h>) -> bool {
         let versions = &self.versions[key as usize];
         // Writers come in the order of their numbers, and each once.
         let at = versions.partition_point(|version| version.writer == NONE || version.writer < txn);
@@ -274,7 +274,7 @@ impl<'h> Universe<'h> {
     pub(super) fn absent(&self, key: u32) -> Option<State<'h>> {
         let versions = &self.versions[key as usize];
         let unborn = versions.first().is_none_or(|version| version.state == State::Unborn);
-        let dead = self.places.contains_key(&(key, State::Dead));
+        let dead = self.indexes.contains_key(&(key, State::Dead));
         match (unborn, dead) {
             (true, true) => None,
             (false, true) => Some(State::Dead),

@@ -80,9 +80,9 @@ fn what_is_ruled_out_is_what_all_cycles_rule_out() {
         }
         let found = find(&builder.finish(Vec::new(), Vec::new()), &Budget::default());
         let all = all_kinds(vertices, &edges);
-        let ours: AnomalySet = found.cycles.iter().map(|cycle| cycle.anomaly).collect();
-        assert!(found.unshown.is_empty());
-        assert_eq!(ruled_out(ours), ruled_out(all), "{edges:?}\nours {ours:?}\nall {all:?}");
+        let reported: AnomalySet = found.cycles.iter().map(|cycle| cycle.anomaly).collect();
+        assert!(found.without_witness.is_empty());
+        assert_eq!(ruled_out(reported), ruled_out(all), "{edges:?}\nours {reported:?}\nall {all:?}");
         for cycle in &found.cycles {
             let count = cycle.steps.len();
             for at in 0..count {
@@ -92,21 +92,25 @@ fn what_is_ruled_out_is_what_all_cycles_rule_out() {
             let labels: Vec<u8> = cycle.steps.iter().map(|step| step.label).collect();
             assert_eq!(classify(&labels), Some(cycle.anomaly));
         }
-        cyclic += usize::from(!ours.is_empty());
-        severe += usize::from(ours.iter().count() > 1);
+        cyclic += usize::from(!reported.is_empty());
+        severe += usize::from(reported.iter().count() > 1);
         // With next to no budget the names are fewer, but what cannot hold is still known.
-        let little = Budget { max_steps: 1 + random.below(20), ..Budget::default() };
+        let tiny_budget = Budget { max_steps: 1 + random.below(20), ..Budget::default() };
         let mut builder = GraphBuilder::new(vertices as usize);
         for (from, to, label) in &edges {
             builder.edge(*from, *to, *label);
         }
-        let found = find(&builder.finish(Vec::new(), Vec::new()), &little);
-        let ours =
-            found.cycles.iter().map(|cycle| cycle.anomaly).collect::<AnomalySet>().union(found.unshown);
-        let ours = ruled_out(ours);
+        let found = find(&builder.finish(Vec::new(), Vec::new()), &tiny_budget);
+        let reported = found
+            .cycles
+            .iter()
+            .map(|cycle| cycle.anomaly)
+            .collect::<AnomalySet>()
+            .union(found.without_witness);
+        let reported = ruled_out(reported);
         for acyclic in &ACYCLIC {
             let model = acyclic.model().unwrap();
-            assert!(!ruled_out(all).contains(model) || ours.contains(model), "{model} {edges:?}");
+            assert!(!ruled_out(all).contains(model) || reported.contains(model), "{model} {edges:?}");
         }
     }
     assert!(cyclic > cases() / 4 && severe > cases() / 50, "{cyclic} {severe}");

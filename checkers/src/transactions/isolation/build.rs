@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 
 use super::super::history::{Mop, NONE, TxnHistory};
+use super::bad_reads::{BadRead, BadReadKind, BadReads};
 use super::committed::{Committed, INIT, Read, Sessions, Write};
-use super::faults::{Fault, FaultKind, Faults};
 use super::lists;
 use crate::hash::FastHash;
 use crate::history::OpStatus;
@@ -16,26 +16,26 @@ pub(super) const SEVERAL: u32 = NONE - 1;
 /// What took part, what is wrong with its reads, and what cannot be decided about them.
 pub(crate) struct Built<'a> {
     pub committed: Committed<'a>,
-    pub faults: Faults,
+    pub bad_reads: BadReads,
     /// Transactions that read a version which several may have written, with it. Such reads are
     /// left out: what is refuted without them is refuted.
-    pub doubtful: Vec<(u32, u32)>,
+    pub ambiguous: Vec<(u32, u32)>,
 }
 
 /// Reads a history.
 pub(crate) fn build(history: &TxnHistory) -> Built<'_> {
     let sources = Sources::new(history);
-    let taking_part = sources.taking_part();
+    let committed_flags = sources.committed_flags();
     let mut node_of = vec![NONE; history.txns.len()];
     let mut txn = Vec::with_capacity(history.txns.len());
-    for (number, takes_part) in taking_part.iter().enumerate() {
-        if *takes_part {
+    for (number, is_committed) in committed_flags.iter().enumerate() {
+        if *is_committed {
             node_of[number] = txn.len() as u32;
             txn.push(number as u32);
         }
     }
-    let Sessions { session, previous, start, nodes, place } = Sessions::new(history, &node_of, txn.len());
-    let mut made = Building {
+    let Sessions { session, previous, start, nodes, position } = Sessions::new(history, &node_of, txn.len());
+    let mut builder = Builder {
         sources: &sources,
         node_of: &node_of,
         own: vec![(NONE, NONE); history.keys.len()],
@@ -43,16 +43,16 @@ pub(crate) fn build(history: &TxnHistory) -> Built<'_> {
         reads: Vec::new(),
         write_start: Vec::with_capacity(txn.len() + 1),
         writes: Vec::new(),
-        faults: Faults::default(),
-        doubtful: Vec::new(),
-        lists: lists::Reading::new(history),
+        bad_reads: BadReads::default(),
+        ambiguous: Vec::new(),
+        lists: lists::ListReader::new(history),
     };
     for (node, number) in txn.iter().enumerate() {
-        made.transaction(node as u32, *number);
+        builder.transaction(node as u32, *number);
     }
-    made.read_start.push(made.reads.len() as u32);
-    made.write_start.push(made.writes.len() as u32);
-    let Building { read_start, reads, write_start, writes, mut faults, doubtful, lists, .. } = made;
+    builder.read_start.push(builder.reads.len() as u32);
+    builder.write_start.push(builder.writes.len() as u32);
+    let Builder { read_start, reads, write_start, writes, mut bad_reads, ambiguous, lists, .. } = builder;
     let mut committed = Committed {
         history,
         txn,
@@ -60,7 +60,7 @@ pub(crate) fn build(history: &TxnHistory) -> Built<'_> {
         previous,
         session_start: start,
         session_nodes: nodes,
-        place,
+        position,
         read_start,
         reads,
         write_start,
@@ -70,8 +70,8 @@ pub(crate) fn build(history: &TxnHistory) -> Built<'_> {
         known: Vec::new(),
         ranks: Vec::new(),
     };
-    lists.finish(&sources, &mut committed, &mut faults);
-    Built { committed, faults, doubtful }
+    lists.finish(&sources, &mut committed, &mut bad_reads);
+    Built { committed, bad_reads, ambiguous }
 }
 
 /// Where each version comes from.
@@ -89,7 +89,7 @@ pub(super) struct Sources<'a> {
 impl<'a> Sources<'a> {
     fn new(history: &'a TxnHistory) -> Self {
         let mut writer: Vec<u32> = history.versions.iter().map(|version| version.writer).collect();
-        let fate = |txn: u32| history.txns[txn as usize].fate;
+        let status = |txn: u32| history.txns[txn as usize].fate;
         let mut candidates: HashMap<u32, Vec<u32>, FastHash> = HashMap::default();
         for (version, txn) in &history.doubled {
             candidates.entry(*version).or_default().push(*txn);
@@ -98,7 +98,7 @@ impl<'a> Sources<'a> {
             let mut alive: Vec<u32> = later
                 .into_iter()
                 .chain([writer[version as usize]])
-                .filter(|t| fate(*t) != OpStatus::Fail)
+                .filter(|t| status(*t) != OpStatus::Fail)
                 .collect();
             alive.sort_unstable();
             alive.dedup();
@@ -149,34 +149,34 @@ impl<'a> Sources<'a> {
         self.before[version as usize]
     }
 
-    pub fn fate(&self, txn: u32) -> OpStatus {
+    pub fn status(&self, txn: u32) -> OpStatus {
         self.history.txns[txn as usize].fate
     }
 
     /// Each transaction that is `ok`, and each `info` from which one that takes part read.
-    fn taking_part(&self) -> Vec<bool> {
-        let mut takes_part: Vec<bool> =
+    fn committed_flags(&self) -> Vec<bool> {
+        let mut is_committed: Vec<bool> =
             self.history.txns.iter().map(|txn| txn.fate == OpStatus::Ok).collect();
         if self.history.txns.iter().all(|txn| txn.fate != OpStatus::Info) {
-            return takes_part;
+            return is_committed;
         }
         let mut to_read: Vec<u32> = Vec::new();
-        for txn in 0..takes_part.len() as u32 {
-            if self.fate(txn) == OpStatus::Ok {
-                self.unanswered_seen_by(txn, &mut takes_part, &mut to_read);
+        for txn in 0..is_committed.len() as u32 {
+            if self.status(txn) == OpStatus::Ok {
+                self.indeterminate_seen_by(txn, &mut is_committed, &mut to_read);
             }
         }
         while let Some(txn) = to_read.pop() {
-            self.unanswered_seen_by(txn, &mut takes_part, &mut to_read);
+            self.indeterminate_seen_by(txn, &mut is_committed, &mut to_read);
         }
-        takes_part
+        is_committed
     }
 
-    fn unanswered_seen_by(&self, txn: u32, takes_part: &mut [bool], found: &mut Vec<u32>) {
+    fn indeterminate_seen_by(&self, txn: u32, is_committed: &mut [bool], found: &mut Vec<u32>) {
         let mut saw = |version: u32| {
             let writer = self.writer(version);
-            if writer < SEVERAL && self.fate(writer) == OpStatus::Info && !takes_part[writer as usize] {
-                takes_part[writer as usize] = true;
+            if writer < SEVERAL && self.status(writer) == OpStatus::Info && !is_committed[writer as usize] {
+                is_committed[writer as usize] = true;
                 found.push(writer);
             }
         };
@@ -195,7 +195,7 @@ impl<'a> Sources<'a> {
 }
 
 /// Reads of one transaction after the other.
-struct Building<'s, 'a> {
+struct Builder<'s, 'a> {
     sources: &'s Sources<'a>,
     node_of: &'s [u32],
     /// For each key the last node that wrote it so far, and which of `writes` that is.
@@ -204,12 +204,12 @@ struct Building<'s, 'a> {
     reads: Vec<Read>,
     write_start: Vec<u32>,
     writes: Vec<Write>,
-    faults: Faults,
-    doubtful: Vec<(u32, u32)>,
-    lists: lists::Reading<'a>,
+    bad_reads: BadReads,
+    ambiguous: Vec<(u32, u32)>,
+    lists: lists::ListReader<'a>,
 }
 
-impl Building<'_, '_> {
+impl Builder<'_, '_> {
     fn transaction(&mut self, node: u32, txn: u32) {
         self.read_start.push(self.reads.len() as u32);
         let first = self.writes.len();
@@ -229,15 +229,16 @@ impl Building<'_, '_> {
                 }
                 Mop::ReadValue { key, version } => self.register(node, txn, *key, *version),
                 Mop::ReadList { key, elements } => {
-                    let judged = self.lists.read(self.sources, txn, *key, elements.clone(), &mut self.faults);
-                    match judged {
-                        lists::Judged::From(writer) => {
+                    let outcome =
+                        self.lists.read(self.sources, txn, *key, elements.clone(), &mut self.bad_reads);
+                    match outcome {
+                        lists::ListRead::From(writer) => {
                             let from = if writer == NONE { INIT } else { self.node_of[writer as usize] };
                             self.reads.push(Read { key: *key, from });
                             self.lists.keep(self.node_of, self.sources);
                         }
-                        lists::Judged::Doubtful(version) => self.doubtful.push((txn, version)),
-                        lists::Judged::Faulty => {}
+                        lists::ListRead::Ambiguous(version) => self.ambiguous.push((txn, version)),
+                        lists::ListRead::Bad => {}
                     }
                 }
                 Mop::ReadUnknown { .. } => {}
@@ -247,7 +248,7 @@ impl Building<'_, '_> {
     }
 
     fn register(&mut self, node: u32, txn: u32, key: u32, version: u32) {
-        let mut fault = |kind, other| self.faults.add(Fault { kind, txn, key, version, other });
+        let mut bad_read = |kind, other| self.bad_reads.add(BadRead { kind, txn, key, version, other });
         let (owner, at) = self.own[key as usize];
         let own = (owner == node).then(|| self.writes[at as usize].version);
         if own == Some(version) {
@@ -255,7 +256,7 @@ impl Building<'_, '_> {
         }
         if version == NONE {
             match own {
-                Some(_) => fault(FaultKind::Internal, NONE),
+                Some(_) => bad_read(BadReadKind::Internal, NONE),
                 None => self.reads.push(Read { key, from: INIT }),
             }
             return;
@@ -263,13 +264,13 @@ impl Building<'_, '_> {
         let writer = self.sources.writer(version);
         match writer {
             // Its own later write is impossible whoever else wrote it; but another may have.
-            SEVERAL if own.is_some() => fault(FaultKind::Internal, NONE),
-            SEVERAL => self.doubtful.push((txn, version)),
-            NONE => fault(FaultKind::Garbage, NONE),
-            _ if self.sources.fate(writer) == OpStatus::Fail => fault(FaultKind::Aborted, writer),
-            _ if own.is_some() => fault(FaultKind::Internal, if writer == txn { NONE } else { writer }),
-            _ if writer == txn => fault(FaultKind::Future, NONE),
-            _ if !self.sources.is_last(version) => fault(FaultKind::Intermediate, writer),
+            SEVERAL if own.is_some() => bad_read(BadReadKind::Internal, NONE),
+            SEVERAL => self.ambiguous.push((txn, version)),
+            NONE => bad_read(BadReadKind::Garbage, NONE),
+            _ if self.sources.status(writer) == OpStatus::Fail => bad_read(BadReadKind::Aborted, writer),
+            _ if own.is_some() => bad_read(BadReadKind::Internal, if writer == txn { NONE } else { writer }),
+            _ if writer == txn => bad_read(BadReadKind::Future, NONE),
+            _ if !self.sources.is_last(version) => bad_read(BadReadKind::Intermediate, writer),
             _ => self.reads.push(Read { key, from: self.node_of[writer as usize] }),
         }
     }

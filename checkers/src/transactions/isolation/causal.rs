@@ -12,7 +12,7 @@
 use std::collections::{HashMap, VecDeque};
 
 use super::super::history::NONE;
-use super::clocks::{Clock, Clocks, Stamp};
+use super::clocks::{ClockArena, Stamp, VectorClock};
 use super::committed::{Committed, INIT};
 use super::meter::Meter;
 use super::order::{Forced, Sink, read_from};
@@ -80,7 +80,7 @@ pub(crate) fn next_cause(committed: &Committed<'_>, node: u32, cursor: &mut u32)
 struct Link {
     node: u32,
     /// Its place in the chain, from 1.
-    place: u32,
+    position: u32,
     /// The write to the same key before it in the chain.
     before: u32,
     /// One further back, so that a search takes logarithmic time (Myers 1983).
@@ -106,27 +106,27 @@ struct Heads {
 }
 
 /// Keys with more chains than this have them in a map as well.
-const FEW_HEADS: u32 = 32;
+const MAX_LISTED_HEADS: u32 = 32;
 
 /// A chain whose session goes on is taken over only if there are so many: whoever loses its chain
 /// drives its session to take over a third, and all clocks grow.
 const MANY_CHAINS: usize = 64;
 
 /// How many chains of sessions that ended a node looks at before it opens a new one.
-const LOOKS: usize = 16;
+const MAX_ENDED_TRIED: usize = 16;
 
 /// How many of the nodes that a node saw it looks at for a chain to go on with.
-const CAUSES: u32 = 8;
+const MAX_CAUSES_TRIED: u32 = 8;
 
 /// No longer end of a chain is taken off.
-const TAIL: usize = 64;
+const MAX_TRIMMED: usize = 64;
 
 /// One after the other, each after all before it.
 #[derive(Clone, Copy)]
 struct Chain {
     length: u32,
     /// Up to where somebody but the owner has looked at it.
-    shown: u32,
+    observed: u32,
     /// The session that last extended it.
     owner: u32,
     /// That session has ended, and the chain is among [`Chains::ended`].
@@ -135,10 +135,10 @@ struct Chain {
 
 struct Chains<'c, 'a> {
     committed: &'c Committed<'a>,
-    clocks: Clocks,
+    clocks: ClockArena,
     stamps: Vec<Stamp>,
     /// How many have yet to look at a node's clock.
-    lookers: Vec<u32>,
+    pending_readers: Vec<u32>,
     chains: Vec<Chain>,
     /// Those whose session ended: the next one to be offered first.
     ended: VecDeque<u32>,
@@ -154,13 +154,13 @@ struct Chains<'c, 'a> {
     /// Which of `heads` is of this key and chain, for keys with many.
     head_of: HashMap<(u32, u32), u32, FastHash>,
     /// What the node at hand has seen.
-    seen: Clock,
+    seen: VectorClock,
     /// Chains that the node at hand knows further than what it reads, and their heads.
     ahead: Vec<(u32, u32)>,
     /// Only pairs that contradict causality are wanted; then all clocks are kept.
     weak: bool,
-    /// See [`force_and_tell`].
-    told: Option<&'c mut Vec<bool>>,
+    /// See [`force_and_flag_sessions`].
+    flagged: Option<&'c mut Vec<bool>>,
 }
 
 /// Every pair that causal consistency forces, up to those that follow from others.
@@ -182,14 +182,14 @@ pub(crate) fn force(
 ///
 /// # Errors
 /// As [`force`].
-pub(crate) fn force_and_tell(
+pub(crate) fn force_and_flag_sessions(
     committed: &Committed<'_>,
     sink: &mut impl Sink,
     meter: &mut Meter<'_>,
 ) -> Result<Vec<bool>, Stop> {
-    let mut told = vec![false; committed.sessions() as usize];
-    run(committed, sink, meter, false, Some(&mut told))?;
-    Ok(told)
+    let mut flagged = vec![false; committed.sessions() as usize];
+    run(committed, sink, meter, false, Some(&mut flagged))?;
+    Ok(flagged)
 }
 
 /// Those pairs alone that contradict causality, or a list, by themselves.
@@ -209,22 +209,22 @@ fn run<'c>(
     sink: &mut impl Sink,
     meter: &mut Meter<'_>,
     weak: bool,
-    told: Option<&'c mut Vec<bool>>,
+    flagged: Option<&'c mut Vec<bool>>,
 ) -> Result<(), Stop> {
     let order = causal_order(committed).ok_or(Stop::Cycle)?;
     let nodes = committed.len();
-    let mut lookers = vec![0u32; nodes];
+    let mut pending_readers = vec![0u32; nodes];
     for node in 0..nodes as u32 {
         let mut cursor = 0;
         while let Some(before) = next_cause(committed, node, &mut cursor) {
-            lookers[before as usize] += 1;
+            pending_readers[before as usize] += 1;
         }
     }
     let mut chains = Chains {
         committed,
-        clocks: Clocks::new(),
+        clocks: ClockArena::new(),
         stamps: vec![Stamp::NOTHING; nodes],
-        lookers,
+        pending_readers,
         chains: Vec::new(),
         ended: VecDeque::new(),
         chain_of: vec![NONE; committed.sessions() as usize],
@@ -234,10 +234,10 @@ fn run<'c>(
         heads: Vec::new(),
         heads_of_key: vec![Heads { first: NONE, count: 0 }; committed.history.keys.len()],
         head_of: HashMap::default(),
-        seen: Clock::EMPTY,
+        seen: VectorClock::EMPTY,
         ahead: Vec::new(),
         weak,
-        told,
+        flagged,
     };
     let (total, mut done) = (order.len(), 0);
     for node in order {
@@ -262,33 +262,33 @@ impl Chains<'_, '_> {
         let before_blocks = self.clocks.steps;
         let mut cursor = 0;
         while let Some(before) = next_cause(committed, t3, &mut cursor) {
-            let Stamp { seen, chain, place } = self.stamps[before as usize];
+            let Stamp { seen, chain, position } = self.stamps[before as usize];
             steps += 1;
             if chain != NONE {
                 if committed.session[before as usize] != committed.session[t3 as usize] {
                     let known = &mut self.chains[chain as usize];
-                    known.shown = known.shown.max(place);
+                    known.observed = known.observed.max(position);
                 }
-                if self.clocks.place(self.seen, chain) >= place {
+                if self.clocks.position(self.seen, chain) >= position {
                     continue;
                 }
             }
             // Nobody else will look at it: then it need not be copied.
-            let last = self.seen == Clock::EMPTY && self.lookers[before as usize] == 1;
-            self.seen = if last && !self.weak && self.told.is_none() {
-                std::mem::replace(&mut self.stamps[before as usize].seen, Clock::EMPTY)
+            let last = self.seen == VectorClock::EMPTY && self.pending_readers[before as usize] == 1;
+            self.seen = if last && !self.weak && self.flagged.is_none() {
+                std::mem::replace(&mut self.stamps[before as usize].seen, VectorClock::EMPTY)
             } else {
                 self.clocks.join(self.seen, seen)
             };
             if chain != NONE {
-                self.seen = self.clocks.with(self.seen, chain, place);
+                self.seen = self.clocks.with(self.seen, chain, position);
             }
         }
         for read in committed.reads_of(t3) {
             steps += self.read(t3, read.key, read.from, sink);
         }
-        let seen = std::mem::replace(&mut self.seen, Clock::EMPTY);
-        if self.lookers[t3 as usize] > 0 {
+        let seen = std::mem::replace(&mut self.seen, VectorClock::EMPTY);
+        if self.pending_readers[t3 as usize] > 0 {
             self.stamps[t3 as usize].seen = seen;
             if !committed.writes_of(t3).is_empty() {
                 self.extend(t3);
@@ -299,11 +299,11 @@ impl Chains<'_, '_> {
         self.end_of_session(committed.session[t3 as usize] as usize);
         let mut cursor = 0;
         while let Some(before) = next_cause(committed, t3, &mut cursor) {
-            let lookers = &mut self.lookers[before as usize];
-            *lookers -= 1;
-            if *lookers == 0 && !self.weak {
+            let pending_readers = &mut self.pending_readers[before as usize];
+            *pending_readers -= 1;
+            if *pending_readers == 0 && !self.weak {
                 let stamp = &mut self.stamps[before as usize];
-                let seen = std::mem::replace(&mut stamp.seen, Clock::EMPTY);
+                let seen = std::mem::replace(&mut stamp.seen, VectorClock::EMPTY);
                 self.clocks.drop(seen);
             }
         }
@@ -328,7 +328,7 @@ impl Chains<'_, '_> {
         let Heads { first, count } = self.heads_of_key[key as usize];
         let known = if t1 == INIT { Stamp::NOTHING } else { self.stamps[t1 as usize] };
         let mut steps = 1;
-        if count > FEW_HEADS && self.few_ahead(key, known.seen, count as usize / 2) {
+        if count > MAX_LISTED_HEADS && self.few_ahead(key, known.seen, count as usize / 2) {
             let ahead = std::mem::take(&mut self.ahead);
             for (head, bound) in &ahead {
                 let Head { chain, link, .. } = self.heads[*head as usize];
@@ -343,7 +343,7 @@ impl Chains<'_, '_> {
             let Head { chain, link, next } = self.heads[head as usize];
             head = next;
             steps += 1;
-            let bound = self.clocks.place(self.seen, chain);
+            let bound = self.clocks.position(self.seen, chain);
             if bound > 0 {
                 steps += self.last_writer((t3, key, t1), (chain, link, bound), &known, sink);
             }
@@ -353,16 +353,16 @@ impl Chains<'_, '_> {
 
     /// Gathers the chains with writes of the key that the node at hand knows further than a clock, unless
     /// those it knows further are more than `limit`.
-    fn few_ahead(&mut self, key: u32, known: Clock, limit: usize) -> bool {
+    fn few_ahead(&mut self, key: u32, known: VectorClock, limit: usize) -> bool {
         let Chains { clocks, seen, ahead, head_of, .. } = self;
         ahead.clear();
-        let mut looks = 0;
+        let mut visited = 0;
         clocks.ahead(*seen, known, &mut |chain, bound| {
-            looks += 1;
+            visited += 1;
             if let Some(head) = head_of.get(&(key, chain)) {
                 ahead.push((*head, bound));
             }
-            looks <= limit
+            visited <= limit
         })
     }
 
@@ -375,20 +375,20 @@ impl Chains<'_, '_> {
     ) -> u64 {
         let mut steps = 0;
         let mut at = link;
-        while at != NONE && self.links[at as usize].place > bound {
+        while at != NONE && self.links[at as usize].position > bound {
             let Link { jump, before, .. } = self.links[at as usize];
-            at = if jump != NONE && self.links[jump as usize].place > bound { jump } else { before };
+            at = if jump != NONE && self.links[jump as usize].position > bound { jump } else { before };
             steps += 1;
         }
         if at == NONE {
             return steps;
         }
-        let Link { node: t2, place, forced_before, .. } = self.links[at as usize];
-        if t2 == t1 || t1 != INIT && known.knows(&self.clocks, chain, place) {
+        let Link { node: t2, position, forced_before, .. } = self.links[at as usize];
+        if t2 == t1 || t1 != INIT && known.knows(&self.clocks, chain, position) {
             return steps;
         }
-        if self.told.is_some() {
-            self.tell(t3, t1, (chain, place), known);
+        if self.flagged.is_some() {
+            self.flag_session(t3, t1, (chain, position), known);
         }
         if t1 != INIT && forced_before == t1 {
             return steps;
@@ -401,18 +401,18 @@ impl Chains<'_, '_> {
     }
 
     /// Whether the session had seen `t1` before, and only now learns of a writer that is before it.
-    fn tell(&mut self, t3: u32, t1: u32, (chain, place): (u32, u32), known: &Stamp) {
+    fn flag_session(&mut self, t3: u32, t1: u32, (chain, position): (u32, u32), known: &Stamp) {
         let (committed, clocks) = (self.committed, &self.clocks);
         let previous = committed.previous[t3 as usize];
         let more = t1 == INIT
             || previous != NONE && {
                 let before = &self.stamps[previous as usize];
                 let first = committed.previous[previous as usize] == NONE;
-                before.knows(clocks, known.chain, known.place)
-                    && !(first && before.knows(clocks, chain, place))
+                before.knows(clocks, known.chain, known.position)
+                    && !(first && before.knows(clocks, chain, position))
             };
-        if let Some(told) = &mut self.told {
-            told[committed.session[t3 as usize] as usize] |= more;
+        if let Some(flagged) = &mut self.flagged {
+            flagged[committed.session[t3 as usize] as usize] |= more;
         }
     }
 
@@ -422,8 +422,8 @@ impl Chains<'_, '_> {
         {
             return true;
         }
-        let Stamp { chain, place, .. } = self.stamps[t1 as usize];
-        chain != NONE && self.stamps[t2 as usize].knows(&self.clocks, chain, place)
+        let Stamp { chain, position, .. } = self.stamps[t1 as usize];
+        chain != NONE && self.stamps[t2 as usize].knows(&self.clocks, chain, position)
     }
 
     /// Puts a node, all of whose past is in its clock, at the end of a chain.
@@ -434,18 +434,18 @@ impl Chains<'_, '_> {
         self.moved[session] |= before != NONE && before != chain;
         let known = &mut self.chains[chain as usize];
         if known.owner != session as u32 {
-            (known.owner, known.ended, known.shown) = (session as u32, false, known.length);
+            (known.owner, known.ended, known.observed) = (session as u32, false, known.length);
         }
         known.length += 1;
-        let place = known.length;
+        let position = known.length;
         let stamp = &mut self.stamps[node as usize];
-        (stamp.chain, stamp.place) = (chain, place);
+        (stamp.chain, stamp.position) = (chain, position);
         for write in self.committed.writes_of(node) {
-            self.link(node, write.key, chain, place);
+            self.link(node, write.key, chain, position);
         }
     }
 
-    fn link(&mut self, node: u32, key: u32, chain: u32, place: u32) {
+    fn link(&mut self, node: u32, key: u32, chain: u32, position: u32) {
         let link = self.links.len() as u32;
         let Heads { first, count } = self.heads_of_key[key as usize];
         let at = self.head(key, chain);
@@ -454,7 +454,7 @@ impl Chains<'_, '_> {
             let made = self.heads.len() as u32;
             self.heads.push(Head { chain, link, next: first });
             self.heads_of_key[key as usize] = Heads { first: made, count: count + 1 };
-            if count == FEW_HEADS {
+            if count == MAX_LISTED_HEADS {
                 // From now on the map has them all.
                 let mut each = made;
                 while each != NONE {
@@ -462,14 +462,14 @@ impl Chains<'_, '_> {
                     self.head_of.insert((key, chain), each);
                     each = next;
                 }
-            } else if count > FEW_HEADS {
+            } else if count > MAX_LISTED_HEADS {
                 self.head_of.insert((key, chain), made);
             }
         } else {
             self.heads[at as usize].link = link;
         }
-        let (jump, depth) = self.further_back(before);
-        self.links.push(Link { node, place, before, jump, depth, forced_before: NONE });
+        let (jump, depth) = self.jump_pointer(before);
+        self.links.push(Link { node, position, before, jump, depth, forced_before: NONE });
     }
 
     /// The chain of the session, or one of another session that the node has seen all of, or a new one.
@@ -481,48 +481,50 @@ impl Chains<'_, '_> {
         }
         let many = self.chains.len() >= MANY_CHAINS;
         let mut cursor = 0;
-        while cursor < CAUSES
+        while cursor < MAX_CAUSES_TRIED
             && let Some(before) = next_cause(self.committed, node, &mut cursor)
         {
-            let Stamp { chain, place, .. } = self.stamps[before as usize];
+            let Stamp { chain, position, .. } = self.stamps[before as usize];
             if let Some(known) = self.chains.get(chain as usize)
-                && known.length == place
+                && known.length == position
                 && (known.ended || many)
             {
                 return chain;
             }
         }
-        for _ in 0..LOOKS.min(self.ended.len()) {
+        for _ in 0..MAX_ENDED_TRIED.min(self.ended.len()) {
             let Some(chain) = self.ended.pop_front() else { break };
             if !self.chains[chain as usize].ended {
                 continue;
             }
-            self.forget_unseen(chain);
+            self.trim_unobserved(chain);
             if self.fits(seen, chain) {
                 return chain;
             }
             self.ended.push_back(chain);
         }
-        self.chains.push(Chain { length: 0, shown: 0, owner: NONE, ended: false });
+        self.chains.push(Chain { length: 0, observed: 0, owner: NONE, ended: false });
         self.chains.len() as u32 - 1
     }
 
     /// Takes off the end of a chain, whose session has ended, what nobody else has looked at or will: else
     /// nobody could ever go on with it. Clocks that knew of it were the session's own, and are gone; so
     /// the session must have been in this chain alone.
-    fn forget_unseen(&mut self, chain: u32) {
+    fn trim_unobserved(&mut self, chain: u32) {
         let committed = self.committed;
-        let Chain { length, shown, owner, .. } = self.chains[chain as usize];
-        if shown == length || self.moved[owner as usize] {
+        let Chain { length, observed, owner, .. } = self.chains[chain as usize];
+        if observed == length || self.moved[owner as usize] {
             return;
         }
         let nodes = committed.session(owner);
         let unseen = |node: &&u32| {
             let stamp = &self.stamps[**node as usize];
-            stamp.chain == NONE || stamp.place > shown
+            stamp.chain == NONE || stamp.position > observed
         };
-        let first = nodes.len() - nodes.iter().rev().take(TAIL).take_while(unseen).count();
-        if nodes.len() - first == TAIL || nodes[first..].iter().any(|node| self.lookers[*node as usize] > 0) {
+        let first = nodes.len() - nodes.iter().rev().take(MAX_TRIMMED).take_while(unseen).count();
+        if nodes.len() - first == MAX_TRIMMED
+            || nodes[first..].iter().any(|node| self.pending_readers[*node as usize] > 0)
+        {
             return;
         }
         for node in nodes[first..].iter().rev().filter(|node| self.stamps[**node as usize].chain == chain) {
@@ -535,13 +537,13 @@ impl Chains<'_, '_> {
                 }
             }
         }
-        self.chains[chain as usize].length = shown;
+        self.chains[chain as usize].length = observed;
     }
 
     /// Which of `heads` is of a key and chain.
     fn head(&self, key: u32, chain: u32) -> u32 {
         let Heads { first, count } = self.heads_of_key[key as usize];
-        if count > FEW_HEADS {
+        if count > MAX_LISTED_HEADS {
             return self.head_of.get(&(key, chain)).copied().unwrap_or(NONE);
         }
         let mut at = first;
@@ -551,11 +553,11 @@ impl Chains<'_, '_> {
         at
     }
 
-    fn fits(&self, seen: Clock, chain: u32) -> bool {
-        self.clocks.place(seen, chain) == self.chains[chain as usize].length
+    fn fits(&self, seen: VectorClock, chain: u32) -> bool {
+        self.clocks.position(seen, chain) == self.chains[chain as usize].length
     }
 
-    fn further_back(&self, before: u32) -> (u32, u32) {
+    fn jump_pointer(&self, before: u32) -> (u32, u32) {
         let Some(link) = self.links.get(before as usize) else { return (NONE, 0) };
         let far = self.links.get(link.jump as usize);
         let farther = far.and_then(|far| self.links.get(far.jump as usize));

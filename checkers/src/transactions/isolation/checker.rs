@@ -1,14 +1,14 @@
 //! The checker of a level.
 
+use super::super::guarantee::{NOTHING_READ, has_ok_read};
 use super::super::history::{Holds, TxnHistory};
-use super::super::judge::{NOTHING_READ, somebody_read};
+use super::bad_reads;
 use super::build::{Built, build};
 use super::committed::Committed;
-use super::faults;
+use super::describe::Describer;
 use super::level::Level;
 use super::meter::Meter;
-use super::serial::{Keeps, Kind};
-use super::words::Words;
+use super::serial::{ExtraOrder, Kind};
 use super::{Decision, observers, saturated, serial, sessions, views};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
@@ -53,7 +53,7 @@ pub struct Isolation {
 }
 
 /// How many doubtful reads a reason names.
-const NAMED: usize = 3;
+const MAX_NAMED: usize = 3;
 
 impl Isolation {
     /// The checker of a level.
@@ -68,34 +68,37 @@ impl Isolation {
         txns: &TxnHistory,
         budget: &Budget<'_>,
     ) -> CheckResult {
-        let words = Words { history, txns };
-        let Built { committed, faults, doubtful } = build(txns);
+        let describe = Describer { history, txns };
+        let Built { committed, bad_reads, ambiguous } = build(txns);
         let algorithm = self::algorithm(self.level);
-        if faults.count > 0 {
-            let evidence =
-                faults.first.iter().map(|fault| Evidence::Finding(faults::finding(&words, fault))).collect();
-            return CheckResult::invalid("read-consistency", evidence).with("faulty-reads", faults.count);
+        if bad_reads.count > 0 {
+            let evidence = bad_reads
+                .first
+                .iter()
+                .map(|bad_read| Evidence::Finding(bad_reads::finding(&describe, bad_read)))
+                .collect();
+            return CheckResult::invalid("read-consistency", evidence).with("faulty-reads", bad_reads.count);
         }
         if committed.len() == 0 {
             return CheckResult::unknown(algorithm, "no transaction is known to have happened");
         }
         let mut meter = Meter::new(budget);
-        let mut established = Vec::new();
-        let decision = decide(&words, &committed, self.level, &mut meter, &mut established);
-        let (decision, shown_by) = simplest(&words, &committed, self.level, decision, budget);
+        let mut stats = Vec::new();
+        let decision = decide(&describe, &committed, self.level, &mut meter, &mut stats);
+        let (decision, shown_by) = simplest(&describe, &committed, self.level, decision, budget);
         let algorithm = self::algorithm(shown_by);
-        let judgement = match decision {
-            Decision::Broken(finding) => CheckResult::invalid(algorithm, vec![Evidence::Finding(finding)]),
+        let result = match decision {
+            Decision::Invalid(finding) => CheckResult::invalid(algorithm, vec![Evidence::Finding(finding)]),
             Decision::Unknown(reason) => CheckResult::unknown(algorithm, reason),
-            Decision::Holds if !somebody_read(history) => CheckResult::unknown(algorithm, NOTHING_READ),
-            Decision::Holds if doubtful.is_empty() => CheckResult::valid(algorithm),
-            Decision::Holds => {
-                let named: Vec<String> = doubtful
+            Decision::Valid if !has_ok_read(history) => CheckResult::unknown(algorithm, NOTHING_READ),
+            Decision::Valid if ambiguous.is_empty() => CheckResult::valid(algorithm),
+            Decision::Valid => {
+                let named: Vec<String> = ambiguous
                     .iter()
-                    .take(NAMED)
+                    .take(MAX_NAMED)
                     .map(|(txn, version)| {
                         let key = txns.versions[*version as usize].key;
-                        format!("{} of {}", words.txn(*txn), words.version(key, *version))
+                        format!("{} of {}", describe.txn(*txn), describe.version(key, *version))
                     })
                     .collect();
                 CheckResult::unknown(
@@ -103,15 +106,15 @@ impl Isolation {
                     format!(
                         "{} reads may be of more than one write, because a value was written more than once \
                          ({}); without them nothing is wrong. Write every value once per key",
-                        doubtful.len(),
+                        ambiguous.len(),
                         named.join("; ")
                     ),
                 )
             }
         };
-        established
+        stats
             .into_iter()
-            .fold(judgement, |judgement, (name, count)| judgement.with(name, count))
+            .fold(result, |result, (name, count)| result.with(name, count))
             .with("level", self.level.name())
             .with("transactions", committed.len())
     }
@@ -120,15 +123,15 @@ impl Isolation {
 /// What breaks a weaker level breaks this one too, and is often easier to see; and where a search
 /// ended without an answer, it is one. The levels that need no search are tried.
 fn simplest(
-    words: &Words<'_>,
+    describe: &Describer<'_>,
     committed: &Committed<'_>,
     level: Level,
     decision: Decision,
     budget: &Budget<'_>,
 ) -> (Decision, Level) {
     let size = |decision: &Decision| match decision {
-        Decision::Holds => 0,
-        Decision::Broken(finding) => finding.operations.len(),
+        Decision::Valid => 0,
+        Decision::Invalid(finding) => finding.operations.len(),
         Decision::Unknown(_) => usize::MAX,
     };
     let (mut best, mut shown_by) = (decision, level);
@@ -140,8 +143,8 @@ fn simplest(
             continue;
         }
         let mut meter = Meter::new(budget);
-        let other = decide(words, committed, weaker, &mut meter, &mut Vec::new());
-        if matches!(other, Decision::Broken(_)) && size(&other) < size(&best) {
+        let other = decide(describe, committed, weaker, &mut meter, &mut Vec::new());
+        if matches!(other, Decision::Invalid(_)) && size(&other) < size(&best) {
             (best, shown_by) = (other, weaker);
         }
     }
@@ -162,37 +165,37 @@ fn algorithm(level: Level) -> &'static str {
 }
 
 fn decide(
-    words: &Words<'_>,
+    describe: &Describer<'_>,
     committed: &Committed<'_>,
     level: Level,
     meter: &mut Meter<'_>,
-    established: &mut Vec<(&'static str, u64)>,
+    stats: &mut Vec<(&'static str, u64)>,
 ) -> Decision {
-    let (kind, keeps) = match level {
+    let (kind, extra_order) = match level {
         Level::ReadCommitted | Level::ReadAtomic | Level::Causal => {
-            return saturated::decide(words, committed, level, meter);
+            return saturated::decide(describe, committed, level, meter);
         }
-        Level::SnapshotIsolation => (Kind::Snapshot, Keeps::Nothing),
-        Level::StrongSessionSnapshotIsolation => (Kind::Snapshot, Keeps::Sessions),
-        Level::StrongSnapshotIsolation => (Kind::Snapshot, Keeps::Time),
-        Level::Serializable => (Kind::Serial, Keeps::Nothing),
-        Level::StrongSessionSerializable => (Kind::Serial, Keeps::Sessions),
-        Level::StrictSerializable => (Kind::Serial, Keeps::Time),
-        Level::ReadYourWrites => return sessions::read_your_writes(words, committed),
-        Level::MonotonicReads => return sessions::monotonic_reads(words, committed, meter),
+        Level::SnapshotIsolation => (Kind::Snapshot, ExtraOrder::None),
+        Level::StrongSessionSnapshotIsolation => (Kind::Snapshot, ExtraOrder::Sessions),
+        Level::StrongSnapshotIsolation => (Kind::Snapshot, ExtraOrder::RealTime),
+        Level::Serializable => (Kind::Serial, ExtraOrder::None),
+        Level::StrongSessionSerializable => (Kind::Serial, ExtraOrder::Sessions),
+        Level::StrictSerializable => (Kind::Serial, ExtraOrder::RealTime),
+        Level::ReadYourWrites => return sessions::read_your_writes(describe, committed),
+        Level::MonotonicReads => return sessions::monotonic_reads(describe, committed, meter),
         Level::MonotonicWrites | Level::WritesFollowReads => {
-            return observers::decide(words, committed, level, meter);
+            return observers::decide(describe, committed, level, meter);
         }
-        Level::Pram | Level::CausalMemory => return views::decide(words, committed, level, meter),
-        Level::WeakCausal => return views::weak_causal(words, committed, meter),
+        Level::Pram | Level::CausalMemory => return views::decide(describe, committed, level, meter),
+        Level::WeakCausal => return views::weak_causal(describe, committed, meter),
     };
-    let timeless = keeps == Keeps::Time && committed.history.completions_only;
-    let keeps = if timeless { Keeps::Sessions } else { keeps };
-    let (decision, found) = serial::decide(words, committed, level, kind, keeps, meter);
+    let lacks_real_time = extra_order == ExtraOrder::RealTime && committed.history.completions_only;
+    let extra_order = if lacks_real_time { ExtraOrder::Sessions } else { extra_order };
+    let (decision, found) = serial::decide(describe, committed, level, kind, extra_order, meter);
     let counts = [("forced", found.forced), ("chosen", found.choices), ("dead-ends", found.conflicts)];
-    established.extend(counts);
+    stats.extend(counts);
     match decision {
-        Decision::Holds if timeless => Decision::Unknown(
+        Decision::Valid if lacks_real_time => Decision::Unknown(
             "the history says nothing of when; without the order of time nothing is wrong".to_owned(),
         ),
         decision => decision,
@@ -205,7 +208,7 @@ impl Checker for Isolation {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        TxnHistory::understands(history, self.holds)
+        TxnHistory::validate(history, self.holds)
     }
 
     fn state(&self) -> Option<State> {

@@ -18,30 +18,36 @@ type Block = [u32; WIDTH];
 
 /// A clock: its uppermost block, and how many levels there are below. Block 0 is empty, and nobody's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Clock {
+pub(super) struct VectorClock {
     root: u32,
     height: u32,
 }
 
-impl Clock {
+impl VectorClock {
     /// The clock that knows nothing.
-    pub const EMPTY: Clock = Clock { root: 0, height: 0 };
+    pub const EMPTY: VectorClock = VectorClock { root: 0, height: 0 };
 }
 
 /// Where all clocks are.
-pub(super) struct Clocks {
+pub(super) struct ClockArena {
     blocks: Vec<Block>,
     /// How many hold each block, and which of its entries are not 0, a bit each.
-    holders: Vec<u32>,
+    ref_counts: Vec<u32>,
     masks: Vec<u32>,
     free: Vec<u32>,
     /// Blocks looked at, ever.
     pub steps: u64,
 }
 
-impl Clocks {
+impl ClockArena {
     pub fn new() -> Self {
-        Clocks { blocks: vec![[0; WIDTH]], holders: vec![1], masks: vec![0], free: Vec::new(), steps: 0 }
+        ClockArena {
+            blocks: vec![[0; WIDTH]],
+            ref_counts: vec![1],
+            masks: vec![0],
+            free: Vec::new(),
+            steps: 0,
+        }
     }
 
     /// How many bytes all of them hold.
@@ -51,7 +57,7 @@ impl Clocks {
 
     /// Up to where the clock knows a chain; 0 for nothing of it.
     #[inline]
-    pub fn place(&self, clock: Clock, chain: u32) -> u32 {
+    pub fn position(&self, clock: VectorClock, chain: u32) -> u32 {
         let mut block = &self.blocks[clock.root as usize];
         if chain >> BITS == 0 && clock.height == 0 {
             return block[chain as usize];
@@ -67,29 +73,29 @@ impl Clocks {
 
     /// One holder less.
     #[inline]
-    pub fn drop(&mut self, clock: Clock) {
+    pub fn drop(&mut self, clock: VectorClock) {
         self.release(clock.root, clock.height);
     }
 
     /// The clock with a chain known up to a place, if it was not known further.
-    pub fn with(&mut self, mut clock: Clock, chain: u32, place: u32) -> Clock {
+    pub fn with(&mut self, mut clock: VectorClock, chain: u32, position: u32) -> VectorClock {
         while u64::from(chain) >> (BITS * (clock.height + 1)) != 0 {
             if clock.root != 0 {
-                let above = self.make([0; WIDTH], 0);
+                let above = self.allocate([0; WIDTH], 0);
                 self.set(above, 0, clock.root);
                 clock.root = above;
             }
             clock.height += 1;
         }
-        clock.root = self.put(clock.root, clock.height, chain, place);
+        clock.root = self.put(clock.root, clock.height, chain, position);
         clock
     }
 
     /// The first clock with all that the second knows. The first is used up, the second is not.
-    pub fn join(&mut self, mut clock: Clock, other: Clock) -> Clock {
+    pub fn join(&mut self, mut clock: VectorClock, other: VectorClock) -> VectorClock {
         while clock.height < other.height {
             if clock.root != 0 {
-                let above = self.make([0; WIDTH], 0);
+                let above = self.allocate([0; WIDTH], 0);
                 self.set(above, 0, clock.root);
                 clock.root = above;
             }
@@ -101,10 +107,15 @@ impl Clocks {
 
     /// Tells of the chains that the first clock knows further than the second, and up to where, until
     /// `each` has enough.
-    pub fn ahead(&self, clock: Clock, other: Clock, each: &mut impl FnMut(u32, u32) -> bool) -> bool {
+    pub fn ahead(
+        &self,
+        clock: VectorClock,
+        other: VectorClock,
+        each: &mut impl FnMut(u32, u32) -> bool,
+    ) -> bool {
         let mut other = other;
         while other.height > clock.height {
-            other = Clock { root: self.blocks[other.root as usize][0], height: other.height - 1 };
+            other = VectorClock { root: self.blocks[other.root as usize][0], height: other.height - 1 };
         }
         self.ahead_of(clock.root, clock.height, other.root, other.height, 0, each)
     }
@@ -133,8 +144,8 @@ impl Clocks {
                 self.ahead_of(a[at], height - 1, b[at], height - 1, chain, each)
             } else {
                 // The other is lower: it knows of the first part alone.
-                let (under, under_height) = if at == 0 { (other, other_height) } else { (0, height - 1) };
-                self.ahead_of(a[at], height - 1, under, under_height, chain, each)
+                let (child, child_height) = if at == 0 { (other, other_height) } else { (0, height - 1) };
+                self.ahead_of(a[at], height - 1, child, child_height, chain, each)
             };
             if !more {
                 return false;
@@ -143,16 +154,16 @@ impl Clocks {
         true
     }
 
-    fn put(&mut self, block: u32, height: u32, chain: u32, place: u32) -> u32 {
-        let block = self.own(block, height);
+    fn put(&mut self, block: u32, height: u32, chain: u32, position: u32) -> u32 {
+        let block = self.make_unique(block, height);
         let at = slot(chain, height);
         if height == 0 {
-            let entry = self.blocks[block as usize][at].max(place);
+            let entry = self.blocks[block as usize][at].max(position);
             self.set(block, at, entry);
         } else {
-            let under = std::mem::take(&mut self.blocks[block as usize][at]);
-            let under = self.put(under, height - 1, chain, place);
-            self.set(block, at, under);
+            let child = std::mem::take(&mut self.blocks[block as usize][at]);
+            let child = self.put(child, height - 1, chain, position);
+            self.set(block, at, child);
         }
         block
     }
@@ -163,14 +174,14 @@ impl Clocks {
         }
         self.steps += 1;
         if height > other_height {
-            let one = self.own(one, height);
-            let under = std::mem::take(&mut self.blocks[one as usize][0]);
-            let under = self.join_blocks(under, height - 1, other, other_height);
-            self.set(one, 0, under);
+            let one = self.make_unique(one, height);
+            let child = std::mem::take(&mut self.blocks[one as usize][0]);
+            let child = self.join_blocks(child, height - 1, other, other_height);
+            self.set(one, 0, child);
             return one;
         }
         if one == 0 {
-            self.hold(other);
+            self.retain(other);
             return other;
         }
         if height == 0 { self.join_leaves(one, other) } else { self.join_nodes(one, height, other) }
@@ -188,14 +199,14 @@ impl Clocks {
             return one;
         }
         if !more {
-            self.hold(other);
+            self.retain(other);
             self.release(one, 0);
             return other;
         }
-        let one = self.own(one, 0);
-        let theirs = self.blocks[other as usize];
-        for (mine, theirs) in self.blocks[one as usize].iter_mut().zip(theirs) {
-            *mine = (*mine).max(theirs);
+        let one = self.make_unique(one, 0);
+        let rhs = self.blocks[other as usize];
+        for (lhs, rhs) in self.blocks[one as usize].iter_mut().zip(rhs) {
+            *lhs = (*lhs).max(rhs);
         }
         self.masks[one as usize] |= self.masks[other as usize];
         one
@@ -207,24 +218,24 @@ impl Clocks {
         while left != 0 {
             let at = left.trailing_zeros() as usize;
             left &= left - 1;
-            let (mine, theirs) = (self.blocks[one as usize][at], self.blocks[other as usize][at]);
-            if self.holders[one as usize] == 1 {
+            let (lhs, rhs) = (self.blocks[one as usize][at], self.blocks[other as usize][at]);
+            if self.ref_counts[one as usize] == 1 {
                 self.blocks[one as usize][at] = 0;
-                let joined = self.join_blocks(mine, height - 1, theirs, height - 1);
+                let joined = self.join_blocks(lhs, height - 1, rhs, height - 1);
                 self.set(one, at, joined);
                 continue;
             }
-            self.hold(mine);
-            let joined = self.join_blocks(mine, height - 1, theirs, height - 1);
-            if joined != mine {
-                one = self.own(one, height);
+            self.retain(lhs);
+            let joined = self.join_blocks(lhs, height - 1, rhs, height - 1);
+            if joined != lhs {
+                one = self.make_unique(one, height);
                 self.set(one, at, joined);
             }
             // Either the entry that was replaced, or the second hold of the one that stays.
-            self.release(mine, height - 1);
+            self.release(lhs, height - 1);
         }
         if self.blocks[one as usize] == self.blocks[other as usize] {
-            self.hold(other);
+            self.retain(other);
             self.release(one, height);
             return other;
         }
@@ -237,18 +248,18 @@ impl Clocks {
         self.masks[block as usize] |= 1 << at;
     }
 
-    fn make(&mut self, block: Block, mask: u32) -> u32 {
+    fn allocate(&mut self, block: Block, mask: u32) -> u32 {
         self.steps += 1;
         match self.free.pop() {
             Some(at) => {
                 self.blocks[at as usize] = block;
-                self.holders[at as usize] = 1;
+                self.ref_counts[at as usize] = 1;
                 self.masks[at as usize] = mask;
                 at
             }
             None => {
                 self.blocks.push(block);
-                self.holders.push(1);
+                self.ref_counts.push(1);
                 self.masks.push(mask);
                 self.blocks.len() as u32 - 1
             }
@@ -256,25 +267,25 @@ impl Clocks {
     }
 
     /// The block, or a copy of it, that nobody else holds.
-    fn own(&mut self, block: u32, height: u32) -> u32 {
-        if block != 0 && self.holders[block as usize] == 1 {
+    fn make_unique(&mut self, block: u32, height: u32) -> u32 {
+        if block != 0 && self.ref_counts[block as usize] == 1 {
             return block;
         }
         let (copy, mut left) = (self.blocks[block as usize], self.masks[block as usize]);
-        let made = self.make(copy, left);
+        let made = self.allocate(copy, left);
         if block != 0 {
             while height > 0 && left != 0 {
-                self.holders[copy[left.trailing_zeros() as usize] as usize] += 1;
+                self.ref_counts[copy[left.trailing_zeros() as usize] as usize] += 1;
                 left &= left - 1;
             }
-            self.holders[block as usize] -= 1;
+            self.ref_counts[block as usize] -= 1;
         }
         made
     }
 
-    fn hold(&mut self, block: u32) {
+    fn retain(&mut self, block: u32) {
         if block != 0 {
-            self.holders[block as usize] += 1;
+            self.ref_counts[block as usize] += 1;
         }
     }
 
@@ -282,17 +293,17 @@ impl Clocks {
         if block == 0 {
             return;
         }
-        let holders = &mut self.holders[block as usize];
-        *holders -= 1;
-        if *holders > 0 {
+        let ref_counts = &mut self.ref_counts[block as usize];
+        *ref_counts -= 1;
+        if *ref_counts > 0 {
             return;
         }
         self.free.push(block);
         let mut left = self.masks[block as usize];
         while height > 0 && left != 0 {
-            let under = self.blocks[block as usize][left.trailing_zeros() as usize];
+            let child = self.blocks[block as usize][left.trailing_zeros() as usize];
             left &= left - 1;
-            self.release(under, height - 1);
+            self.release(child, height - 1);
         }
     }
 }
@@ -314,19 +325,19 @@ fn slot(chain: u32, level: u32) -> usize {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stamp {
     /// What the owner has seen.
-    pub seen: Clock,
+    pub seen: VectorClock,
     /// [`NONE`] if nobody needs to tell the owner from what it has seen.
     pub chain: u32,
-    pub place: u32,
+    pub position: u32,
 }
 
 impl Stamp {
     /// Nothing.
-    pub const NOTHING: Stamp = Stamp { seen: Clock::EMPTY, chain: NONE, place: 0 };
+    pub const NOTHING: Stamp = Stamp { seen: VectorClock::EMPTY, chain: NONE, position: 0 };
 
     /// Whether the owner has seen a place, or is it.
-    pub fn knows(&self, clocks: &Clocks, chain: u32, place: u32) -> bool {
-        self.chain == chain && self.place >= place || clocks.place(self.seen, chain) >= place
+    pub fn knows(&self, clocks: &ClockArena, chain: u32, position: u32) -> bool {
+        self.chain == chain && self.position >= position || clocks.position(self.seen, chain) >= position
     }
 }
 
@@ -343,54 +354,54 @@ mod tests {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             (state >> 33) % n
         };
-        let mut clocks = Clocks::new();
-        let mut all: Vec<(Clock, BTreeMap<u32, u32>)> = vec![(Clock::EMPTY, BTreeMap::new()); 8];
+        let mut clocks = ClockArena::new();
+        let mut all: Vec<(VectorClock, BTreeMap<u32, u32>)> = vec![(VectorClock::EMPTY, BTreeMap::new()); 8];
         for round in 0..20_000 {
             let (at, other) = (below(8) as usize, below(8) as usize);
             // Numbers of chains get larger: clocks of different heights meet.
             let range = [20, 40, 2_000, 100_000][round / 5_000];
             match below(4) {
                 0 | 1 => {
-                    let (chain, place) = (below(range) as u32, 1 + below(50) as u32);
-                    all[at].0 = clocks.with(all[at].0, chain, place);
+                    let (chain, position) = (below(range) as u32, 1 + below(50) as u32);
+                    all[at].0 = clocks.with(all[at].0, chain, position);
                     let entry = all[at].1.entry(chain).or_insert(0);
-                    *entry = place.max(*entry);
+                    *entry = position.max(*entry);
                 }
                 2 => {
-                    let (theirs, map) = all[other].clone();
-                    all[at].0 = clocks.join(all[at].0, theirs);
-                    for (chain, place) in map {
+                    let (rhs, map) = all[other].clone();
+                    all[at].0 = clocks.join(all[at].0, rhs);
+                    for (chain, position) in map {
                         let entry = all[at].1.entry(chain).or_insert(0);
-                        *entry = place.max(*entry);
+                        *entry = position.max(*entry);
                     }
                 }
                 _ => {
-                    let copy = (clocks.join(Clock::EMPTY, all[other].0), all[other].1.clone());
+                    let copy = (clocks.join(VectorClock::EMPTY, all[other].0), all[other].1.clone());
                     clocks.drop(all[at].0);
                     all[at] = copy;
                     if below(6) == 0 {
                         clocks.drop(all[at].0);
-                        all[at] = (Clock::EMPTY, BTreeMap::new());
+                        all[at] = (VectorClock::EMPTY, BTreeMap::new());
                     }
                 }
             }
             let (clock, map) = &all[at];
             for _ in 0..4 {
                 let chain = below(range) as u32;
-                assert_eq!(clocks.place(*clock, chain), map.get(&chain).copied().unwrap_or(0));
+                assert_eq!(clocks.position(*clock, chain), map.get(&chain).copied().unwrap_or(0));
             }
-            let (theirs, their_map) = &all[other];
-            let mut told = BTreeMap::new();
-            clocks.ahead(*clock, *theirs, &mut |chain, place| {
-                told.insert(chain, place);
+            let (rhs, rhs_map) = &all[other];
+            let mut reported = BTreeMap::new();
+            clocks.ahead(*clock, *rhs, &mut |chain, position| {
+                reported.insert(chain, position);
                 true
             });
             let expected: BTreeMap<u32, u32> = map
                 .iter()
-                .filter(|(chain, place)| their_map.get(chain).is_none_or(|theirs| theirs < place))
-                .map(|(chain, place)| (*chain, *place))
+                .filter(|(chain, position)| rhs_map.get(chain).is_none_or(|rhs| rhs < position))
+                .map(|(chain, position)| (*chain, *position))
                 .collect();
-            assert_eq!(told, expected, "round {round}");
+            assert_eq!(reported, expected, "round {round}");
         }
         for (clock, _) in all {
             clocks.drop(clock);

@@ -59,7 +59,7 @@ pub(crate) struct Committed<'a> {
     /// All nodes, session by session.
     pub session_nodes: Vec<u32>,
     /// Node to its place in `session_nodes`: comparable within a session.
-    pub place: Vec<u32>,
+    pub position: Vec<u32>,
     pub read_start: Vec<u32>,
     pub reads: Vec<Read>,
     pub write_start: Vec<u32>,
@@ -144,7 +144,7 @@ impl<'a> Committed<'a> {
     /// Whether one node is before another in their session.
     pub fn in_session_before(&self, first: u32, second: u32) -> bool {
         self.session[first as usize] == self.session[second as usize]
-            && self.place[first as usize] < self.place[second as usize]
+            && self.position[first as usize] < self.position[second as usize]
     }
 
     /// The place of a node's write among the versions of the key; lists only. 0 for [`INIT`].
@@ -176,7 +176,7 @@ impl<'a> Committed<'a> {
             previous: vec![NONE; nodes.len()],
             session_start: vec![0],
             session_nodes: Vec::new(),
-            place: vec![0; nodes.len()],
+            position: vec![0; nodes.len()],
             read_start: vec![0],
             reads: Vec::new(),
             write_start: vec![0],
@@ -209,7 +209,7 @@ impl<'a> Committed<'a> {
             let mut previous = NONE;
             for node in 0..nodes.len() as u32 {
                 if part.session[node as usize] == session {
-                    part.place[node as usize] = part.session_nodes.len() as u32;
+                    part.position[node as usize] = part.session_nodes.len() as u32;
                     part.previous[node as usize] = std::mem::replace(&mut previous, node);
                     part.session_nodes.push(node);
                 }
@@ -246,7 +246,7 @@ pub(super) struct Sessions {
     pub previous: Vec<u32>,
     pub start: Vec<u32>,
     pub nodes: Vec<u32>,
-    pub place: Vec<u32>,
+    pub position: Vec<u32>,
 }
 
 impl Sessions {
@@ -283,13 +283,13 @@ impl Sessions {
         start.push(total);
         let mut next = start.clone();
         let mut in_order = vec![0u32; nodes];
-        let mut place = vec![0u32; nodes];
+        let mut position = vec![0u32; nodes];
         for node in 0..nodes {
             let at = &mut next[session[node] as usize];
             in_order[*at as usize] = node as u32;
-            place[node] = *at;
+            position[node] = *at;
             *at += 1;
         }
-        Sessions { session, previous, start, nodes: in_order, place }
+        Sessions { session, previous, start, nodes: in_order, position }
     }
 }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use super::super::history::NONE;
 
 /// A directed graph that can say what must come before a node.
-pub(crate) trait Before {
+pub(crate) trait Predecessors {
     /// How many nodes there are.
     fn nodes(&self) -> usize;
     /// The next node before `node`; `cursor` begins at 0 and is the graph's own afterwards.
@@ -14,7 +14,7 @@ pub(crate) trait Before {
 
 /// The strongly connected components of more than one node, by Tarjan's algorithm (SIAM J. Comput.
 /// 1972) on a stack of our own.
-pub(crate) fn components(graph: &impl Before) -> Vec<Vec<u32>> {
+pub(crate) fn components(graph: &impl Predecessors) -> Vec<Vec<u32>> {
     let nodes = graph.nodes();
     let mut found = Vec::new();
     // 0: not seen; u32::MAX: in a component already; else its number, from 1.
@@ -64,22 +64,22 @@ pub(crate) fn components(graph: &impl Before) -> Vec<Vec<u32>> {
 }
 
 /// How many edges a search for a short cycle looks at.
-const LOOKS: usize = 4_000_000;
+const MAX_VISITS: usize = 4_000_000;
 
 /// The shortest cycle in a component, in the order of its edges: each node is before the next, the
 /// last before the first. In a large component the shortest through the nodes tried, at least one.
-pub(crate) fn shortest(graph: &impl Before, component: &[u32]) -> Vec<u32> {
+pub(crate) fn shortest(graph: &impl Predecessors, component: &[u32]) -> Vec<u32> {
     let mut local = vec![NONE; graph.nodes()];
     for (at, node) in component.iter().enumerate() {
         local[*node as usize] = at as u32;
     }
     let mut best: Vec<u32> = Vec::new();
-    let mut looks = 0;
+    let mut visits = 0;
     let mut from = vec![NONE; component.len()];
     let mut reached = vec![NONE; component.len()];
     let mut queue = VecDeque::new();
     for start in 0..component.len() as u32 {
-        if looks > LOOKS && !best.is_empty() || best.len() == 2 {
+        if visits > MAX_VISITS && !best.is_empty() || best.len() == 2 {
             break;
         }
         queue.clear();
@@ -92,7 +92,7 @@ pub(crate) fn shortest(graph: &impl Before, component: &[u32]) -> Vec<u32> {
             let node = component[at as usize];
             let mut cursor = 0;
             while let Some(before) = graph.next_before(node, &mut cursor) {
-                looks += 1;
+                visits += 1;
                 let other = local[before as usize];
                 if other == NONE {
                     continue;
@@ -127,7 +127,7 @@ mod tests {
 
     struct Lists(Vec<Vec<u32>>);
 
-    impl Before for Lists {
+    impl Predecessors for Lists {
         fn nodes(&self) -> usize {
             self.0.len()
         }

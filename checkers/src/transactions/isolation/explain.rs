@@ -5,14 +5,14 @@ use std::collections::VecDeque;
 use super::super::history::NONE;
 use super::causal::next_cause;
 use super::committed::{Committed, INIT};
+use super::describe::Describer;
 use super::level::Level;
 use super::order::Forced;
-use super::words::Words;
 use crate::evidence::Finding;
 
 /// Puts proofs about nodes into words.
 pub(crate) struct Explain<'e, 'a> {
-    pub words: &'e Words<'a>,
+    pub describe: &'e Describer<'a>,
     pub committed: &'e Committed<'a>,
     /// Whose idea of visibility counts.
     pub level: Level,
@@ -24,7 +24,7 @@ impl Explain<'_, '_> {
         if node == INIT {
             "the initial state".to_owned()
         } else {
-            self.words.txn(self.committed.txn[node as usize])
+            self.describe.txn(self.committed.txn[node as usize])
         }
     }
 
@@ -34,7 +34,7 @@ impl Explain<'_, '_> {
             INIT => NONE,
             _ => self.committed.write_at(node, key).map_or(NONE, |at| self.committed.writes[at].version),
         };
-        self.words.version(key, version)
+        self.describe.version(key, version)
     }
 
     /// The key by which a node read from another.
@@ -64,7 +64,7 @@ impl Explain<'_, '_> {
         Some(format!(
             "{} appended to {} before {}, {how}",
             self.name(first),
-            self.words.key(known.key),
+            self.describe.key(known.key),
             self.name(second)
         ))
     }
@@ -113,7 +113,7 @@ impl Explain<'_, '_> {
                     at = to[at as usize];
                     path.push(at);
                 }
-                return self.without_stops(path);
+                return self.skip_session_steps(path);
             }
             let mut cursor = 0;
             while let Some(before) = next_cause(self.committed, node, &mut cursor) {
@@ -127,12 +127,12 @@ impl Explain<'_, '_> {
     }
 
     /// The way without the nodes between two of the same session: what is before is before.
-    fn without_stops(&self, way: Vec<u32>) -> Vec<u32> {
-        let mut short: Vec<u32> = Vec::with_capacity(way.len());
-        for node in way {
-            while let [.., before, stop] = short[..]
-                && self.committed.in_session_before(before, stop)
-                && self.committed.in_session_before(stop, node)
+    fn skip_session_steps(&self, path: Vec<u32>) -> Vec<u32> {
+        let mut short: Vec<u32> = Vec::with_capacity(path.len());
+        for node in path {
+            while let [.., before, middle] = short[..]
+                && self.committed.in_session_before(before, middle)
+                && self.committed.in_session_before(middle, node)
             {
                 short.pop();
             }
@@ -148,7 +148,7 @@ impl Explain<'_, '_> {
         cycle: &[u32],
         mut step: impl FnMut(u32, u32, &mut Vec<u32>) -> String,
     ) -> Finding {
-        let cycle = &self.without_stops(cycle.to_vec())[..];
+        let cycle = &self.skip_session_steps(cycle.to_vec())[..];
         let mut about = cycle.to_vec();
         let steps: Vec<String> =
             (0..cycle.len()).map(|at| step(cycle[at], cycle[(at + 1) % cycle.len()], &mut about)).collect();
@@ -164,7 +164,7 @@ impl Explain<'_, '_> {
     }
 
     /// A read of the initial state by one that must see a write.
-    pub fn before_all(&self, problem: &str, forced: &Forced) -> Finding {
+    pub fn stale_initial(&self, problem: &str, forced: &Forced) -> Finding {
         let Forced { t2, t3, key, .. } = *forced;
         let mut about = vec![t2, t3];
         let visible = self.visible(forced, &mut about);
@@ -197,6 +197,6 @@ impl Explain<'_, '_> {
             .filter(|node| **node != INIT)
             .map(|node| self.committed.txn[*node as usize])
             .collect();
-        self.words.finding(problem, sentence, &txns, key, steps)
+        self.describe.finding(problem, sentence, &txns, key, steps)
     }
 }

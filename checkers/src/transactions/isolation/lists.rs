@@ -9,23 +9,23 @@
 use std::ops::Range;
 
 use super::super::history::{Mop, NONE, TxnHistory};
+use super::bad_reads::{BadRead, BadReadKind, BadReads};
 use super::build::{SEVERAL, Sources};
 use super::committed::{Committed, KnownOrder};
-use super::faults::{Fault, FaultKind, Faults};
 use crate::history::OpStatus;
 
 /// What a read of a list says.
-pub(super) enum Judged {
+pub(super) enum ListRead {
     /// It read the version that this transaction made last, or the initial state.
     From(u32),
     /// It holds a version that several may have written.
-    Doubtful(u32),
+    Ambiguous(u32),
     /// It breaks a rule.
-    Faulty,
+    Bad,
 }
 
 /// Reads lists, in the order of transactions.
-pub(super) struct Reading<'a> {
+pub(super) struct ListReader<'a> {
     history: &'a TxnHistory,
     /// The appends of the transaction at hand: version, and the one before to the same key.
     appends: Vec<(u32, u32)>,
@@ -45,9 +45,9 @@ pub(super) struct Reading<'a> {
     any: bool,
 }
 
-impl<'a> Reading<'a> {
+impl<'a> ListReader<'a> {
     pub fn new(history: &'a TxnHistory) -> Self {
-        Reading {
+        ListReader {
             history,
             appends: Vec::new(),
             last: Vec::new(),
@@ -93,8 +93,8 @@ impl<'a> Reading<'a> {
         txn: u32,
         key: u32,
         elements: Range<u32>,
-        faults: &mut Faults,
-    ) -> Judged {
+        bad_reads: &mut BadReads,
+    ) -> ListRead {
         self.any = true;
         if self.held.is_empty() {
             self.held = vec![0; self.history.versions.len()];
@@ -103,47 +103,47 @@ impl<'a> Reading<'a> {
         let all = &self.history.elements[elements.start as usize..elements.end as usize];
         let mut foreign = all.len();
         let mut own = self.last_append(key);
-        let mut fault = |kind, version, other| {
-            faults.add(Fault { kind, txn, key, version, other });
-            Judged::Faulty
+        let mut bad_read = |kind, version, other| {
+            bad_reads.add(BadRead { kind, txn, key, version, other });
+            ListRead::Bad
         };
         while own != NONE {
             let (version, before) = self.appends[own as usize];
             if foreign == 0 || all[foreign - 1] != version {
                 let instead = if foreign == 0 { NONE } else { all[foreign - 1] };
-                return fault(FaultKind::Internal, instead, NONE);
+                return bad_read(BadReadKind::Internal, instead, NONE);
             }
             self.held[version as usize] = self.count;
             foreign -= 1;
             own = before;
         }
         let all = &all[..foreign];
-        let mut doubtful = NONE;
+        let mut ambiguous = NONE;
         for version in all {
             if std::mem::replace(&mut self.held[*version as usize], self.count) == self.count {
-                return fault(FaultKind::Duplicate, *version, NONE);
+                return bad_read(BadReadKind::Duplicate, *version, NONE);
             }
             let writer = sources.writer(*version);
             match writer {
-                NONE => return fault(FaultKind::Garbage, *version, NONE),
-                SEVERAL => doubtful = *version,
-                _ if sources.fate(writer) == OpStatus::Fail => {
-                    return fault(FaultKind::Aborted, *version, writer);
+                NONE => return bad_read(BadReadKind::Garbage, *version, NONE),
+                SEVERAL => ambiguous = *version,
+                _ if sources.status(writer) == OpStatus::Fail => {
+                    return bad_read(BadReadKind::Aborted, *version, writer);
                 }
-                _ if writer == txn => return fault(FaultKind::Future, *version, NONE),
+                _ if writer == txn => return bad_read(BadReadKind::Future, *version, NONE),
                 _ => {}
             }
         }
-        if doubtful != NONE {
-            return Judged::Doubtful(doubtful);
+        if ambiguous != NONE {
+            return ListRead::Ambiguous(ambiguous);
         }
         self.current = (txn, key, elements.start..elements.start + foreign as u32);
         match all.last() {
-            None => Judged::From(NONE),
+            None => ListRead::From(NONE),
             Some(last) if !sources.is_last(*last) => {
-                fault(FaultKind::Intermediate, *last, sources.writer(*last))
+                bad_read(BadReadKind::Intermediate, *last, sources.writer(*last))
             }
-            Some(last) => Judged::From(sources.writer(*last)),
+            Some(last) => ListRead::From(sources.writer(*last)),
         }
     }
 
@@ -164,7 +164,7 @@ impl<'a> Reading<'a> {
     }
 
     /// The order of versions, when everything was read.
-    pub fn finish(mut self, sources: &Sources<'_>, committed: &mut Committed<'_>, faults: &mut Faults) {
+    pub fn finish(mut self, sources: &Sources<'_>, committed: &mut Committed<'_>, bad_reads: &mut BadReads) {
         if !self.any {
             return;
         }
@@ -183,8 +183,8 @@ impl<'a> Reading<'a> {
             let whole = elements(&self.kept[best].1);
             if whole.get(..range.len()) != Some(elements(range)) {
                 let (txn, other) = (self.readers[at], self.readers[best]);
-                let kind = FaultKind::Incompatible;
-                faults.add(Fault { kind, txn, key: *key, version: NONE, other });
+                let kind = BadReadKind::Incompatible;
+                bad_reads.add(BadRead { kind, txn, key: *key, version: NONE, other });
             }
         }
         let mut rank = vec![u32::MAX; self.history.versions.len()];
@@ -210,8 +210,8 @@ impl<'a> Reading<'a> {
                 let cut = neighbour != NONE && expected == NONE && !sources.is_last(neighbour);
                 if cut || expected != NONE && expected != neighbour {
                     let other = sources.writer(*version);
-                    let (kind, txn) = (FaultKind::Split, self.readers[best as usize]);
-                    faults.add(Fault { kind, txn, key: key as u32, version: *version, other });
+                    let (kind, txn) = (BadReadKind::Split, self.readers[best as usize]);
+                    bad_reads.add(BadRead { kind, txn, key: key as u32, version: *version, other });
                 }
                 rank[*version as usize] = at as u32 + 1;
                 let node = writer_of[*version as usize];

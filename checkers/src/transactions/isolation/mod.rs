@@ -7,7 +7,7 @@
 //!
 //! | file | level | source |
 //! |---|---|---|
-//! | `faults` | what no level allows | Biswas, Enea 2019; Adya 1999 for lists |
+//! | `bad_reads` | what no level allows | Biswas, Enea 2019; Adya 1999 for lists |
 //! | `read_committed`, `read_atomic`, `causal` | those three | Biswas, Enea 2019; AWDIT 2025 |
 //! | `sessions`, `observers` | the session guarantees | Terry et al. 1994 |
 //! | `views` | PRAM, causal memory, the weakest causal consistency | Lipton, Sandberg 1988; Bouajjani et al. 2017 |
@@ -17,14 +17,15 @@
 //! is a process. All levels but the plain and the strong ones of snapshot isolation and
 //! serializability respect sessions, as Biswas and Enea have it.
 
+mod bad_reads;
 mod build;
 mod causal;
 mod checker;
 mod clocks;
 mod committed;
 mod cycle;
+mod describe;
 mod explain;
-mod faults;
 mod level;
 mod lists;
 mod meter;
@@ -36,7 +37,6 @@ mod saturated;
 mod serial;
 mod sessions;
 mod views;
-mod words;
 
 pub use checker::Isolation;
 pub use level::Level;
@@ -46,9 +46,9 @@ use crate::evidence::Finding;
 /// What an algorithm found.
 pub(crate) enum Decision {
     /// The level holds.
-    Holds,
+    Valid,
     /// It does not.
-    Broken(Finding),
+    Invalid(Finding),
     /// Not decided, and why.
     Unknown(String),
 }

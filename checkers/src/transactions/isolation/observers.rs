@@ -9,19 +9,19 @@ use std::cmp::Reverse;
 
 use super::Decision;
 use super::committed::{Committed, INIT};
-use super::cycle::{Before, components, shortest};
+use super::cycle::{Predecessors, components, shortest};
+use super::describe::Describer;
 use super::explain::Explain;
 use super::level::Level;
 use super::meter::Meter;
 use super::serial::Dag;
-use super::words::Words;
 
 /// A write of a key that a session makes, or sees: where in the session, and the writer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry {
     key: u32,
     session: u32,
-    place: u32,
+    position: u32,
     writer: u32,
 }
 
@@ -33,7 +33,7 @@ struct Pair {
     reader: u32,
 }
 
-const NOBODY: u32 = u32::MAX;
+const NO_READER: u32 = u32::MAX;
 
 struct Observers<'o, 'a> {
     committed: &'o Committed<'a>,
@@ -44,12 +44,12 @@ struct Observers<'o, 'a> {
 
 /// Decides one of the two.
 pub(crate) fn decide(
-    words: &Words<'_>,
+    describe: &Describer<'_>,
     committed: &Committed<'_>,
     level: Level,
     meter: &mut Meter<'_>,
 ) -> Decision {
-    let explain = Explain { words, committed, level };
+    let explain = Explain { describe, committed, level };
     let mut observers = Observers { committed, level, explain, entries: Vec::new() };
     observers.decide(meter).unwrap_or_else(Decision::Unknown)
 }
@@ -75,7 +75,7 @@ impl Observers<'_, '_> {
             let key = reads[at].0;
             let end = at + reads[at..].partition_point(|read| read.0 == key);
             let base = self.base(key, meter)?;
-            if let Some(finding) = self.agrees(key, None, &base) {
+            if let Some(finding) = self.find_violation(key, None, &base) {
                 return Ok(finding);
             }
             let mut order = KeyOrder::new(&reads[at..end], &base, committed.lists());
@@ -84,8 +84,8 @@ impl Observers<'_, '_> {
                 let next = at + reads[at..end].partition_point(|read| read.1 == session);
                 let mut pairs: Vec<Pair> = Vec::new();
                 for (_, _, node, from) in &reads[at..next] {
-                    for (other, place) in &sees[*node as usize] {
-                        let range = self.prefix(key, *other, *place);
+                    for (other, position) in &sees[*node as usize] {
+                        let range = self.prefix(key, *other, *position);
                         meter.take(1 + range.len() as u64)?;
                         for entry in &self.entries[range] {
                             if entry.writer == *node || entry.writer == *from {
@@ -104,7 +104,7 @@ impl Observers<'_, '_> {
                 let before = order.steps();
                 if (committed.lists() || !order.allows(&pairs, &base))
                     && let Some(finding) =
-                        self.agrees(key, Some(&pairs), if committed.lists() { &[] } else { &base })
+                        self.find_violation(key, Some(&pairs), if committed.lists() { &[] } else { &base })
                 {
                     return Ok(finding);
                 }
@@ -112,22 +112,22 @@ impl Observers<'_, '_> {
                 at = next;
             }
         }
-        Ok(Decision::Holds)
+        Ok(Decision::Valid)
     }
 
     /// For monotonic writes what each session writes, for writes follow reads what it first sees.
     fn collect(&mut self, meter: &mut Meter<'_>) -> Result<(), String> {
         let committed = self.committed;
-        let mut seen_by = vec![NOBODY; committed.len()];
+        let mut seen_by = vec![NO_READER; committed.len()];
         for session in 0..committed.sessions() {
             for node in committed.session(session) {
-                let place = committed.place[*node as usize];
+                let position = committed.position[*node as usize];
                 if self.level == Level::MonotonicWrites {
                     let own = committed.writes_of(*node);
                     self.entries.extend(own.iter().map(|write| Entry {
                         key: write.key,
                         session,
-                        place,
+                        position,
                         writer: *node,
                     }));
                     continue;
@@ -142,7 +142,7 @@ impl Observers<'_, '_> {
                         self.entries.extend(writes.iter().map(|write| Entry {
                             key: write.key,
                             session,
-                            place,
+                            position,
                             writer: *seen,
                         }));
                     }
@@ -160,22 +160,22 @@ impl Observers<'_, '_> {
         let mut seen: Vec<(u32, u32)> = committed
             .read_range(node)
             .flat_map(|read| committed.seen_by_read(read))
-            .map(|seen| (committed.session[*seen as usize], committed.place[*seen as usize]))
+            .map(|seen| (committed.session[*seen as usize], committed.position[*seen as usize]))
             .collect();
-        seen.sort_unstable_by_key(|(session, place)| (*session, Reverse(*place)));
+        seen.sort_unstable_by_key(|(session, position)| (*session, Reverse(*position)));
         seen.dedup_by_key(|(session, _)| *session);
         seen
     }
 
     /// What whoever sees a place of a session must see of a key.
-    fn prefix(&self, key: u32, session: u32, place: u32) -> std::ops::Range<usize> {
+    fn prefix(&self, key: u32, session: u32, position: u32) -> std::ops::Range<usize> {
         let start = self.entries.partition_point(|entry| (entry.key, entry.session) < (key, session));
         // A session's write is itself what is seen; what it had read before it is seen with it.
         let end = match self.level {
-            Level::MonotonicWrites => (key, session, place),
-            _ => (key, session, place + 1),
+            Level::MonotonicWrites => (key, session, position),
+            _ => (key, session, position + 1),
         };
-        let end = self.entries.partition_point(|entry| (entry.key, entry.session, entry.place) < end);
+        let end = self.entries.partition_point(|entry| (entry.key, entry.session, entry.position) < end);
         // Of a session's own writes the last implies the others.
         match self.level {
             Level::MonotonicWrites => start.max(end.saturating_sub(2))..end,
@@ -192,7 +192,7 @@ impl Observers<'_, '_> {
         let mut pairs = Vec::new();
         if self.level == Level::MonotonicWrites {
             for two in of_key.windows(2).filter(|two| two[0].session == two[1].session) {
-                pairs.push(Pair { before: two[0].writer, after: two[1].writer, reader: NOBODY });
+                pairs.push(Pair { before: two[0].writer, after: two[1].writer, reader: NO_READER });
             }
             return Ok(pairs);
         }
@@ -201,12 +201,13 @@ impl Observers<'_, '_> {
         writers.dedup();
         // Only a write that somebody saw can be between two others.
         for writer in writers {
-            let (session, place) = (committed.session[writer as usize], committed.place[writer as usize]);
-            let range = self.prefix(key, session, place);
+            let (session, position) =
+                (committed.session[writer as usize], committed.position[writer as usize]);
+            let range = self.prefix(key, session, position);
             meter.take(1 + range.len() as u64)?;
             for entry in &self.entries[range] {
                 if entry.writer != writer {
-                    pairs.push(Pair { before: entry.writer, after: writer, reader: NOBODY });
+                    pairs.push(Pair { before: entry.writer, after: writer, reader: NO_READER });
                 }
             }
             meter.may_hold(pairs.len() * 2 * size_of::<Pair>())?;
@@ -215,7 +216,7 @@ impl Observers<'_, '_> {
     }
 
     /// A contradiction among pairs, if there is one.
-    fn agrees(&self, key: u32, pairs: Option<&[Pair]>, base: &[Pair]) -> Option<Decision> {
+    fn find_violation(&self, key: u32, pairs: Option<&[Pair]>, base: &[Pair]) -> Option<Decision> {
         let all = || pairs.unwrap_or_default().iter().chain(base);
         if self.committed.lists() {
             let rank = |node| self.committed.rank(node, key);
@@ -244,7 +245,7 @@ impl Observers<'_, '_> {
                 None => format!("{} is before {}", self.explain.name(first), self.explain.name(second)),
             }
         });
-        Some(Decision::Broken(finding))
+        Some(Decision::Invalid(finding))
     }
 
     fn problem(&self) -> &'static str {
@@ -258,7 +259,7 @@ impl Observers<'_, '_> {
         let name = |node| self.explain.name(node);
         let wrote = |node| self.explain.wrote(node, key);
         let (before, after) = (name(pair.before), name(pair.after));
-        if pair.reader == NOBODY {
+        if pair.reader == NO_READER {
             return match self.level {
                 Level::MonotonicWrites => format!("{before} and later {after} are of one session"),
                 _ => format!("the session of {after} had seen {before} when it wrote {}", wrote(pair.after)),
@@ -289,7 +290,7 @@ impl Observers<'_, '_> {
             self.explain.wrote(pair.before, key),
             self.explain.wrote(pair.after, key)
         );
-        Decision::Broken(self.explain.finding(self.problem(), sentence, &about, Some(key), steps))
+        Decision::Invalid(self.explain.finding(self.problem(), sentence, &about, Some(key), steps))
     }
 
     fn missed(&self, key: u32, writer: u32, reader: u32) -> Decision {
@@ -301,7 +302,13 @@ impl Observers<'_, '_> {
             self.explain.wrote(writer, key),
             self.explain.name(writer),
         );
-        Decision::Broken(self.explain.finding(self.problem(), sentence, &[writer, reader], Some(key), vec![]))
+        Decision::Invalid(self.explain.finding(
+            self.problem(),
+            sentence,
+            &[writer, reader],
+            Some(key),
+            vec![],
+        ))
     }
 }
 
@@ -347,12 +354,12 @@ impl KeyOrder {
         }
         let Some(dag) = &mut self.dag else { return false };
         let mut added = Vec::with_capacity(pairs.len());
-        let mut fine = true;
+        let mut acyclic = true;
         for pair in pairs {
             // A version that nobody reads, and nothing is known of, is after no other.
             let Some((before, after)) = local(pair.before).zip(local(pair.after)) else { continue };
-            fine = dag.add(before, after, NOBODY).is_ok();
-            if !fine {
+            acyclic = dag.add(before, after, NO_READER).is_ok();
+            if !acyclic {
                 break;
             }
             added.push((before, after));
@@ -360,13 +367,13 @@ impl KeyOrder {
         for (before, after) in added.into_iter().rev() {
             dag.undo(before, after);
         }
-        fine
+        acyclic
     }
 }
 
 struct Local(Vec<Vec<u32>>);
 
-impl Before for Local {
+impl Predecessors for Local {
     fn nodes(&self) -> usize {
         self.0.len()
     }

@@ -9,7 +9,7 @@
 
 use super::super::history::NONE;
 use super::committed::{Committed, INIT};
-use super::cycle::Before;
+use super::cycle::Predecessors;
 
 /// `t2` is before `t1`, because `t3` read `key` from `t1` and must see `t2`, which wrote it too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,14 +36,14 @@ pub(crate) struct Pairs {
     /// `(t2, t1)`.
     pub pairs: Vec<(u32, u32)>,
     /// The first read of the initial state by a transaction that must see a write.
-    pub before_all: Option<Forced>,
+    pub stale_initial: Option<Forced>,
 }
 
 impl Sink for Pairs {
     #[inline]
     fn forced(&mut self, forced: Forced) {
         if forced.t1 == INIT {
-            self.before_all.get_or_insert(forced);
+            self.stale_initial.get_or_insert(forced);
         } else if self.pairs.last() != Some(&(forced.t2, forced.t1)) {
             self.pairs.push((forced.t2, forced.t1));
         }
@@ -101,7 +101,7 @@ impl<'c, 'a> Order<'c, 'a> {
     }
 }
 
-impl Before for Order<'_, '_> {
+impl Predecessors for Order<'_, '_> {
     fn nodes(&self) -> usize {
         self.committed.len()
     }

@@ -73,7 +73,7 @@ fn fractured(committed: &Committed<'_>, sink: &mut impl Sink, meter: &mut Meter<
                 if std::mem::replace(&mut met[*t2 as usize], t3) == t3 {
                     continue;
                 }
-                let mut look = |key: u32| {
+                let mut check_key = |key: u32| {
                     let (by, first) = read_by[key as usize];
                     if by != t3 {
                         return;
@@ -85,12 +85,12 @@ fn fractured(committed: &Committed<'_>, sink: &mut impl Sink, meter: &mut Meter<
                 };
                 let writes = committed.writes_of(*t2);
                 if writes.len() <= reads.len() {
-                    writes.iter().for_each(|write| look(write.key));
+                    writes.iter().for_each(|write| check_key(write.key));
                 } else {
                     for other in reads.clone() {
                         let key = committed.reads[other].key;
                         if committed.writes_key(*t2, key) {
-                            look(key);
+                            check_key(key);
                         }
                     }
                 }

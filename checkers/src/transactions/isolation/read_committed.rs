@@ -8,7 +8,7 @@ use super::order::{Forced, Sink};
 
 /// What a node reads of a key from some place on.
 #[derive(Clone, Copy)]
-struct Ahead {
+struct LaterReads {
     /// By whom this was written down.
     reader: u32,
     /// The nearest read is from here.
@@ -17,7 +17,7 @@ struct Ahead {
     other: u32,
 }
 
-const NOWHERE: u32 = NONE - 1;
+const NO_READ: u32 = NONE - 1;
 
 /// Every pair that read committed forces, up to those that follow from others.
 ///
@@ -32,7 +32,7 @@ pub(crate) fn force(
     meter: &mut Meter<'_>,
 ) -> Result<(), String> {
     let keys = committed.history.keys.len();
-    let mut ahead = vec![Ahead { reader: NONE, nearest: NOWHERE, other: NOWHERE }; keys];
+    let mut ahead = vec![LaterReads { reader: NONE, nearest: NO_READ, other: NO_READ }; keys];
     // For each writer the node that last met it, and at which of its reads first.
     let mut first_met: Vec<(u32, u32)> = vec![(NONE, 0); committed.len()];
     for t3 in 0..committed.len() as u32 {
@@ -55,30 +55,33 @@ pub(crate) fn force(
                 if first_met[*t2 as usize] != (t3, at as u32) {
                     continue;
                 }
-                let mut look = |key: u32| {
+                let mut check_key = |key: u32| {
                     let next = ahead[key as usize];
                     if next.reader != t3 {
                         return;
                     }
                     let t1 = if next.nearest == *t2 { next.other } else { next.nearest };
-                    if t1 != NOWHERE && !committed.known_before(*t2, t1, key) {
+                    if t1 != NO_READ && !committed.known_before(*t2, t1, key) {
                         sink.forced(Forced { t2: *t2, t1, t3, key });
                     }
                 };
                 let writes = committed.writes_of(*t2);
                 if writes.len() <= distinct.len() {
-                    writes.iter().for_each(|write| look(write.key));
+                    writes.iter().for_each(|write| check_key(write.key));
                 } else {
-                    distinct.iter().filter(|key| committed.writes_key(*t2, **key)).for_each(|key| look(*key));
+                    distinct
+                        .iter()
+                        .filter(|key| committed.writes_key(*t2, **key))
+                        .for_each(|key| check_key(*key));
                 }
             }
             let read = committed.reads[at];
             let next = &mut ahead[read.key as usize];
             if next.reader != t3 {
-                *next = Ahead { reader: t3, nearest: read.from, other: NOWHERE };
+                *next = LaterReads { reader: t3, nearest: read.from, other: NO_READ };
                 distinct.push(read.key);
             } else if next.nearest != read.from {
-                *next = Ahead { reader: t3, nearest: read.from, other: next.nearest };
+                *next = LaterReads { reader: t3, nearest: read.from, other: next.nearest };
             }
         }
     }

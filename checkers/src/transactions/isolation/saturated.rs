@@ -3,16 +3,16 @@
 use super::causal::{self, Stop};
 use super::committed::Committed;
 use super::cycle::{components, shortest};
+use super::describe::Describer;
 use super::explain::Explain;
 use super::level::Level;
 use super::meter::Meter;
 use super::order::{Order, Pairs, Reasons, Sink};
-use super::words::Words;
 use super::{Decision, read_atomic, read_committed};
 
 /// Decides one of the three.
 pub(crate) fn decide(
-    words: &Words<'_>,
+    describe: &Describer<'_>,
     committed: &Committed<'_>,
     level: Level,
     meter: &mut Meter<'_>,
@@ -27,10 +27,10 @@ pub(crate) fn decide(
             cyclic = true;
         }
     }
-    let explain = Explain { words, committed, level };
-    if let Some(forced) = &pairs.before_all {
+    let explain = Explain { describe, committed, level };
+    if let Some(forced) = &pairs.stale_initial {
         let problem = if level == Level::Causal { "write-co-init-read" } else { "stale-initial-read" };
-        return Decision::Broken(explain.before_all(problem, forced));
+        return Decision::Invalid(explain.stale_initial(problem, forced));
     }
     let count = pairs.pairs.len();
     if let Err(reason) = meter.take((committed.len() + count) as u64 / 16) {
@@ -40,10 +40,15 @@ pub(crate) fn decide(
     drop(pairs);
     let cycles = components(&order);
     let Some(smallest) = cycles.iter().min_by_key(|component| component.len()) else {
-        return Decision::Holds;
+        return Decision::Valid;
     };
     let cycle = shortest(&order, smallest);
-    Decision::Broken(in_words(&explain, &cycle, if cyclic { "cyclic-co" } else { problem(level) }, meter))
+    Decision::Invalid(cycle_finding(
+        &explain,
+        &cycle,
+        if cyclic { "cyclic-co" } else { problem(level) },
+        meter,
+    ))
 }
 
 fn problem(level: Level) -> &'static str {
@@ -68,7 +73,7 @@ fn force(
 }
 
 /// The cycle with the reasons of its pairs, which are found by forcing all of them once more.
-fn in_words(
+fn cycle_finding(
     explain: &Explain<'_, '_>,
     cycle: &[u32],
     problem: &str,

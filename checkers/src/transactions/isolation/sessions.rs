@@ -8,18 +8,18 @@
 use super::super::history::NONE;
 use super::Decision;
 use super::committed::{Committed, INIT};
+use super::describe::Describer;
 use super::explain::Explain;
 use super::level::Level;
 use super::meter::Meter;
-use super::words::Words;
 
 /// Decides read your writes.
 ///
 /// The order of versions that a session sees has its own writes in their order. So of a register it
 /// may read, after its own write, that write or one of another session, but neither nil nor an older
 /// write of its own; of a list, nothing before its own last append.
-pub(crate) fn read_your_writes(words: &Words<'_>, committed: &Committed<'_>) -> Decision {
-    let explain = Explain { words, committed, level: Level::ReadYourWrites };
+pub(crate) fn read_your_writes(describe: &Describer<'_>, committed: &Committed<'_>) -> Decision {
+    let explain = Explain { describe, committed, level: Level::ReadYourWrites };
     // For each key the session that last wrote it, with which node, and its rank if it is a list.
     let mut own: Vec<(u32, u32, u32)> = vec![(NONE, NONE, 0); committed.history.keys.len()];
     for session in 0..committed.sessions() {
@@ -43,7 +43,7 @@ pub(crate) fn read_your_writes(words: &Words<'_>, committed: &Committed<'_>) -> 
                         explain.name(written)
                     );
                     let about = [written, *node, read.from];
-                    return Decision::Broken(explain.finding(
+                    return Decision::Invalid(explain.finding(
                         "stale-own-write",
                         sentence,
                         &about,
@@ -61,12 +61,12 @@ pub(crate) fn read_your_writes(words: &Words<'_>, committed: &Committed<'_>) -> 
             }
         }
     }
-    Decision::Holds
+    Decision::Valid
 }
 
 /// The last read of a key.
 #[derive(Clone, Copy)]
-struct Last {
+struct LastRead {
     session: u32,
     time: u32,
     reader: u32,
@@ -82,13 +82,13 @@ struct Last {
 /// whichever of the two is older, it was read after the newer. One that was seen through another
 /// key of its transaction counts as seen. Of a list it shows in the contents.
 pub(crate) fn monotonic_reads(
-    words: &Words<'_>,
+    describe: &Describer<'_>,
     committed: &Committed<'_>,
     meter: &mut Meter<'_>,
 ) -> Decision {
-    let explain = Explain { words, committed, level: Level::MonotonicReads };
-    let nobody = Last { session: NONE, time: 0, reader: NONE, from: NONE, seen: NONE, rank: 0 };
-    let mut keys = vec![nobody; committed.history.keys.len()];
+    let explain = Explain { describe, committed, level: Level::MonotonicReads };
+    let empty = LastRead { session: NONE, time: 0, reader: NONE, from: NONE, seen: NONE, rank: 0 };
+    let mut keys = vec![empty; committed.history.keys.len()];
     // For each node the session that last saw it, since when, and which of its nodes did.
     let mut since: Vec<(u32, u32, u32)> = vec![(NONE, 0, NONE); committed.len()];
     let mut time = 0;
@@ -100,7 +100,7 @@ pub(crate) fn monotonic_reads(
                 let key = read.key;
                 let last = &mut keys[key as usize];
                 if last.session != session {
-                    *last = Last { session, ..nobody };
+                    *last = LastRead { session, ..empty };
                 }
                 let before = *last;
                 let first_seen = since.get(read.from as usize).filter(|seen| seen.0 == session);
@@ -114,11 +114,11 @@ pub(crate) fn monotonic_reads(
                         && first_seen.is_some_and(|seen| seen.1 < before.time)
                 };
                 if back {
-                    let step = Back { before, read: read.from, key, node: *node };
+                    let step = Regression { before, read: read.from, key, node: *node };
                     let first = first_seen.map(|seen| seen.2);
-                    return Decision::Broken(step.finding(&explain, committed.lists(), first));
+                    return Decision::Invalid(step.finding(&explain, committed.lists(), first));
                 }
-                *last = Last { time, reader: *node, from: read.from, ..before };
+                *last = LastRead { time, reader: *node, from: read.from, ..before };
                 for seen in committed.seen_by_read(at) {
                     let known = &mut since[*seen as usize];
                     if known.0 == session {
@@ -132,7 +132,7 @@ pub(crate) fn monotonic_reads(
                     for write in range {
                         let slot = &mut keys[committed.writes[write].key as usize];
                         if slot.session != session {
-                            *slot = Last { session, ..nobody };
+                            *slot = LastRead { session, ..empty };
                         }
                         let rank = committed.ranks.get(write).copied().unwrap_or(0);
                         if slot.seen == NONE || rank > slot.rank {
@@ -143,24 +143,24 @@ pub(crate) fn monotonic_reads(
             }
         }
     }
-    Decision::Holds
+    Decision::Valid
 }
 
-struct Back {
-    before: Last,
+struct Regression {
+    before: LastRead,
     read: u32,
     key: u32,
     node: u32,
 }
 
-impl Back {
+impl Regression {
     fn finding(
         &self,
         explain: &Explain<'_, '_>,
         lists: bool,
         first: Option<u32>,
     ) -> crate::evidence::Finding {
-        let Back { before, read, key, node } = *self;
+        let Regression { before, read, key, node } = *self;
         let newer = if lists || read == INIT { before.seen } else { before.from };
         let sentence = format!(
             "{} read {} although its session had seen {} before",

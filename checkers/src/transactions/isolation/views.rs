@@ -13,40 +13,40 @@
 
 use super::super::history::NONE;
 use super::Decision;
-use super::causal::{self, causal_order, force_and_tell};
+use super::causal::{self, causal_order, force_and_flag_sessions};
 use super::committed::{Committed, INIT};
-use super::cycle::{Before, components, shortest};
+use super::cycle::{Predecessors, components, shortest};
+use super::describe::Describer;
 use super::explain::Explain;
 use super::level::Level;
 use super::meter::Meter;
 use super::order::{Order, Pairs, read_from};
-use super::serial::plainly_explained;
-use super::words::Words;
+use super::serial::is_trivially_serializable;
 
 /// Decides one of the two.
 pub(crate) fn decide(
-    words: &Words<'_>,
+    describe: &Describer<'_>,
     committed: &Committed<'_>,
     level: Level,
     meter: &mut Meter<'_>,
 ) -> Decision {
-    let explain = Explain { words, committed, level };
+    let explain = Explain { describe, committed, level };
     if level == Level::CausalMemory && causal_order(committed).is_none() {
         return cyclic(&explain);
     }
     let mut views = Views::new(committed, level);
-    if let Some(broken) = views.common(&explain) {
-        return broken;
+    if let Some(violation) = views.common(&explain) {
+        return violation;
     }
-    if committed.lists() && plainly_explained(committed) {
-        return Decision::Holds;
+    if committed.lists() && is_trivially_serializable(committed) {
+        return Decision::Valid;
     }
-    let doubtful = match doubtful(committed, level, meter) {
-        Ok(doubtful) => doubtful,
+    let needs_search = match needs_search(committed, level, meter) {
+        Ok(needs_search) => needs_search,
         Err(reason) => return Decision::Unknown(reason),
     };
     for session in 0..committed.sessions() {
-        if !doubtful[session as usize] {
+        if !needs_search[session as usize] {
             continue;
         }
         match views.session(session, meter) {
@@ -57,15 +57,15 @@ pub(crate) fn decide(
                     committed.sessions()
                 ));
             }
-            Err(Stop::Broken(broken)) => return views.explain(&explain, session, &broken),
+            Err(Stop::Violation(violation)) => return views.explain(&explain, session, &violation),
         }
     }
-    Decision::Holds
+    Decision::Valid
 }
 
 /// The sessions whose order must be sought. One that read nothing has whatever order all have; and of causal
-/// memory see [`force_and_tell`].
-fn doubtful(committed: &Committed<'_>, level: Level, meter: &mut Meter<'_>) -> Result<Vec<bool>, String> {
+/// memory see [`force_and_flag_sessions`].
+fn needs_search(committed: &Committed<'_>, level: Level, meter: &mut Meter<'_>) -> Result<Vec<bool>, String> {
     let reads = |session: u32| {
         let nodes = committed.session(session);
         nodes.iter().any(|node| !committed.read_range(*node).is_empty())
@@ -73,13 +73,13 @@ fn doubtful(committed: &Committed<'_>, level: Level, meter: &mut Meter<'_>) -> R
     let mut all: Vec<bool> = (0..committed.sessions()).map(reads).collect();
     if level == Level::CausalMemory && !committed.lists() {
         let mut pairs = Pairs::default();
-        match force_and_tell(committed, &mut pairs, meter) {
+        match force_and_flag_sessions(committed, &mut pairs, meter) {
             Err(causal::Stop::Budget(reason)) => return Err(reason),
             Err(causal::Stop::Cycle) => {}
-            Ok(told) => {
+            Ok(flagged) => {
                 let order = Order::new(committed, &pairs.pairs);
                 if components(&order).is_empty() {
-                    all.iter_mut().zip(told).for_each(|(doubtful, told)| *doubtful &= told);
+                    all.iter_mut().zip(flagged).for_each(|(needs_search, flagged)| *needs_search &= flagged);
                 }
             }
         }
@@ -94,17 +94,17 @@ pub(super) fn cyclic(explain: &Explain<'_, '_>) -> Decision {
     let cycle =
         found.iter().min_by_key(|component| component.len()).map(|component| shortest(&order, component));
     let cycle = cycle.unwrap_or_default();
-    Decision::Broken(explain.cycle("cyclic-co", &cycle, |first, second, _| {
+    Decision::Invalid(explain.cycle("cyclic-co", &cycle, |first, second, _| {
         explain.cause(first, second).or_else(|| explain.known(first, second)).unwrap_or_default()
     }))
 }
 
 enum Stop {
     Budget(String),
-    Broken(Broken),
+    Violation(Violation),
 }
 
-enum Broken {
+enum Violation {
     /// Nothing may go.
     Stuck,
     /// A transaction read the initial state of a key that this one wrote before.
@@ -128,8 +128,8 @@ struct Views<'v, 'a> {
     known_start: Vec<u32>,
     known: Vec<u32>,
     /// For each node the session for which it was met, and whether it is still there.
-    met: Vec<u32>,
-    here: Vec<bool>,
+    visited: Vec<u32>,
+    present: Vec<bool>,
     /// How many that are still there are after it.
     followers: Vec<u32>,
     locks: Vec<Lock>,
@@ -165,8 +165,8 @@ impl<'v, 'a> Views<'v, 'a> {
             level,
             known_start,
             known,
-            met: vec![NONE; nodes],
-            here: vec![false; nodes],
+            visited: vec![NONE; nodes],
+            present: vec![false; nodes],
             followers: vec![0; nodes],
             locks: vec![Lock { session: NONE, holder: NONE, reader: NONE }; keys],
             waiting: vec![Vec::new(); keys],
@@ -205,7 +205,7 @@ impl<'v, 'a> Views<'v, 'a> {
     /// memory what everybody saw.
     fn common(&self, explain: &Explain<'_, '_>) -> Option<Decision> {
         struct Common<'l, 'v, 'a>(&'l Views<'v, 'a>);
-        impl Before for Common<'_, '_, '_> {
+        impl Predecessors for Common<'_, '_, '_> {
             fn nodes(&self) -> usize {
                 self.0.committed.len()
             }
@@ -219,7 +219,7 @@ impl<'v, 'a> Views<'v, 'a> {
         let graph = Common(self);
         let found = components(&graph);
         let cycle = shortest(&graph, found.iter().min_by_key(|component| component.len())?);
-        Some(Decision::Broken(explain.cycle("cyclic-hb", &cycle, |first, second, _| {
+        Some(Decision::Invalid(explain.cycle("cyclic-hb", &cycle, |first, second, _| {
             explain.cause(first, second).or_else(|| explain.known(first, second)).unwrap_or_default()
         })))
     }
@@ -238,23 +238,23 @@ impl<'v, 'a> Views<'v, 'a> {
         self.ready.clear();
         self.ready.extend(self.members.iter().filter(|node| self.followers[**node as usize] == 0));
         for t3 in own.iter().rev() {
-            let mut its_turn = false;
+            let mut reached = false;
             while let Some(node) = self.ready.pop() {
                 meter.take(1).map_err(Stop::Budget)?;
                 if node == *t3 {
-                    its_turn = true;
+                    reached = true;
                 } else if let Some(key) = self.blocked(session, node) {
                     self.waiting[key as usize].push(node);
                 } else {
                     self.remove(session, node);
                 }
             }
-            if !its_turn || self.blocked(session, *t3).is_some() {
-                return Err(Stop::Broken(Broken::Stuck));
+            if !reached || self.blocked(session, *t3).is_some() {
+                return Err(Stop::Violation(Violation::Stuck));
             }
             self.remove(session, *t3);
             for read in committed.reads_of(*t3) {
-                self.read(session, *t3, read.key, read.from).map_err(Stop::Broken)?;
+                self.read(session, *t3, read.key, read.from).map_err(Stop::Violation)?;
             }
         }
         while let Some(node) = self.ready.pop() {
@@ -263,8 +263,8 @@ impl<'v, 'a> Views<'v, 'a> {
                 None => self.remove(session, node),
             }
         }
-        if self.members.iter().any(|node| self.here[*node as usize]) {
-            return Err(Stop::Broken(Broken::Stuck));
+        if self.members.iter().any(|node| self.present[*node as usize]) {
+            return Err(Stop::Violation(Violation::Stuck));
         }
         Ok(())
     }
@@ -273,15 +273,15 @@ impl<'v, 'a> Views<'v, 'a> {
     fn collect(&mut self, session: u32, last: u32) {
         self.members.clear();
         self.members.push(last);
-        self.meet(session, last);
+        self.visit(session, last);
         let mut done = 0;
         while done < self.members.len() {
             let node = self.members[done];
             done += 1;
             let mut cursor = 0;
             while let Some(before) = self.next_before(session, node, &mut cursor) {
-                if self.met[before as usize] != session {
-                    self.meet(session, before);
+                if self.visited[before as usize] != session {
+                    self.visit(session, before);
                     self.members.push(before);
                 }
                 self.followers[before as usize] += 1;
@@ -289,9 +289,9 @@ impl<'v, 'a> Views<'v, 'a> {
         }
     }
 
-    fn meet(&mut self, session: u32, node: u32) {
-        self.met[node as usize] = session;
-        self.here[node as usize] = true;
+    fn visit(&mut self, session: u32, node: u32) {
+        self.visited[node as usize] = session;
+        self.present[node as usize] = true;
         self.followers[node as usize] = 0;
         for write in self.committed.writes_of(node) {
             let writers = &mut self.writers[write.key as usize];
@@ -311,7 +311,7 @@ impl<'v, 'a> Views<'v, 'a> {
     }
 
     fn remove(&mut self, session: u32, node: u32) {
-        self.here[node as usize] = false;
+        self.present[node as usize] = false;
         for write in self.committed.writes_of(node) {
             self.writers[write.key as usize].1 -= 1;
             if self.lock(session, write.key).is_some_and(|lock| lock.holder == node) {
@@ -330,7 +330,7 @@ impl<'v, 'a> Views<'v, 'a> {
         }
     }
 
-    fn read(&mut self, session: u32, t3: u32, key: u32, t1: u32) -> Result<(), Broken> {
+    fn read(&mut self, session: u32, t3: u32, key: u32, t1: u32) -> Result<(), Violation> {
         if t1 == INIT {
             let (counted, writers) = self.writers[key as usize];
             if counted != session || writers == 0 {
@@ -340,25 +340,25 @@ impl<'v, 'a> Views<'v, 'a> {
             let end = self.key_start[key as usize + 1] as usize;
             let writer = self.key_writers[start..end]
                 .iter()
-                .find(|node| self.met[**node as usize] == session && self.here[**node as usize]);
-            return Err(Broken::Initial { writer: writer.copied().unwrap_or(t3), reader: t3, key });
+                .find(|node| self.visited[**node as usize] == session && self.present[**node as usize]);
+            return Err(Violation::Initial { writer: writer.copied().unwrap_or(t3), reader: t3, key });
         }
         if let Some(lock) = self.lock(session, key)
             && lock.holder != t1
         {
             let readers = [lock.reader, t3];
-            return Err(Broken::Both { one: lock.holder, other: t1, readers, key });
+            return Err(Violation::Both { one: lock.holder, other: t1, readers, key });
         }
         self.locks[key as usize] = Lock { session, holder: t1, reader: t3 };
         Ok(())
     }
 
-    fn explain(&self, explain: &Explain<'_, '_>, session: u32, broken: &Broken) -> Decision {
+    fn explain(&self, explain: &Explain<'_, '_>, session: u32, violation: &Violation) -> Decision {
         let name = |node| explain.name(node);
-        let who = self.committed.session(session).first().map(|node| name(*node)).unwrap_or_default();
-        let view = format!("in the order that the session of {who} sees");
-        Decision::Broken(match *broken {
-            Broken::Initial { writer, reader, key } => {
+        let first_txn = self.committed.session(session).first().map(|node| name(*node)).unwrap_or_default();
+        let view = format!("in the order that the session of {first_txn} sees");
+        Decision::Invalid(match *violation {
+            Violation::Initial { writer, reader, key } => {
                 let sentence = format!(
                     "{} read {}, the initial state, but {view} {} of {} must come before",
                     name(reader),
@@ -366,28 +366,28 @@ impl<'v, 'a> Views<'v, 'a> {
                     explain.wrote(writer, key),
                     name(writer)
                 );
-                let (way, steps) = self.way(explain, session, writer, reader);
-                explain.finding("write-hb-init-read", sentence, &way, Some(key), steps)
+                let (path, steps) = self.path(explain, session, writer, reader);
+                explain.finding("write-hb-init-read", sentence, &path, Some(key), steps)
             }
-            Broken::Both { one, other, readers, key } => {
+            Violation::Both { one, other, readers, key } => {
                 let sentence = format!(
                     "{view}, {} and {} of key {} would each have to be the newer: {} read the first, {} the second, \
                      and both must have seen both",
                     explain.wrote(one, key),
                     explain.wrote(other, key),
-                    explain.words.key(key),
+                    explain.describe.key(key),
                     name(readers[0]),
                     name(readers[1]),
                 );
-                let (mut about, mut steps) = self.way(explain, session, one, readers[1]);
-                let (more, rest) = self.way(explain, session, other, readers[0]);
+                let (mut about, mut steps) = self.path(explain, session, one, readers[1]);
+                let (more, rest) = self.path(explain, session, other, readers[0]);
                 about.extend(more);
                 about.extend(readers);
                 steps.extend(rest);
                 explain.finding("cyclic-hb", sentence, &about, Some(key), steps)
             }
-            Broken::Stuck => {
-                let graph = Left { views: self, session };
+            Violation::Stuck => {
+                let graph = Remaining { views: self, session };
                 let found = components(&graph);
                 let smallest = found.iter().min_by_key(|component| component.len());
                 let cycle = smallest.map(|component| shortest(&graph, component)).unwrap_or_default();
@@ -429,8 +429,14 @@ impl<'v, 'a> Views<'v, 'a> {
     }
 
     /// How a node comes before another in the order of a session: the nodes, and a sentence for each step.
-    fn way(&self, explain: &Explain<'_, '_>, session: u32, first: u32, last: u32) -> (Vec<u32>, Vec<String>) {
-        let graph = Left { views: self, session };
+    fn path(
+        &self,
+        explain: &Explain<'_, '_>,
+        session: u32,
+        first: u32,
+        last: u32,
+    ) -> (Vec<u32>, Vec<String>) {
+        let graph = Remaining { views: self, session };
         let mut to = vec![NONE; self.committed.len()];
         let mut queue = std::collections::VecDeque::from([last]);
         to[last as usize] = last;
@@ -447,42 +453,42 @@ impl<'v, 'a> Views<'v, 'a> {
                 }
             }
         }
-        let mut way = vec![first];
+        let mut path = vec![first];
         let mut steps = Vec::new();
         let mut about = Vec::new();
         let mut at = first;
         while at != last && to[at as usize] != NONE {
             let next = to[at as usize];
             steps.push(self.step(explain, session, at, next, &mut about));
-            way.push(next);
+            path.push(next);
             at = next;
         }
-        way.push(last);
-        way.extend(about);
-        (way, steps)
+        path.push(last);
+        path.extend(about);
+        (path, steps)
     }
 }
 
 /// What is left of the order of a session, with what reads have forced.
-struct Left<'l, 'v, 'a> {
+struct Remaining<'l, 'v, 'a> {
     views: &'l Views<'v, 'a>,
     session: u32,
 }
 
-impl Before for Left<'_, '_, '_> {
+impl Predecessors for Remaining<'_, '_, '_> {
     fn nodes(&self) -> usize {
         self.views.committed.len()
     }
 
     fn next_before(&self, node: u32, cursor: &mut u32) -> Option<u32> {
         let views = self.views;
-        if views.met[node as usize] != self.session {
+        if views.visited[node as usize] != self.session {
             return None;
         }
         const FORCED: u32 = 1 << 31;
         while *cursor < FORCED {
             match views.next_before(self.session, node, cursor) {
-                Some(before) if views.here[before as usize] => return Some(before),
+                Some(before) if views.present[before as usize] => return Some(before),
                 Some(_) => {}
                 None => *cursor = FORCED,
             }
@@ -499,7 +505,7 @@ impl Before for Left<'_, '_, '_> {
             while let Some(other) = writers.get(left as usize) {
                 *cursor += 1;
                 left += 1;
-                let there = views.met[*other as usize] == self.session && views.here[*other as usize];
+                let there = views.visited[*other as usize] == self.session && views.present[*other as usize];
                 if there && *other != node {
                     return Some(*other);
                 }
@@ -513,7 +519,11 @@ impl Before for Left<'_, '_, '_> {
 /// Decides the weakest form of causal consistency, CC of Bouajjani et al. (POPL 2017): no cycle of
 /// causality (CyclicCO), and nobody reads a version although it has seen, by way of causality, a newer
 /// one that had seen that (WriteCORead, WriteCOInitRead).
-pub(crate) fn weak_causal(words: &Words<'_>, committed: &Committed<'_>, meter: &mut Meter<'_>) -> Decision {
+pub(crate) fn weak_causal(
+    describe: &Describer<'_>,
+    committed: &Committed<'_>,
+    meter: &mut Meter<'_>,
+) -> Decision {
     use super::causal::{Stop, force_weak};
     use super::order::{Forced, Sink};
 
@@ -524,7 +534,7 @@ pub(crate) fn weak_causal(words: &Words<'_>, committed: &Committed<'_>, meter: &
         }
     }
 
-    let explain = Explain { words, committed, level: Level::WeakCausal };
+    let explain = Explain { describe, committed, level: Level::WeakCausal };
     if committed.lists() && !components(&Order::new(committed, &[])).is_empty() {
         return cyclic(&explain);
     }
@@ -534,9 +544,9 @@ pub(crate) fn weak_causal(words: &Words<'_>, committed: &Committed<'_>, meter: &
         Err(Stop::Cycle) => return cyclic(&explain),
         Err(Stop::Budget(reason)) => return Decision::Unknown(reason),
     }
-    let Some(forced) = first.0 else { return Decision::Holds };
+    let Some(forced) = first.0 else { return Decision::Valid };
     if forced.t1 == INIT {
-        return Decision::Broken(explain.before_all("write-co-init-read", &forced));
+        return Decision::Invalid(explain.stale_initial("write-co-init-read", &forced));
     }
     let Forced { t2, t1, t3, key } = forced;
     let mut about = vec![t1, t2, t3];
@@ -554,5 +564,5 @@ pub(crate) fn weak_causal(words: &Words<'_>, committed: &Committed<'_>, meter: &
         explain.wrote(t2, key),
         explain.name(t2)
     );
-    Decision::Broken(explain.finding("write-co-read", sentence, &about, Some(key), steps))
+    Decision::Invalid(explain.finding("write-co-read", sentence, &about, Some(key), steps))
 }

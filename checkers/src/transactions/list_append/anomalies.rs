@@ -7,13 +7,13 @@
 use std::collections::{HashMap, HashSet};
 
 use super::columns::{Columns, Mop, Read};
-use super::versions::{Odd, Oddity, Strays, Versions};
+use super::versions::{BadElement, BadElementKind, IncompatibleReads, Versions};
 use crate::encoding::ValueRef;
 use crate::hash::FastHash;
 use crate::history::OpStatus;
+use crate::transactions::anomaly_log::{AnomalyLog, quoted};
 use crate::transactions::consistency::Anomaly;
 use crate::transactions::history::NONE;
-use crate::transactions::notes::{Notes, quoted};
 
 const G1A: Anomaly = Anomaly::known("G1a");
 const DUPLICATE_ELEMENTS: Anomaly = Anomaly::known("duplicate-elements");
@@ -24,18 +24,22 @@ const DUPLICATE_APPENDS: Anomaly = Anomaly::known("duplicate-appends");
 const LOST_APPEND: Anomaly = Anomaly::known("lost-append");
 
 /// What all detectors look at.
-pub(super) struct Scene<'s, 'h> {
+pub(super) struct Detector<'s, 'h> {
     pub(super) columns: &'s Columns<'h>,
     pub(super) versions: &'s Versions,
-    pub(super) strays: &'s Strays,
+    pub(super) incompatible: &'s IncompatibleReads,
     /// For each append the one before it by the same transaction to the key, or [`NONE`].
     pub(super) own_before: Vec<u32>,
     /// For each version whether its transaction appended more to the key.
     pub(super) intermediate: Vec<bool>,
 }
 
-impl<'s, 'h> Scene<'s, 'h> {
-    pub(super) fn new(columns: &'s Columns<'h>, versions: &'s Versions, strays: &'s Strays) -> Self {
+impl<'s, 'h> Detector<'s, 'h> {
+    pub(super) fn new(
+        columns: &'s Columns<'h>,
+        versions: &'s Versions,
+        incompatible: &'s IncompatibleReads,
+    ) -> Self {
         let mut own_before = vec![NONE; columns.mops.len()];
         let mut intermediate = vec![false; columns.versions.len()];
         let mut last = vec![NONE; columns.keys.len()];
@@ -53,7 +57,7 @@ impl<'s, 'h> Scene<'s, 'h> {
                 }
             }
         }
-        Scene { columns, versions, strays, own_before, intermediate }
+        Detector { columns, versions, incompatible, own_before, intermediate }
     }
 
     pub(super) fn call(&self, txn: u32) -> u32 {
@@ -70,28 +74,28 @@ impl<'s, 'h> Scene<'s, 'h> {
     }
     /// Who appended the version, if that is known and they failed.
     fn failed_writer(&self, version: u32) -> Option<u32> {
-        Some(self.writer(version)).filter(|txn| *txn != NONE && self.columns.fate(*txn) == OpStatus::Fail)
+        Some(self.writer(version)).filter(|txn| *txn != NONE && self.columns.status(*txn) == OpStatus::Fail)
     }
 
-    /// Everything; `in_time` says whether the order of time matters.
-    pub(super) fn all(&self, notes: &mut Notes<'_>, in_time: bool) {
-        self.doubled(notes);
-        self.odd_places(notes);
-        self.stray_reads(notes);
-        self.own_twice(notes);
-        self.reversed_appends(notes);
-        self.dirty_updates(notes);
-        if in_time {
-            self.lost_appends(notes);
+    /// Everything; `real_time` says whether the order of time matters.
+    pub(super) fn all(&self, log: &mut AnomalyLog<'_>, real_time: bool) {
+        self.duplicates(log);
+        self.bad_elements(log);
+        self.incompatible_reads(log);
+        self.repeated_own_appends(log);
+        self.reversed_appends(log);
+        self.dirty_updates(log);
+        if real_time {
+            self.lost_appends(log);
         }
-        self.within_transactions(notes);
+        self.within_transactions(log);
     }
 
-    fn doubled(&self, notes: &mut Notes<'_>) {
-        for (version, other) in &self.versions.doubled {
+    fn duplicates(&self, log: &mut AnomalyLog<'_>) {
+        for (version, other) in &self.versions.duplicates {
             let (key, value) = (self.columns.versions[*version as usize].key, self.value(*version));
             let other = self.writer(*other);
-            notes.note(DUPLICATE_APPENDS, Some(self.key(key).to_value()), &[self.call(other)], |names| {
+            log.record(DUPLICATE_APPENDS, Some(self.key(key).to_value()), &[self.call(other)], |names| {
                 format!(
                     "{} appended {value} to key {}, as another had before: whose append a read saw cannot be \
                      told, so nothing was concluded from it; append each value once",
@@ -103,50 +107,56 @@ impl<'s, 'h> Scene<'s, 'h> {
     }
 
     /// The first read of each key that reaches up to a strange place in its order.
-    fn odd_places(&self, notes: &mut Notes<'_>) {
-        if self.versions.odd.is_empty() {
+    fn bad_elements(&self, log: &mut AnomalyLog<'_>) {
+        if self.versions.bad.is_empty() {
             return;
         }
-        let mut first: HashMap<(u32, u8), (Odd, u32), FastHash> = HashMap::default();
+        let mut first: HashMap<(u32, u8), (BadElement, u32), FastHash> = HashMap::default();
         let kind = |what| match what {
-            Oddity::Garbage => 0u8,
-            Oddity::Failed => 1,
-            Oddity::Repeated => 2,
+            BadElementKind::Garbage => 0u8,
+            BadElementKind::Failed => 1,
+            BadElementKind::Repeated => 2,
         };
-        for odd in &self.versions.odd {
-            first.entry((odd.key, kind(odd.what))).or_insert((*odd, NONE));
+        for bad in &self.versions.bad {
+            first.entry((bad.key, kind(bad.what))).or_insert((*bad, NONE));
         }
         for (number, read) in (0u32..).zip(&self.columns.reads) {
             for what in 0..3 {
-                let Some((odd, seen)) = first.get_mut(&(read.key, what)) else { continue };
-                if *seen == NONE && read.compatible && read.count > odd.place {
+                let Some((bad, seen)) = first.get_mut(&(read.key, what)) else { continue };
+                if *seen == NONE && read.compatible && read.count > bad.position {
                     *seen = number;
                 }
             }
         }
-        let mut all: Vec<&(Odd, u32)> = first.values().filter(|(_, read)| *read != NONE).collect();
-        all.sort_unstable_by_key(|(odd, read)| (*read, odd.place));
-        for (odd, read) in all {
-            let version = self.versions.order_of(odd.key)[odd.place as usize];
-            self.odd_element(notes, odd.what, version, &self.columns.reads[*read as usize]);
+        let mut all: Vec<&(BadElement, u32)> = first.values().filter(|(_, read)| *read != NONE).collect();
+        all.sort_unstable_by_key(|(bad, read)| (*read, bad.position));
+        for (bad, read) in all {
+            let version = self.versions.order_of(bad.key)[bad.position as usize];
+            self.record_bad_element(log, bad.what, version, &self.columns.reads[*read as usize]);
         }
     }
 
-    fn odd_element(&self, notes: &mut Notes<'_>, what: Oddity, version: u32, read: &Read<'_>) {
+    fn record_bad_element(
+        &self,
+        log: &mut AnomalyLog<'_>,
+        what: BadElementKind,
+        version: u32,
+        read: &Read<'_>,
+    ) {
         let key = self.key(read.key);
         let reader = self.call(read.txn);
         let (list, value, name) = (quoted(read.list), self.value(version), quoted(key));
         match what {
-            Oddity::Garbage => notes.note(GARBAGE_READ, Some(key.to_value()), &[reader], |names| {
+            BadElementKind::Garbage => log.record(GARBAGE_READ, Some(key.to_value()), &[reader], |names| {
                 format!(
                     "{} read key {name} as {list}, with the element {value}, which nobody appended. Unless it was \
                      there before the history began (--initial), no execution at any isolation level explains that",
                     names[0]
                 )
             }),
-            Oddity::Failed => {
+            BadElementKind::Failed => {
                 let Some(writer) = self.failed_writer(version) else { return };
-                notes.note(G1A, Some(key.to_value()), &[reader, self.call(writer)], |names| {
+                log.record(G1A, Some(key.to_value()), &[reader, self.call(writer)], |names| {
                     format!(
                         "{} read key {name} as {list}, with the element {value}, which {} appended; but that \
                          transaction failed",
@@ -154,7 +164,7 @@ impl<'s, 'h> Scene<'s, 'h> {
                     )
                 });
             }
-            Oddity::Repeated => notes.note(DUPLICATE_ELEMENTS, Some(key.to_value()), &[reader], |names| {
+            BadElementKind::Repeated => log.record(DUPLICATE_ELEMENTS, Some(key.to_value()), &[reader], |names| {
                 format!(
                     "{} read key {name} as {list}, with the element {value} more often than it was appended",
                     names[0]
@@ -164,22 +174,22 @@ impl<'s, 'h> Scene<'s, 'h> {
     }
 
     /// Reads that are no prefix of the longest of their key.
-    fn stray_reads(&self, notes: &mut Notes<'_>) {
-        if self.strays.is_empty() {
+    fn incompatible_reads(&self, log: &mut AnomalyLog<'_>) {
+        if self.incompatible.is_empty() {
             return;
         }
-        let mut told = HashSet::<u32, FastHash>::default();
-        let mut numbers: Vec<u32> = self.strays.keys().copied().collect();
+        let mut reported = HashSet::<u32, FastHash>::default();
+        let mut numbers: Vec<u32> = self.incompatible.keys().copied().collect();
         numbers.sort_unstable();
         let repeatable: HashSet<u32, FastHash> =
-            self.versions.doubled.iter().map(|(version, _)| *version).collect();
+            self.versions.duplicates.iter().map(|(version, _)| *version).collect();
         for number in numbers {
             let read = &self.columns.reads[number as usize];
             let longest = &self.columns.reads[self.versions.longest[read.key as usize] as usize];
-            if told.insert(read.key) {
+            if reported.insert(read.key) {
                 let key = self.key(read.key);
                 let calls = [self.call(read.txn), self.call(longest.txn)];
-                notes.note(INCOMPATIBLE_ORDER, Some(key.to_value()), &calls, |names| {
+                log.record(INCOMPATIBLE_ORDER, Some(key.to_value()), &calls, |names| {
                     format!(
                         "{} read key {} as {} and {} read it as {}: neither is a prefix of the other, so there is no \
                          one order of appends",
@@ -191,21 +201,21 @@ impl<'s, 'h> Scene<'s, 'h> {
                     )
                 });
             }
-            let elements = &self.strays[&number];
+            let elements = &self.incompatible[&number];
             let mut seen = HashSet::<u32, FastHash>::default();
             let mut once = [true; 3];
             for version in elements {
                 if once[0] && self.versions.is_garbage(*version) {
                     once[0] = false;
-                    self.odd_element(notes, Oddity::Garbage, *version, read);
+                    self.record_bad_element(log, BadElementKind::Garbage, *version, read);
                 }
                 if once[1] && self.failed_writer(*version).is_some() {
                     once[1] = false;
-                    self.odd_element(notes, Oddity::Failed, *version, read);
+                    self.record_bad_element(log, BadElementKind::Failed, *version, read);
                 }
                 if !seen.insert(*version) && once[2] && !repeatable.contains(version) {
                     once[2] = false;
-                    self.odd_element(notes, Oddity::Repeated, *version, read);
+                    self.record_bad_element(log, BadElementKind::Repeated, *version, read);
                 }
             }
         }
@@ -213,12 +223,12 @@ impl<'s, 'h> Scene<'s, 'h> {
 
     /// The first read of each key that has, before the reader's own appends at its end, an element that only the reader can
     /// have appended.
-    fn own_twice(&self, notes: &mut Notes<'_>) {
+    fn repeated_own_appends(&self, log: &mut AnomalyLog<'_>) {
         let repeatable: HashSet<u32, FastHash> =
-            self.versions.doubled.iter().map(|(version, _)| *version).collect();
+            self.versions.duplicates.iter().map(|(version, _)| *version).collect();
         // Of each key the last transaction that appended to it so far, and where.
         let mut last = vec![(NONE, NONE); self.columns.keys.len()];
-        let mut told = HashSet::<u32, FastHash>::default();
+        let mut reported = HashSet::<u32, FastHash>::default();
         for (txn, row) in (0u32..).zip(&self.columns.txns) {
             for at in row.mops.clone() {
                 let (key, read) = match self.columns.mops[at as usize] {
@@ -229,17 +239,17 @@ impl<'s, 'h> Scene<'s, 'h> {
                     Mop::Read { key, read } => (key, &self.columns.reads[read as usize]),
                     Mop::Unknown => continue,
                 };
-                if read.own == 0 || !read.compatible || told.contains(&key) {
+                if read.own == 0 || !read.compatible || reported.contains(&key) {
                     continue;
                 }
                 let mut own = if last[key as usize].0 == txn { last[key as usize].1 } else { NONE };
                 while own != NONE {
                     if let Mop::Append { version, .. } = self.columns.mops[own as usize]
-                        && self.versions.place[version as usize] < read.count
+                        && self.versions.position[version as usize] < read.count
                         && !repeatable.contains(&version)
-                        && told.insert(key)
+                        && reported.insert(key)
                     {
-                        self.odd_element(notes, Oddity::Repeated, version, read);
+                        self.record_bad_element(log, BadElementKind::Repeated, version, read);
                     }
                     own = self.own_before[own as usize];
                 }
@@ -248,7 +258,7 @@ impl<'s, 'h> Scene<'s, 'h> {
     }
 
     /// Two elements in another order than one transaction appended them. No cycle shows that.
-    fn reversed_appends(&self, notes: &mut Notes<'_>) {
+    fn reversed_appends(&self, log: &mut AnomalyLog<'_>) {
         let mops =
             (0u32..).zip(&self.columns.txns).flat_map(|(txn, row)| row.mops.clone().map(move |at| (txn, at)));
         for (txn, at) in mops {
@@ -261,16 +271,16 @@ impl<'s, 'h> Scene<'s, 'h> {
             else {
                 continue;
             };
-            let place = |version: u32| self.versions.place[version as usize];
+            let position = |version: u32| self.versions.position[version as usize];
             // Of what others may have appended as well, nothing is known.
-            let known = |version: u32| place(version) != NONE && self.writer(version) == txn;
-            if !known(version) || !known(earlier) || place(earlier) < place(version) {
+            let known = |version: u32| position(version) != NONE && self.writer(version) == txn;
+            if !known(version) || !known(earlier) || position(earlier) < position(version) {
                 continue;
             }
             let reader = &self.columns.reads[self.versions.longest[key as usize] as usize];
             let name = self.key(key);
             let calls = [self.call(self.writer(version)), self.call(reader.txn)];
-            notes.note(INCOMPATIBLE_ORDER, Some(name.to_value()), &calls, |names| {
+            log.record(INCOMPATIBLE_ORDER, Some(name.to_value()), &calls, |names| {
                 format!(
                     "{} appended {} to key {} and then {}, but {} read {}, in the opposite order",
                     names[0],
@@ -285,22 +295,23 @@ impl<'s, 'h> Scene<'s, 'h> {
     }
 
     /// In the order of a key, an element of a transaction that failed under one of a transaction that did not.
-    fn dirty_updates(&self, notes: &mut Notes<'_>) {
-        for odd in self.versions.odd.iter().filter(|odd| odd.what == Oddity::Failed) {
-            let order = self.versions.order_of(odd.key);
-            let Some(failed) = self.failed_writer(order[odd.place as usize]) else { continue };
+    fn dirty_updates(&self, log: &mut AnomalyLog<'_>) {
+        for bad in self.versions.bad.iter().filter(|bad| bad.what == BadElementKind::Failed) {
+            let order = self.versions.order_of(bad.key);
+            let Some(failed) = self.failed_writer(order[bad.position as usize]) else { continue };
             // The next that is certain: of those without an answer nobody knows.
-            let next = order[odd.place as usize + 1..].iter().find(|version| {
-                self.writer(**version) != NONE && self.columns.fate(self.writer(**version)) != OpStatus::Info
+            let next = order[bad.position as usize + 1..].iter().find(|version| {
+                self.writer(**version) != NONE
+                    && self.columns.status(self.writer(**version)) != OpStatus::Info
             });
-            let Some(next) = next.filter(|next| self.columns.fate(self.writer(**next)) == OpStatus::Ok)
+            let Some(next) = next.filter(|next| self.columns.status(self.writer(**next)) == OpStatus::Ok)
             else {
                 continue;
             };
-            let key = self.key(odd.key);
+            let key = self.key(bad.key);
             let calls = [self.call(failed), self.call(self.writer(*next))];
-            let (dirty, clean) = (self.value(order[odd.place as usize]), self.value(*next));
-            notes.note(DIRTY_UPDATE, Some(key.to_value()), &calls, |names| {
+            let (dirty, clean) = (self.value(order[bad.position as usize]), self.value(*next));
+            log.record(DIRTY_UPDATE, Some(key.to_value()), &calls, |names| {
                 format!(
                     "{} appended {clean} to key {} on top of {dirty}, which {} appended; but that transaction failed",
                     names[1],
@@ -314,7 +325,7 @@ impl<'s, 'h> Scene<'s, 'h> {
     /// Acknowledged appends that are gone, and not only unseen by a reader who sees the past: no read has the
     /// element, but the longest has one of a transaction that began after the append was acknowledged; or
     /// two transactions that began after it read the longest without it.
-    fn lost_appends(&self, notes: &mut Notes<'_>) {
+    fn lost_appends(&self, log: &mut AnomalyLog<'_>) {
         if self.versions.unseen.is_empty() {
             return;
         }
@@ -333,7 +344,7 @@ impl<'s, 'h> Scene<'s, 'h> {
                 (*last, *before) = (number, *last);
             }
         }
-        let read_somewhere: HashSet<u32, FastHash> = self.strays.values().flatten().copied().collect();
+        let read_somewhere: HashSet<u32, FastHash> = self.incompatible.values().flatten().copied().collect();
         // For each key the version whose writer was invoked last.
         let mut newest = vec![NONE; keys];
         for (key, _) in &self.versions.unseen {
@@ -360,7 +371,7 @@ impl<'s, 'h> Scene<'s, 'h> {
             let newest = newest[*key as usize];
             if newest != NONE && self.call(self.writer(newest)) > txn.ret {
                 let calls = [txn.call, self.call(self.writer(newest)), self.call(reader.txn)];
-                notes.note(LOST_APPEND, Some(name.to_value()), &calls, |names| {
+                log.record(LOST_APPEND, Some(name.to_value()), &calls, |names| {
                     format!(
                         "{}'s append of {value} to key {} was acknowledged before {} began, whose append of {} is in \
                          the longest list that anybody read, {list} (by {}); {value} is not",
@@ -375,7 +386,7 @@ impl<'s, 'h> Scene<'s, 'h> {
                 && self.call(self.columns.reads[before as usize].txn).min(self.call(reader.txn)) > txn.ret
             {
                 let other = self.call(self.columns.reads[before as usize].txn);
-                notes.note(LOST_APPEND, Some(name.to_value()), &[txn.call, other, self.call(reader.txn)], |names| {
+                log.record(LOST_APPEND, Some(name.to_value()), &[txn.call, other, self.call(reader.txn)], |names| {
                     format!(
                         "{}'s append of {value} to key {} was acknowledged before {} and {} began, which both read \
                          {list}; no read is longer, and none has {value}",

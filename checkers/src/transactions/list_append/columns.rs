@@ -81,11 +81,11 @@ impl<'h> Columns<'h> {
         columns.txns.reserve(history.len() / 2);
         columns.mops.reserve(history.len());
         for operation in history.operations() {
-            let fate = operation.status();
+            let status = operation.status();
             let (position, value) = match operation.completion {
-                Some((at, event)) if fate == OpStatus::Ok => (at, event.value),
+                Some((at, event)) if status == OpStatus::Ok => (at, event.value),
                 Some((at, event))
-                    if fate == OpStatus::Info
+                    if status == OpStatus::Info
                         && answers::same_steps(operation.invocation.value, event.value) =>
                 {
                     (at, event.value)
@@ -102,16 +102,16 @@ impl<'h> Columns<'h> {
                     columns.keys.push(key);
                     columns.last_append.push((NONE, NONE, 0));
                 }
-                columns.mop(position, txn, fate, number, (f, value, mop))?;
+                columns.mop(position, txn, status, number, (f, value, mop))?;
             }
-            if fate == OpStatus::Ok {
+            if status == OpStatus::Ok {
                 answers::transaction(operation.invocation.f, operation.invocation.value, value)
                     .map_err(|mismatch| mismatch.at(history.origin(position)))?;
             }
             let mops = first..columns.mops.len() as u32;
             let ret = operation.completion.map_or(NONE, |(at, _)| at as u32);
             let (call, process) = (operation.call as u32, operation.process());
-            columns.txns.push(Txn { call, ret, process, fate, mops });
+            columns.txns.push(Txn { call, ret, process, fate: status, mops });
         }
         Ok(columns)
     }
@@ -120,13 +120,13 @@ impl<'h> Columns<'h> {
         &mut self,
         position: usize,
         txn: u32,
-        fate: OpStatus,
+        status: OpStatus,
         key: u32,
         (f, value, mop): (&str, ValueRef<'h>, ValueRef<'h>),
     ) -> Result<(), DecodeError> {
         let bad = |problem| Err(DecodeError { position, problem });
         let made = match f {
-            "r" if fate == OpStatus::Fail || (fate == OpStatus::Info && value.is_nil()) => Mop::Unknown,
+            "r" if status == OpStatus::Fail || (status == OpStatus::Info && value.is_nil()) => Mop::Unknown,
             "r" => {
                 let Some(elements) = value.as_list().map(|list| list.len()).or(value.is_nil().then_some(0))
                 else {
@@ -137,7 +137,7 @@ impl<'h> Columns<'h> {
                 let (count, last) = (elements as u32 - own, NONE);
                 let made = Read { txn, key, count, own, last, compatible: true, list: value, content };
                 // What a transaction read that may have been rolled back proves nothing.
-                if fate == OpStatus::Info {
+                if status == OpStatus::Info {
                     self.tentative.push((self.mops.len() as u32, made));
                     Mop::Unknown
                 } else {
@@ -218,7 +218,7 @@ impl<'h> Columns<'h> {
     }
 
     /// What became of a transaction.
-    pub(super) fn fate(&self, txn: u32) -> OpStatus {
+    pub(super) fn status(&self, txn: u32) -> OpStatus {
         self.txns[txn as usize].fate
     }
 }

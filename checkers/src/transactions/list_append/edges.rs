@@ -8,10 +8,10 @@ use super::columns::{Columns, Mop};
 use super::versions::{Versions, readers_of_tails};
 use crate::encoding::ValueRef;
 use crate::history::OpStatus;
+use crate::transactions::anomaly_log::quoted;
 use crate::transactions::explain::{Explain, Reason};
 use crate::transactions::graph::{GraphBuilder, RW, WR, WW};
 use crate::transactions::history::NONE;
-use crate::transactions::notes::quoted;
 
 /// Dependencies of one history.
 pub(super) struct Dependencies<'s, 'h> {
@@ -23,7 +23,7 @@ impl Dependencies<'_, '_> {
     /// Who may have appended the version, if that is known.
     fn writer(&self, version: u32) -> Option<u32> {
         let writer = self.columns.versions[version as usize].writer;
-        (writer != NONE && self.columns.fate(writer) != OpStatus::Fail).then_some(writer)
+        (writer != NONE && self.columns.status(writer) != OpStatus::Fail).then_some(writer)
     }
 
     /// All of them.
@@ -34,8 +34,8 @@ impl Dependencies<'_, '_> {
         let mut first_writer = vec![NONE; self.columns.keys.len()];
         for key in 0..self.columns.keys.len() as u32 {
             let mut before: Option<u32> = None;
-            for (place, version) in (0u32..).zip(self.versions.order_of(key)) {
-                if self.versions.place[*version as usize] != place {
+            for (position, version) in (0u32..).zip(self.versions.order_of(key)) {
+                if self.versions.position[*version as usize] != position {
                     continue;
                 }
                 let writer = self.writer(*version).unwrap_or(NONE);
@@ -58,7 +58,7 @@ impl Dependencies<'_, '_> {
                     if let Some(writer) = self.writer(last) {
                         graph.edge(writer, read.txn, WR);
                     }
-                    if self.versions.is_doubled(self.columns, last) {
+                    if self.versions.is_duplicate(self.columns, last) {
                         NONE
                     } else {
                         next_writer[last as usize]
@@ -101,12 +101,13 @@ impl Dependencies<'_, '_> {
 
     /// The version before one, if it is not the first.
     fn before(&self, key: u32, version: u32) -> Option<u32> {
-        match self.versions.place[version as usize] {
+        match self.versions.position[version as usize] {
             NONE => self.versions.tail(key),
-            place => {
+            position => {
                 let order = self.versions.order_of(key);
-                let earlier =
-                    (0..place).rev().find(|at| self.versions.place[order[*at as usize] as usize] == *at);
+                let earlier = (0..position)
+                    .rev()
+                    .find(|at| self.versions.position[order[*at as usize] as usize] == *at);
                 earlier.map(|at| order[at as usize])
             }
         }

@@ -6,9 +6,9 @@
 //! (`duplicate-appends`) are anomalies, and not errors. What a transaction without an answer read counts only
 //! if somebody saw one of its appends: otherwise it may have been rolled back.
 
+use super::anomaly_log::AnomalyLog;
+use super::guarantee::{Guarantee, Inferred, check_guarantee};
 use super::history::Holds;
-use super::judge::{Inferred, Promise, judge};
-use super::notes::Notes;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -23,7 +23,7 @@ mod edges;
 mod versions;
 mod within;
 
-use anomalies::Scene;
+use anomalies::Detector;
 use columns::Columns;
 use edges::Dependencies;
 
@@ -43,15 +43,15 @@ const ALGORITHM: &str = "list-append";
 /// {"index":3,"time":40,"process":1,"type":"ok","f":"txn","value":[["r","x",[]]]}
 /// "#;
 /// let history = jsonl::read(&lines[..], TornTail::Refuse)?.history;
-/// let judgement = ListAppend::default().check(&history, &Budget::default());
-/// assert_eq!(judgement.verdict, Verdict::Invalid);
-/// assert!(judgement.reason.starts_with("G-single-item-realtime"), "{}", judgement.reason);
+/// let result = ListAppend::default().check(&history, &Budget::default());
+/// assert_eq!(result.verdict, Verdict::Invalid);
+/// assert!(result.reason.starts_with("G-single-item-realtime"), "{}", result.reason);
 /// # Ok::<(), checkers::jsonl::ReadError>(())
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct ListAppend {
     /// What should hold.
-    pub promise: Promise,
+    pub promise: Guarantee,
 }
 
 impl Checker for ListAppend {
@@ -77,15 +77,15 @@ impl Checker for ListAppend {
             Err(error) => return CheckResult::unknown(ALGORITHM, error.to_string()),
         };
         let mut versions = versions::resolve(&mut columns);
-        let strays = versions::resolve_strays(&mut columns, &mut versions);
-        let mut notes = Notes::new(history);
-        let in_time = self.promise.is_about_time() && !history.completions_only();
-        Scene::new(&columns, &versions, &strays).all(&mut notes, in_time);
-        drop(strays);
+        let incompatible = versions::resolve_incompatible(&mut columns, &mut versions);
+        let mut log = AnomalyLog::new(history);
+        let real_time = self.promise.uses_real_time() && !history.completions_only();
+        Detector::new(&columns, &versions, &incompatible).all(&mut log, real_time);
+        drop(incompatible);
         let dependencies = Dependencies { columns: &columns, versions: &versions };
         let graph = dependencies.graph();
         let txns = &columns.txns;
-        let inferred = Inferred { algorithm: ALGORITHM, history, txns, notes, graph, explain: &dependencies };
-        judge(inferred, &self.promise, budget)
+        let inferred = Inferred { algorithm: ALGORITHM, history, txns, log, graph, explain: &dependencies };
+        check_guarantee(inferred, &self.promise, budget)
     }
 }

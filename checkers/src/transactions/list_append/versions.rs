@@ -17,7 +17,7 @@ pub(super) struct Versions {
     /// The elements of the longest read of each key; those that stand twice, twice.
     order: Vec<u32>,
     /// For each version its first place in the order of its key, or [`NONE`].
-    pub(super) place: Vec<u32>,
+    pub(super) position: Vec<u32>,
     /// For each key the longest read, or [`NONE`].
     pub(super) longest: Vec<u32>,
     /// The appends whose element is not in the order: key and version, by key.
@@ -25,22 +25,22 @@ pub(super) struct Versions {
     /// Versions from here on were appended by nobody.
     pub(super) garbage: u32,
     /// Elements that may have been appended more than once: the version, and the later append's.
-    pub(super) doubled: Vec<(u32, u32)>,
+    pub(super) duplicates: Vec<(u32, u32)>,
     /// What a longest read has that it must not have: where reads must be looked at one by one.
-    pub(super) odd: Vec<Odd>,
+    pub(super) bad: Vec<BadElement>,
 }
 
 /// A strange place in the order of a key.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Odd {
+pub(super) struct BadElement {
     pub(super) key: u32,
-    pub(super) place: u32,
-    pub(super) what: Oddity,
+    pub(super) position: u32,
+    pub(super) what: BadElementKind,
 }
 
 /// What is strange about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Oddity {
+pub(super) enum BadElementKind {
     /// Nobody appended the element.
     Garbage,
     /// Who appended it failed.
@@ -58,11 +58,11 @@ impl Versions {
     /// The last version of a key.
     pub(super) fn tail(&self, key: u32) -> Option<u32> {
         let order = self.order_of(key);
-        (0..order.len()).rev().find(|at| self.place[order[*at] as usize] == *at as u32).map(|at| order[at])
+        (0..order.len()).rev().find(|at| self.position[order[*at] as usize] == *at as u32).map(|at| order[at])
     }
 
     /// Whether several may have appended the version, so that it has no one place.
-    pub(super) fn is_doubled(&self, columns: &Columns<'_>, version: u32) -> bool {
+    pub(super) fn is_duplicate(&self, columns: &Columns<'_>, version: u32) -> bool {
         version < self.garbage && columns.versions[version as usize].writer == NONE
     }
 
@@ -118,7 +118,7 @@ pub(super) fn resolve(columns: &mut Columns<'_>) -> Versions {
     let mut out = Versions {
         longest: longest_reads(columns),
         garbage: appended as u32,
-        place: vec![NONE; appended],
+        position: vec![NONE; appended],
         ..Versions::default()
     };
     out.order.reserve(appended);
@@ -129,16 +129,16 @@ pub(super) fn resolve(columns: &mut Columns<'_>) -> Versions {
     out.heads.push(0);
     for key in 0..keys as u32 {
         lookup.clear();
-        let mine = by_key.of(key);
-        let doubled_before = out.doubled.len();
-        for version in mine {
+        let key_versions = by_key.of(key);
+        let duplicates_before = out.duplicates.len();
+        for version in key_versions {
             let known = lookup.entry(columns.versions[*version as usize].value, || *version);
             if known != *version {
-                out.doubled.push((known, *version));
+                out.duplicates.push((known, *version));
                 same.insert(*version, known);
             }
         }
-        let copies = copies(columns, &out.doubled[doubled_before..]);
+        let copies = copies(columns, &out.duplicates[duplicates_before..]);
         let begins = out.order.len();
         let longest = out.longest[key as usize];
         if longest != NONE {
@@ -150,30 +150,30 @@ pub(super) fn resolve(columns: &mut Columns<'_>) -> Versions {
                     versions.push(Version { key, writer: NONE, value });
                     versions.len() as u32 - 1
                 });
-                if version as usize >= out.place.len() {
-                    out.place.push(NONE);
+                if version as usize >= out.position.len() {
+                    out.position.push(NONE);
                 }
-                let place = (out.order.len() - begins) as u32;
-                let known = &mut out.place[version as usize];
+                let position = (out.order.len() - begins) as u32;
+                let known = &mut out.position[version as usize];
                 if *known == NONE {
-                    *known = place;
+                    *known = position;
                     if version >= out.garbage {
-                        out.odd.push(Odd { key, place, what: Oddity::Garbage });
+                        out.bad.push(BadElement { key, position, what: BadElementKind::Garbage });
                     }
                 } else {
                     let seen = seen.entry(version).or_insert(1);
                     *seen += 1;
                     if *seen > copies.get(&version).map_or(1, |copies| copies.possible) {
-                        out.odd.push(Odd { key, place, what: Oddity::Repeated });
+                        out.bad.push(BadElement { key, position, what: BadElementKind::Repeated });
                     }
                 }
                 out.order.push(version);
             }
         }
         out.heads.push(out.order.len() as u32);
-        for version in mine {
-            let seen = out.place[same.get(version).copied().unwrap_or(*version) as usize] != NONE;
-            if !seen && columns.fate(columns.versions[*version as usize].writer) != OpStatus::Fail {
+        for version in key_versions {
+            let seen = out.position[same.get(version).copied().unwrap_or(*version) as usize] != NONE;
+            if !seen && columns.status(columns.versions[*version as usize].writer) != OpStatus::Fail {
                 out.unseen.push((key, *version));
             }
         }
@@ -181,19 +181,19 @@ pub(super) fn resolve(columns: &mut Columns<'_>) -> Versions {
             columns.versions[*version as usize].writer = copies.writer;
         }
         if any_failed {
-            for (place, version) in (0u32..).zip(&out.order[begins..]) {
+            for (position, version) in (0u32..).zip(&out.order[begins..]) {
                 let writer = columns.versions[*version as usize].writer;
                 if writer != NONE
-                    && out.place[*version as usize] == place
-                    && columns.fate(writer) == OpStatus::Fail
+                    && out.position[*version as usize] == position
+                    && columns.status(writer) == OpStatus::Fail
                 {
-                    out.odd.push(Odd { key, place, what: Oddity::Failed });
+                    out.bad.push(BadElement { key, position, what: BadElementKind::Failed });
                 }
             }
         }
     }
     // A second append after one that failed is a retry, and no doubt.
-    out.doubled.retain(|(known, _)| columns.versions[*known as usize].writer == NONE);
+    out.duplicates.retain(|(known, _)| columns.versions[*known as usize].writer == NONE);
     if !same.is_empty() {
         for mop in &mut columns.mops {
             if let Mop::Append { version, .. } = mop {
@@ -205,7 +205,7 @@ pub(super) fn resolve(columns: &mut Columns<'_>) -> Versions {
     columns.admit_tentative(
         |columns, txn| {
             columns.mops_of(txn).iter().any(|mop| match mop {
-                Mop::Append { version, .. } => out.place[*version as usize] != NONE,
+                Mop::Append { version, .. } => out.position[*version as usize] != NONE,
                 _ => false,
             })
         },
@@ -242,10 +242,10 @@ struct Copies {
     writer: u32,
 }
 
-fn copies(columns: &Columns<'_>, doubled: &[(u32, u32)]) -> HashMap<u32, Copies, FastHash> {
+fn copies(columns: &Columns<'_>, duplicates: &[(u32, u32)]) -> HashMap<u32, Copies, FastHash> {
     let mut copies: HashMap<u32, Copies, FastHash> = HashMap::default();
-    let possible = |version: u32| columns.fate(columns.versions[version as usize].writer) != OpStatus::Fail;
-    for (known, version) in doubled {
+    let possible = |version: u32| columns.status(columns.versions[version as usize].writer) != OpStatus::Fail;
+    for (known, version) in duplicates {
         let entry = copies.entry(*known).or_insert_with(|| Copies {
             possible: u32::from(possible(*known)),
             writer: columns.versions[*known as usize].writer,
@@ -278,15 +278,15 @@ fn place_reads(columns: &mut Columns<'_>, versions: &Versions) {
 }
 
 /// The elements of reads that contradict the order of their key, by number of the read.
-pub(super) type Strays = HashMap<u32, Vec<u32>, FastHash>;
+pub(super) type IncompatibleReads = HashMap<u32, Vec<u32>, FastHash>;
 
 /// Resolves what incompatible reads have seen; what nobody appended becomes a version without writer.
-pub(super) fn resolve_strays(columns: &mut Columns<'_>, versions: &mut Versions) -> Strays {
+pub(super) fn resolve_incompatible(columns: &mut Columns<'_>, versions: &mut Versions) -> IncompatibleReads {
     let numbers: Vec<u32> =
         (0u32..).zip(&columns.reads).filter(|(_, read)| !read.compatible).map(|(number, _)| number).collect();
-    let mut strays = Strays::default();
+    let mut incompatible = IncompatibleReads::default();
     if numbers.is_empty() {
-        return strays;
+        return incompatible;
     }
     let concerned: std::collections::HashSet<u32, FastHash> =
         numbers.iter().map(|number| columns.reads[*number as usize].key).collect();
@@ -304,14 +304,14 @@ pub(super) fn resolve_strays(columns: &mut Columns<'_>, versions: &mut Versions)
             let version = *known.entry((read.key, value.as_bytes())).or_insert(next);
             if version == next {
                 columns.versions.push(Version { key: read.key, writer: NONE, value });
-                versions.place.push(NONE);
+                versions.position.push(NONE);
             }
             elements.push(version);
         }
         columns.reads[number as usize].last = elements.last().copied().unwrap_or(NONE);
-        strays.insert(number, elements);
+        incompatible.insert(number, elements);
     }
-    strays
+    incompatible
 }
 
 /// Readers by the key whose last version they saw.
@@ -332,7 +332,7 @@ pub(super) fn readers_of_tails(columns: &Columns<'_>, versions: &Versions) -> Gr
             // Of an element that stands there more than once, only the longest read is sure to be at the last.
             let whole = || read.count as usize == versions.order_of(read.key).len();
             let at_tail = concerned[key]
-                && (!versions.is_doubled(columns, read.last) || whole())
+                && (!versions.is_duplicate(columns, read.last) || whole())
                 && read.last == tails[key]
                 && (read.count == 0) == (tails[key] == NONE);
             if at_tail { read.key } else { keys as u32 }

@@ -3,31 +3,31 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::anomalies::Scene;
+use super::anomalies::Detector;
 use super::columns::{Mop, Read};
 use crate::hash::FastHash;
 use crate::history::OpStatus;
+use crate::transactions::anomaly_log::{AnomalyLog, quoted};
 use crate::transactions::consistency::Anomaly;
 use crate::transactions::history::NONE;
-use crate::transactions::notes::{Notes, quoted};
 
 const G1B: Anomaly = Anomaly::known("G1b");
 const INTERNAL: Anomaly = Anomaly::known("internal");
 const FUTURE_READ: Anomaly = Anomaly::known("future-read");
 const LOST_UPDATE: Anomaly = Anomaly::known("lost-update");
 
-impl Scene<'_, '_> {
+impl Detector<'_, '_> {
     /// What one transaction shows by itself, and lost updates, which are transactions that read and then
     /// appended.
-    pub(super) fn within_transactions(&self, notes: &mut Notes<'_>) {
+    pub(super) fn within_transactions(&self, log: &mut AnomalyLog<'_>) {
         let keys = self.columns.keys.len();
-        let mut touched = vec![Touched::NOTHING; keys];
-        let mut claims = Claims {
+        let mut touched = vec![KeyAccess::NOTHING; keys];
+        let mut updaters = Updaters {
             versions: vec![NONE; self.columns.versions.len()],
             empty: vec![NONE; keys],
             collisions: HashMap::default(),
         };
-        let mut stray = Contents::default();
+        let mut cache = Contents::default();
         for (number, txn) in (0u32..).zip(&self.columns.txns) {
             if txn.fate == OpStatus::Fail {
                 continue;
@@ -38,20 +38,20 @@ impl Scene<'_, '_> {
                 let (Mop::Append { key, .. } | Mop::Read { key, .. }) = mop else { continue };
                 let known = &mut touched[key as usize];
                 if known.txn != number {
-                    *known = Touched { txn: number, ..Touched::NOTHING };
+                    *known = KeyAccess { txn: number, ..KeyAccess::NOTHING };
                 }
                 match mop {
                     Mop::Append { version, .. } => {
                         if txn.fate == OpStatus::Ok && known.appended == 0 && known.first_read != NONE {
-                            self.claim(&mut claims, number, known.first_read);
+                            self.record_update(&mut updaters, number, known.first_read);
                         }
                         if txn.fate == OpStatus::Ok
                             && !future
                             && self.writer(version) == number
-                            && self.saw(known.most_read, version, &mut stray)
+                            && self.saw(known.most_read, version, &mut cache)
                         {
                             future = true;
-                            self.future_read(notes, number, known.most_read, version);
+                            self.future_read(log, number, known.most_read, version);
                         }
                         known.last_append = at;
                         known.appended += 1;
@@ -59,13 +59,13 @@ impl Scene<'_, '_> {
                     }
                     Mop::Read { read, .. } => {
                         if !internal && (known.base != NONE || known.appended > 0) {
-                            internal = self.internal(notes, number, known, read);
+                            internal = self.internal(log, number, known, read);
                         }
                         if known.first_read == NONE {
                             known.first_read = read;
                             // What it read beside its own appends is what these were made on.
                             if txn.fate == OpStatus::Ok && known.appended > 0 && !internal {
-                                self.claim(&mut claims, number, read);
+                                self.record_update(&mut updaters, number, read);
                             }
                         }
                         let reads = &self.columns.reads;
@@ -75,20 +75,20 @@ impl Scene<'_, '_> {
                             known.most_read = read;
                         }
                         (known.base, known.appends) = (read, 0);
-                        self.intermediate(notes, &reads[read as usize]);
+                        self.intermediate(log, &reads[read as usize]);
                     }
                     Mop::Unknown => {}
                 }
             }
         }
-        let mut collisions: Vec<_> = claims.collisions.into_iter().collect();
+        let mut collisions: Vec<_> = updaters.collisions.into_iter().collect();
         collisions.sort_unstable();
         for ((key, last), txns) in collisions {
             let calls: Vec<u32> = txns.iter().take(4).map(|txn| self.call(*txn)).collect();
             let what =
                 if last == NONE { "nothing".to_owned() } else { format!("it up to {}", self.value(last)) };
             let key = self.key(key);
-            notes.note(LOST_UPDATE, Some(key.to_value()), &calls, |names| {
+            log.record(LOST_UPDATE, Some(key.to_value()), &calls, |names| {
                 format!(
                     "{} all read key {}, found {what}, their own appends apart, and appended to it: each but one \
                      missed an update",
@@ -100,40 +100,40 @@ impl Scene<'_, '_> {
     }
 
     /// The transaction appended to what it read of a key.
-    fn claim(&self, claims: &mut Claims, txn: u32, read: u32) {
+    fn record_update(&self, updaters: &mut Updaters, txn: u32, read: u32) {
         let read = &self.columns.reads[read as usize];
         let slot = match read.last {
-            _ if !read.compatible || self.versions.is_doubled(self.columns, read.last) => return,
-            NONE => &mut claims.empty[read.key as usize],
-            last => &mut claims.versions[last as usize],
+            _ if !read.compatible || self.versions.is_duplicate(self.columns, read.last) => return,
+            NONE => &mut updaters.empty[read.key as usize],
+            last => &mut updaters.versions[last as usize],
         };
         if *slot == NONE {
             *slot = txn;
         } else {
             let first = *slot;
-            let group = claims.collisions.entry((read.key, read.last)).or_insert_with(|| vec![first]);
+            let group = updaters.collisions.entry((read.key, read.last)).or_insert_with(|| vec![first]);
             group.push(txn);
         }
     }
 
     /// Whether the read has the version.
-    fn saw(&self, read: u32, version: u32, stray: &mut Contents) -> bool {
+    fn saw(&self, read: u32, version: u32, cache: &mut Contents) -> bool {
         let Some(found) = self.columns.reads.get(read as usize) else { return false };
         if found.compatible {
-            let place = self.versions.place[version as usize];
-            return place != NONE && place < found.count;
+            let position = self.versions.position[version as usize];
+            return position != NONE && position < found.count;
         }
-        if stray.read != Some(read) {
-            let elements = self.strays.get(&read).map(|elements| elements.iter().copied().collect());
-            *stray = Contents { read: Some(read), elements: elements.unwrap_or_default() };
+        if cache.read != Some(read) {
+            let elements = self.incompatible.get(&read).map(|elements| elements.iter().copied().collect());
+            *cache = Contents { read: Some(read), elements: elements.unwrap_or_default() };
         }
-        stray.elements.contains(&version)
+        cache.elements.contains(&version)
     }
 
-    fn future_read(&self, notes: &mut Notes<'_>, txn: u32, read: u32, version: u32) {
+    fn future_read(&self, log: &mut AnomalyLog<'_>, txn: u32, read: u32, version: u32) {
         let read = &self.columns.reads[read as usize];
         let (key, value) = (self.key(read.key), self.value(version));
-        notes.note(FUTURE_READ, Some(key.to_value()), &[self.call(txn)], |names| {
+        log.record(FUTURE_READ, Some(key.to_value()), &[self.call(txn)], |names| {
             format!(
                 "{} read key {} as {}, with {value}, which it appended itself only afterwards",
                 names[0],
@@ -144,7 +144,7 @@ impl Scene<'_, '_> {
     }
 
     /// Whether a read contradicts what its transaction had read or appended before.
-    fn internal(&self, notes: &mut Notes<'_>, txn: u32, known: &Touched, read: u32) -> bool {
+    fn internal(&self, log: &mut AnomalyLog<'_>, txn: u32, known: &KeyAccess, read: u32) -> bool {
         let found = &self.columns.reads[read as usize];
         // What was appended since the last read, the last first.
         let mut appended = Vec::with_capacity(known.appends as usize);
@@ -157,13 +157,13 @@ impl Scene<'_, '_> {
         }
         let base = self.columns.reads.get(known.base as usize);
         // All that it has appended is at the end, and before it what was there the last time.
-        let fine = found.own == known.appended && base.is_none_or(|base| base.content == found.content);
-        if !fine {
+        let consistent = found.own == known.appended && base.is_none_or(|base| base.content == found.content);
+        if !consistent {
             let key = self.key(found.key);
             let mut expected: Vec<String> =
                 appended.iter().rev().map(|version| self.value(*version)).collect();
             expected.insert(0, base.map_or("…".to_owned(), |base| format!("all of {}", quoted(base.list))));
-            notes.note(INTERNAL, Some(key.to_value()), &[self.call(txn)], |names| {
+            log.record(INTERNAL, Some(key.to_value()), &[self.call(txn)], |names| {
                 format!(
                     "{} read key {} as {}, but from what it had read and appended itself it should have seen {}",
                     names[0],
@@ -173,11 +173,11 @@ impl Scene<'_, '_> {
                 )
             });
         }
-        !fine
+        !consistent
     }
 
     /// A read that ends with what its writer then appended to.
-    fn intermediate(&self, notes: &mut Notes<'_>, read: &Read<'_>) {
+    fn intermediate(&self, log: &mut AnomalyLog<'_>, read: &Read<'_>) {
         if read.last == NONE {
             return;
         }
@@ -186,7 +186,7 @@ impl Scene<'_, '_> {
             return;
         }
         let (key, value) = (self.key(read.key), self.value(read.last));
-        notes.note(G1B, Some(key.to_value()), &[self.call(read.txn), self.call(writer)], |names| {
+        log.record(G1B, Some(key.to_value()), &[self.call(read.txn), self.call(writer)], |names| {
             format!(
                 "{} read key {} as {}, which ends with {value}; but {} then appended more to that key",
                 names[0],
@@ -199,7 +199,7 @@ impl Scene<'_, '_> {
 }
 
 /// Who first read a version, or nothing of a key, and appended to it.
-struct Claims {
+struct Updaters {
     versions: Vec<u32>,
     empty: Vec<u32>,
     /// Those who did so in vain, with the first.
@@ -208,7 +208,7 @@ struct Claims {
 
 /// What the transaction at hand did with a key so far.
 #[derive(Clone, Copy)]
-struct Touched {
+struct KeyAccess {
     txn: u32,
     /// Its last read of the key, and how many appends of its own came since.
     base: u32,
@@ -222,8 +222,8 @@ struct Touched {
     appended: u32,
 }
 
-impl Touched {
-    const NOTHING: Touched = Touched {
+impl KeyAccess {
+    const NOTHING: KeyAccess = KeyAccess {
         txn: NONE,
         base: NONE,
         appends: 0,

@@ -148,8 +148,8 @@ fn intermediate(history: &TxnHistory, sole: &[u32]) -> Vec<bool> {
     for number in 0..history.txns.len() as u32 {
         for mop in history.mops_of(number) {
             let Mop::Write { key, version } = mop else { continue };
-            let (who, before) = std::mem::replace(&mut last[*key as usize], (number, *version));
-            if who == number && before != *version && sole[before as usize] == number {
+            let (owner, before) = std::mem::replace(&mut last[*key as usize], (number, *version));
+            if owner == number && before != *version && sole[before as usize] == number {
                 intermediate[before as usize] = true;
             }
         }

@@ -5,9 +5,9 @@ use std::collections::HashMap;
 use super::accesses::Accesses;
 use crate::hash::FastHash;
 use crate::history::OpStatus;
+use crate::transactions::anomaly_log::{AnomalyLog, quoted_value};
 use crate::transactions::consistency::Anomaly;
 use crate::transactions::history::{Mop, NONE, TxnHistory};
-use crate::transactions::notes::{Notes, quoted_value};
 
 const G1A: Anomaly = Anomaly::known("G1a");
 const G1B: Anomaly = Anomaly::known("G1b");
@@ -17,12 +17,12 @@ const GARBAGE_READ: Anomaly = Anomaly::known("garbage-read");
 const DUPLICATE_WRITES: Anomaly = Anomaly::known("duplicate-writes");
 
 /// What all detectors look at.
-pub(super) struct Scene<'s> {
+pub(super) struct Detector<'s> {
     pub(super) history: &'s TxnHistory,
     pub(super) accesses: &'s Accesses,
 }
 
-impl Scene<'_> {
+impl Detector<'_> {
     fn call(&self, txn: u32) -> u32 {
         self.history.txns[txn as usize].call
     }
@@ -37,8 +37,8 @@ impl Scene<'_> {
     }
 
     /// Everything.
-    pub(super) fn all(&self, notes: &mut Notes<'_>) {
-        self.doubled(notes);
+    pub(super) fn all(&self, log: &mut AnomalyLog<'_>) {
+        self.doubled(log);
         let mut state = vec![(NONE, NONE); self.history.keys.len()];
         for (number, txn) in (0u32..).zip(&self.history.txns) {
             if txn.fate != OpStatus::Ok {
@@ -49,12 +49,12 @@ impl Scene<'_> {
                 let (key, version) = match mop {
                     Mop::Write { key, version } => (*key, *version),
                     Mop::ReadValue { key, version } => {
-                        let (who, held) = state[*key as usize];
-                        if who == number && held != *version && !internal {
+                        let (owner, held) = state[*key as usize];
+                        if owner == number && held != *version && !internal {
                             internal = true;
-                            self.internal(notes, number, *key, held, *version);
+                            self.internal(log, number, *key, held, *version);
                         }
-                        self.read(notes, number, *key, *version);
+                        self.read(log, number, *key, *version);
                         (*key, *version)
                     }
                     _ => continue,
@@ -62,22 +62,22 @@ impl Scene<'_> {
                 state[key as usize] = (number, version);
             }
         }
-        self.lost_updates(notes);
+        self.lost_updates(log);
     }
 
-    fn note(
+    fn record(
         &self,
-        notes: &mut Notes<'_>,
+        log: &mut AnomalyLog<'_>,
         anomaly: Anomaly,
         key: u32,
         txns: &[u32],
         sentence: impl FnOnce(&[String]) -> String,
     ) {
         let calls: Vec<u32> = txns.iter().map(|txn| self.call(*txn)).collect();
-        notes.note(anomaly, Some(self.history.keys[key as usize].clone()), &calls, sentence);
+        log.record(anomaly, Some(self.history.keys[key as usize].clone()), &calls, sentence);
     }
 
-    fn doubled(&self, notes: &mut Notes<'_>) {
+    fn doubled(&self, log: &mut AnomalyLog<'_>) {
         for (version, txn) in &self.history.doubled {
             if !self.accesses.doubled[*version as usize]
                 || self.history.txns[*txn as usize].fate == OpStatus::Fail
@@ -85,7 +85,7 @@ impl Scene<'_> {
                 continue;
             }
             let known = &self.history.versions[*version as usize];
-            self.note(notes, DUPLICATE_WRITES, known.key, &[known.writer, *txn], |names| {
+            self.record(log, DUPLICATE_WRITES, known.key, &[known.writer, *txn], |names| {
                 format!(
                     "{} and {} both wrote {} to key {}: whose write a read saw cannot be told, so nothing was \
                      concluded from it; write each value once",
@@ -98,8 +98,8 @@ impl Scene<'_> {
         }
     }
 
-    fn internal(&self, notes: &mut Notes<'_>, txn: u32, key: u32, held: u32, read: u32) {
-        self.note(notes, INTERNAL, key, &[txn], |names| {
+    fn internal(&self, log: &mut AnomalyLog<'_>, txn: u32, key: u32, held: u32, read: u32) {
+        self.record(log, INTERNAL, key, &[txn], |names| {
             format!(
                 "{} read key {} as {}, although it had itself read or written {} there just before",
                 names[0],
@@ -110,10 +110,10 @@ impl Scene<'_> {
         });
     }
 
-    fn read(&self, notes: &mut Notes<'_>, txn: u32, key: u32, version: u32) {
+    fn read(&self, log: &mut AnomalyLog<'_>, txn: u32, key: u32, version: u32) {
         let Some(known) = self.history.versions.get(version as usize) else { return };
         if known.writer == NONE {
-            return self.note(notes, GARBAGE_READ, key, &[txn], |names| {
+            return self.record(log, GARBAGE_READ, key, &[txn], |names| {
                 format!(
                     "{} read key {} as {}, which nobody wrote. Unless it was there before the history began (--initial), no \
                      execution at any isolation level explains that",
@@ -128,7 +128,7 @@ impl Scene<'_> {
         }
         let writer = self.accesses.sole[version as usize];
         if self.history.txns[writer as usize].fate == OpStatus::Fail {
-            self.note(notes, G1A, key, &[txn, writer], |names| {
+            self.record(log, G1A, key, &[txn, writer], |names| {
                 format!(
                     "{} read key {} as {}, which {} wrote; but that transaction failed",
                     names[0],
@@ -139,7 +139,7 @@ impl Scene<'_> {
             });
         }
         if writer != txn && self.accesses.intermediate[version as usize] {
-            self.note(notes, G1B, key, &[txn, writer], |names| {
+            self.record(log, G1B, key, &[txn, writer], |names| {
                 format!(
                     "{} read key {} as {}, which {} wrote and then overwrote itself",
                     names[0],
@@ -152,7 +152,7 @@ impl Scene<'_> {
     }
 
     /// Transactions that found the same value and then overwrote it: all but one did so in vain.
-    fn lost_updates(&self, notes: &mut Notes<'_>) {
+    fn lost_updates(&self, log: &mut AnomalyLog<'_>) {
         let nodes = self.accesses.nodes(self.history);
         let mut claimed = vec![NONE; nodes];
         let mut collisions: HashMap<u32, Vec<u32>, FastHash> = HashMap::default();
@@ -179,7 +179,7 @@ impl Scene<'_> {
                 None => node - self.accesses.initial(0),
             };
             let some: Vec<u32> = txns.into_iter().take(4).collect();
-            self.note(notes, LOST_UPDATE, key, &some, |names| {
+            self.record(log, LOST_UPDATE, key, &some, |names| {
                 format!(
                     "{} all read key {} as {} and then wrote it: each but one missed an update",
                     names.join(", "),

@@ -2,10 +2,10 @@
 
 use super::accesses::Accesses;
 use super::versions::VersionGraph;
+use crate::transactions::anomaly_log::quoted_value;
 use crate::transactions::explain::{Explain, Reason};
 use crate::transactions::graph::{GraphBuilder, RW, WR, WW};
 use crate::transactions::history::{Mop, NONE, TxnHistory};
-use crate::transactions::notes::quoted_value;
 use crate::value::Value;
 
 /// Dependencies of one history.

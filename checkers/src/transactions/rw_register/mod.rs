@@ -6,9 +6,9 @@
 //! wrote (`garbage-read`) and values written twice (`duplicate-writes`) are anomalies; a circle of versions
 //! (`cyclic-versions`) loses the source that made it for that key alone.
 
+use super::anomaly_log::AnomalyLog;
+use super::guarantee::{Guarantee, Inferred, check_guarantee};
 use super::history::{Holds, TxnHistory};
-use super::judge::{Inferred, Promise, judge};
-use super::notes::Notes;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -23,7 +23,7 @@ mod edges;
 mod versions;
 
 use accesses::Accesses;
-use anomalies::Scene;
+use anomalies::Detector;
 use edges::Dependencies;
 
 /// Which algorithm answers.
@@ -33,7 +33,7 @@ const ALGORITHM: &str = "rw-register";
 #[derive(Clone, Debug, Default)]
 pub struct RwRegister {
     /// What should hold.
-    pub promise: Promise,
+    pub promise: Guarantee,
     /// A transaction that reads a version of a key and then writes the key has overwritten that version.
     pub wfr_keys: bool,
     /// Each key is sequentially consistent: a process never sees it go back.
@@ -50,7 +50,7 @@ impl Checker for RwRegister {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        TxnHistory::understands(history, Holds::Registers)
+        TxnHistory::validate(history, Holds::Registers)
     }
 
     fn state(&self) -> Option<State> {
@@ -67,19 +67,13 @@ impl Checker for RwRegister {
             Err(error) => return CheckResult::unknown(ALGORITHM, error.to_string()),
         };
         let accesses = Accesses::new(&txns);
-        let mut notes = Notes::new(history);
-        Scene { history: &txns, accesses: &accesses }.all(&mut notes);
-        let versions = versions::version_graph(self, &txns, &accesses, &mut notes);
+        let mut log = AnomalyLog::new(history);
+        Detector { history: &txns, accesses: &accesses }.all(&mut log);
+        let versions = versions::version_graph(self, &txns, &accesses, &mut log);
         let dependencies = Dependencies { history: &txns, accesses: &accesses, versions: &versions };
         let graph = dependencies.graph();
-        let inferred = Inferred {
-            algorithm: ALGORITHM,
-            history,
-            txns: &txns.txns,
-            notes,
-            graph,
-            explain: &dependencies,
-        };
-        judge(inferred, &self.promise, budget)
+        let inferred =
+            Inferred { algorithm: ALGORITHM, history, txns: &txns.txns, log, graph, explain: &dependencies };
+        check_guarantee(inferred, &self.promise, budget)
     }
 }

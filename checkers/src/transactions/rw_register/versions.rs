@@ -6,10 +6,10 @@
 use super::RwRegister;
 use super::accesses::Accesses;
 use crate::history::OpStatus;
+use crate::transactions::anomaly_log::{AnomalyLog, quoted_value};
 use crate::transactions::consistency::Anomaly;
 use crate::transactions::graph::{Adjacency, Digraph, Edges, WW};
 use crate::transactions::history::{NONE, TxnHistory};
-use crate::transactions::notes::{Notes, quoted_value};
 use crate::transactions::orders::next_of_process;
 use crate::transactions::scc::components;
 
@@ -39,7 +39,7 @@ pub(super) fn version_graph(
     options: &RwRegister,
     history: &TxnHistory,
     accesses: &Accesses,
-    notes: &mut Notes<'_>,
+    log: &mut AnomalyLog<'_>,
 ) -> VersionGraph {
     type Source = fn(&RwRegister, &TxnHistory, &Accesses, &mut Pairs<'_>);
     let sources: [(&str, bool, Source); 4] = [
@@ -50,7 +50,7 @@ pub(super) fn version_graph(
     ];
     let nodes = accesses.nodes(history);
     let mut merged = Edges::default();
-    let mut told = "the initial state".to_owned();
+    let mut merged_sources = "the initial state".to_owned();
     for (name, wanted, source) in sources {
         if !wanted {
             continue;
@@ -61,8 +61,8 @@ pub(super) fn version_graph(
         if new.from.is_empty() {
             continue;
         }
-        let with = format!("{told} and {name}");
-        let cyclic = cyclic_keys(history, accesses, &merged, &new, &with, notes);
+        let with = format!("{merged_sources} and {name}");
+        let cyclic = cyclic_keys(history, accesses, &merged, &new, &with, log);
         if !cyclic.is_empty() {
             let kept: Vec<bool> = new
                 .to
@@ -72,7 +72,7 @@ pub(super) fn version_graph(
             retain(&mut new, &kept);
         }
         merged.append(new);
-        told = with;
+        merged_sources = with;
     }
     // Every version comes after the initial state. Where another version comes before, whose writer is known,
     // that follows from the two; it need not be said again.
@@ -153,8 +153,9 @@ fn sequential(_: &RwRegister, history: &TxnHistory, accesses: &Accesses, pairs: 
         let mut txn = start;
         while txn != NONE && history.txns[txn as usize].fate == OpStatus::Ok {
             for access in &accesses.all[begins[txn as usize] as usize..begins[txn as usize + 1] as usize] {
-                let (who, before) = std::mem::replace(&mut last[access.key as usize], (start, access.last()));
-                if who == start {
+                let (owner, before) =
+                    std::mem::replace(&mut last[access.key as usize], (start, access.last()));
+                if owner == start {
                     pairs.push(before, access.first());
                 }
             }
@@ -226,7 +227,7 @@ fn cyclic_keys(
     merged: &Edges,
     new: &Edges,
     sources: &str,
-    notes: &mut Notes<'_>,
+    log: &mut AnomalyLog<'_>,
 ) -> Vec<u32> {
     let nodes = accesses.nodes(history);
     let mut all = Edges::default();
@@ -263,7 +264,7 @@ fn cyclic_keys(
             .take(8)
             .map(|node| history.value(*node).map_or("nil".to_owned(), |value| quoted_value(&value)))
             .collect();
-        notes.note(CYCLIC_VERSIONS, Some(history.keys[key as usize].clone()), &calls, |_| {
+        log.record(CYCLIC_VERSIONS, Some(history.keys[key as usize].clone()), &calls, |_| {
             format!(
                 "going by {sources}, the values {} of key {} each precede the others; if a single key need not be \
                  that consistent here, do not ask for that source",

@@ -7,7 +7,7 @@ use super::{Object, Op, Tally, cases, possible, simulate, tighten};
 use crate::simulate::Random;
 
 /// Whether it reads, and what it was told.
-pub(super) type Asked = (bool, Option<i64>);
+pub(super) type TestOp = (bool, Option<i64>);
 
 pub(super) struct Counting {
     pub(super) count: i64,
@@ -16,24 +16,24 @@ pub(super) struct Counting {
 }
 
 impl Object for Counting {
-    type Op = Asked;
+    type Op = TestOp;
 
-    fn ask(&mut self, random: &mut Random, _process: usize) -> Asked {
+    fn request(&mut self, random: &mut Random, _process: usize) -> TestOp {
         (random.percent(45), None)
     }
 
-    fn act(&mut self, op: &mut Asked, _process: usize) -> bool {
+    fn act(&mut self, op: &mut TestOp, _process: usize) -> bool {
         self.count += if op.0 { 0 } else { self.by };
         op.1 = (op.0 || self.answers).then_some(self.count);
         true
     }
 
-    fn lost(&mut self, op: &mut Asked) {
+    fn lost(&mut self, op: &mut TestOp) {
         op.1 = None;
     }
 }
 
-pub(super) fn history(seed: u64, by: i64, answers: bool, most: u64) -> Vec<Op<Asked>> {
+pub(super) fn history(seed: u64, by: i64, answers: bool, most: u64) -> Vec<Op<TestOp>> {
     let mut random = Random(seed.wrapping_mul(0x5851_f42d_4c95_7f2d));
     let mut ops = simulate(&mut Counting { count: 0, by, answers }, &mut random, most, 8);
     ops.retain(|(span, (reads, _))| span.answered() || !reads);
@@ -54,14 +54,14 @@ fn agree(by: i64, answers: bool) {
     let mut tally = Tally::default();
     for seed in 0..cases() {
         let ops = history(seed, by, answers, 10);
-        let truth = possible(0_i64, &ops, |state, (reads, told)| {
+        let truth = possible(0_i64, &ops, |state, (reads, returned)| {
             let after = if *reads { *state } else { state + by };
-            told.is_none_or(|told| told == after).then_some(after)
+            returned.is_none_or(|returned| returned == after).then_some(after)
         });
         let (reads, increments): (Vec<_>, Vec<_>) = ops.iter().partition(|op| op.1.0);
-        let reads = reads.into_iter().filter_map(|(span, (_, told))| Some((span, told?))).collect();
+        let reads = reads.into_iter().filter_map(|(span, (_, returned))| Some((span, returned?))).collect();
         let answer = if answers {
-            let increments = increments.into_iter().map(|(span, (_, told))| (span, told)).collect();
+            let increments = increments.into_iter().map(|(span, (_, returned))| (span, returned)).collect();
             fetch_and_add::check(&FetchAndAdd { by, increments, reads })
         } else {
             let increments = increments.into_iter().map(|(span, _)| span).collect();
@@ -69,8 +69,8 @@ fn agree(by: i64, answers: bool) {
         };
         tally.compare(&answer, truth, &ops);
     }
-    tally.is_balanced();
-    assert_eq!(tally.not_mine, 0);
+    tally.assert_balanced();
+    assert_eq!(tally.declined, 0);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use super::{Object, Op, Tally, cases, possible, simulate, tighten};
 use crate::simulate::Random;
 
 /// Process, whether it acquires, and the token that it got.
-pub(super) type Asked = (u32, bool, Option<i64>);
+pub(super) type TestOp = (u32, bool, Option<i64>);
 
 #[derive(Default)]
 pub(super) struct Lock {
@@ -19,9 +19,9 @@ pub(super) struct Lock {
 }
 
 impl Object for Lock {
-    type Op = Asked;
+    type Op = TestOp;
 
-    fn ask(&mut self, random: &mut Random, process: usize) -> Asked {
+    fn request(&mut self, random: &mut Random, process: usize) -> TestOp {
         let inside = self.inside.iter().position(|other| *other == process);
         let releases = if random.percent(self.broken) { random.percent(50) } else { inside.is_some() };
         if let Some(at) = inside.filter(|_| releases) {
@@ -30,7 +30,7 @@ impl Object for Lock {
         (process as u32, !releases, None)
     }
 
-    fn act(&mut self, op: &mut Asked, process: usize) -> bool {
+    fn act(&mut self, op: &mut TestOp, process: usize) -> bool {
         if op.1 {
             if self.held {
                 return false;
@@ -44,7 +44,7 @@ impl Object for Lock {
     }
 }
 
-pub(super) fn history(seed: u64, broken: u64, most: u64) -> Vec<Op<Asked>> {
+pub(super) fn history(seed: u64, broken: u64, most: u64) -> Vec<Op<TestOp>> {
     let mut random = Random(seed.wrapping_mul(0x5851_f42d_4c95_7f2d));
     let mut ops = simulate(&mut Lock { broken, ..Lock::default() }, &mut random, most, 8);
     let times = random.below(8);
@@ -74,8 +74,8 @@ fn mutexes_agree_with_brute_force() {
         let truth = possible(false, &ops, |held, (_, acquires, _)| (held != acquires).then_some(*acquires));
         tally.compare(&mutex::check(&typed), truth, &ops);
     }
-    tally.is_balanced();
-    assert!(tally.not_mine < cases() / 5);
+    tally.assert_balanced();
+    assert!(tally.declined < cases() / 5);
 }
 
 #[test]
@@ -100,5 +100,5 @@ fn fenced_locks_agree_with_brute_force() {
         });
         tally.compare(&fenced_lock::check(&typed), truth, &ops);
     }
-    tally.is_balanced();
+    tally.assert_balanced();
 }

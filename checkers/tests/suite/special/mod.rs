@@ -59,7 +59,7 @@ pub fn possible<S: Clone + Eq + Hash, O>(
 pub trait Object {
     type Op: Clone + Debug;
     /// What a process asks for next.
-    fn ask(&mut self, random: &mut Random, process: usize) -> Self::Op;
+    fn request(&mut self, random: &mut Random, process: usize) -> Self::Op;
     /// Takes effect, and answers. False if it cannot yet.
     fn act(&mut self, op: &mut Self::Op, process: usize) -> bool;
     /// The answer never came.
@@ -82,7 +82,7 @@ pub fn simulate<T: Object>(object: &mut T, random: &mut Random, most: u64, lost:
         if begins {
             let process = free.swap_remove(random.below(free.len() as u64) as usize);
             running.push((ops.len(), process, false));
-            ops.push((Span { call: now, ret: NEVER }, object.ask(random, process)));
+            ops.push((Span { call: now, ret: NEVER }, object.request(random, process)));
             (now, idle) = (now + 1, 0);
         } else if !running.is_empty() {
             let at = random.below(running.len() as u64) as usize;
@@ -133,7 +133,7 @@ pub fn tighten<O>(ops: &mut [Op<O>], random: &mut Random, times: u64) {
 pub struct Tally {
     pub valid: u64,
     pub invalid: u64,
-    pub not_mine: u64,
+    pub declined: u64,
 }
 
 impl Tally {
@@ -146,23 +146,23 @@ impl Tally {
             }
             Special::Invalid(found) => {
                 assert!(!truth, "invalid, but there is an order:\n{found:#?}\n{}", lines(ops));
-                reads_well(found, ops);
+                assert_evidence(found, ops);
                 self.invalid += 1;
             }
-            Special::NotMine(_) => self.not_mine += 1,
+            Special::NotMine(_) => self.declined += 1,
         }
     }
 
     /// Both answers were frequent.
-    pub fn is_balanced(&self) {
-        let all = self.valid + self.invalid + self.not_mine;
+    pub fn assert_balanced(&self) {
+        let all = self.valid + self.invalid + self.declined;
         println!("{self:?}");
         assert!(self.valid > all / 10 && self.invalid > all / 20, "{self:?}");
     }
 }
 
 /// The evidence names operations of the history, few of them.
-fn reads_well<O: Debug>(found: &Contradiction, ops: &[Op<O>]) {
+fn assert_evidence<O: Debug>(found: &Contradiction, ops: &[Op<O>]) {
     assert!(!found.operations.is_empty(), "{}", lines(ops));
     for call in &found.operations {
         assert!(ops.iter().any(|op| op.0.call == *call), "{call}: {found:?}\n{}", lines(ops));

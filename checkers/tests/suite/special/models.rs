@@ -11,13 +11,13 @@ use super::{Op, cases, counters, locks, queues, sets};
 use crate::text::lines;
 
 /// Function, argument, result; who, if that matters.
-type Told = (&'static str, Value, Value, Option<u32>);
+type Recorded = (&'static str, Value, Value, Option<u32>);
 
-fn history<O>(ops: &[Op<O>], tell: impl Fn(&O) -> Told) -> History {
+fn history<O>(ops: &[Op<O>], record: impl Fn(&O) -> Recorded) -> History {
     let mut events: Vec<(u32, Event)> = Vec::new();
     for (number, (span, op)) in ops.iter().enumerate() {
-        let (f, argument, result, who) = tell(op);
-        let process = Process::client(u64::from(who.unwrap_or(number as u32))).unwrap();
+        let (f, argument, result, client) = record(op);
+        let process = Process::client(u64::from(client.unwrap_or(number as u32))).unwrap();
         let event = |at: u32, kind, value| (at, Event::new(u64::from(at), process, kind, f, value));
         events.push(event(span.call, EventType::Invoke, argument));
         if span.answered() {
@@ -55,13 +55,13 @@ fn sizes() -> impl Iterator<Item = (u64, u64)> {
 
 #[test]
 fn queues_by_either_way() {
-    let tell = |(act, element): &queues::Asked| match act {
+    let record = |(act, element): &queues::TestOp| match act {
         QueueAct::Enqueue => ("enqueue", Value::from(*element as i64), Value::Nil, None),
         QueueAct::Dequeue => ("dequeue", Value::Nil, Value::from(*element as i64), None),
         QueueAct::Empty | QueueAct::Unknown => ("dequeue", Value::Nil, Value::from("empty"), None),
     };
     for ordered in [true, false] {
-        let histories = sizes().map(|(seed, most)| history(&queues::history(seed, ordered, 3, most), tell));
+        let histories = sizes().map(|(seed, most)| history(&queues::history(seed, ordered, 3, most), record));
         if ordered {
             agree(FifoQueue, histories);
         } else {
@@ -72,20 +72,20 @@ fn queues_by_either_way() {
 
 #[test]
 fn locks_by_either_way() {
-    let tell = |(process, acquires, token): &locks::Asked| {
+    let record = |(process, acquires, token): &locks::TestOp| {
         let f = if *acquires { "acquire" } else { "release" };
         (f, Value::Nil, token.map_or(Value::Nil, Value::from), Some(*process))
     };
-    let mute = |op: &locks::Asked| (tell(op).0, Value::Nil, Value::Nil, tell(op).3);
+    let without_token = |op: &locks::TestOp| (record(op).0, Value::Nil, Value::Nil, record(op).3);
     let ops = |(seed, most)| locks::history(seed, if seed % 4 == 0 { 10 } else { 0 }, most);
-    agree(Mutex { owned: false }, sizes().map(|size| history(&ops(size), mute)));
-    agree(Mutex { owned: true }, sizes().map(|size| history(&ops(size), mute)));
-    agree(FencedLock, sizes().map(|size| history(&ops(size), tell)));
+    agree(Mutex { owned: false }, sizes().map(|size| history(&ops(size), without_token)));
+    agree(Mutex { owned: true }, sizes().map(|size| history(&ops(size), without_token)));
+    agree(FencedLock, sizes().map(|size| history(&ops(size), record)));
 }
 
 #[test]
 fn sets_by_either_way() {
-    let tell = |(act, element): &(SetAct, u64)| {
+    let record = |(act, element): &(SetAct, u64)| {
         let element = Value::from(*element as i64);
         match act {
             SetAct::Add => ("add", element, Value::Nil, None),
@@ -94,28 +94,31 @@ fn sets_by_either_way() {
             SetAct::Missed => ("contains", element, Value::from(false), None),
         }
     };
-    agree(Set, sizes().map(|(seed, most)| history(&sets::history(seed, most), tell)));
-    let tell = |op: &Grow| match op {
+    agree(Set, sizes().map(|(seed, most)| history(&sets::history(seed, most), record)));
+    let record = |op: &Grow| match op {
         Grow::Add(element) => ("add", Value::from(*element as i64), Value::Nil, None),
         Grow::Read(seen) => {
             ("read", Value::Nil, Value::list(seen.iter().map(|e| Value::from(*e as i64))), None)
         }
     };
-    agree(Set, sizes().map(|(seed, most)| history(&sets::growing(seed, most), tell)));
+    agree(Set, sizes().map(|(seed, most)| history(&sets::growing(seed, most), record)));
 }
 
 #[test]
 fn counters_by_either_way() {
     for answers in [false, true] {
-        let tell = move |(reads, told): &counters::Asked| {
+        let record = move |(reads, returned): &counters::TestOp| {
             let f = match (reads, answers) {
                 (true, _) => "read",
                 (false, true) => "add-and-fetch",
                 (false, false) => "add",
             };
             let argument = if *reads { Value::Nil } else { Value::from(2) };
-            (f, argument, told.map_or(Value::Nil, Value::from), None)
+            (f, argument, returned.map_or(Value::Nil, Value::from), None)
         };
-        agree(Counter, sizes().map(|(seed, most)| history(&counters::history(seed, 2, answers, most), tell)));
+        agree(
+            Counter,
+            sizes().map(|(seed, most)| history(&counters::history(seed, 2, answers, most), record)),
+        );
     }
 }

@@ -28,9 +28,12 @@ fn late<O>(ops: &[Op<O>], mut is: impl FnMut(&Op<O>) -> bool) -> usize {
     (ops.len() * 9 / 10..ops.len()).find(|&at| ops[at].0.answered() && is(&ops[at])).unwrap()
 }
 
-fn names(answer: &Special, lies: &[u32]) {
+fn names(answer: &Special, mutations: &[u32]) {
     let Special::Invalid(found) = answer else { panic!("{answer:?}") };
-    assert!(lies.iter().any(|lie| found.operations.contains(lie)), "{lies:?} in {found:?}");
+    assert!(
+        mutations.iter().any(|mutation| found.operations.contains(mutation)),
+        "{mutations:?} in {found:?}"
+    );
     assert!(found.operations.len() <= 12, "{found:?}");
 }
 
@@ -62,14 +65,14 @@ fn an_element_that_was_overlooked_is_found() {
     };
     assert_eq!(check(&ops), Special::Valid);
     let all = ops.clone();
-    let lie = late(&ops, |op| {
+    let mutation = late(&ops, |op| {
         let of = |act: SetAct| all.iter().find(move |other| other.1 == (act, op.1.1));
         op.1.0 == SetAct::Found
             && of(SetAct::Remove).is_none()
             && of(SetAct::Add).is_some_and(|add| add.0.precedes(op.0))
     });
-    ops[lie].1.0 = SetAct::Missed;
-    names(&check(&ops), &[ops[lie].0.call]);
+    ops[mutation].1.0 = SetAct::Missed;
+    names(&check(&ops), &[ops[mutation].0.call]);
 }
 
 #[test]
@@ -90,11 +93,11 @@ fn a_read_that_lacks_an_element_is_found() {
         grow_only_set::check(&typed)
     };
     assert_eq!(check(&ops), Special::Valid);
-    let lie = late(&ops, |op| matches!(op.1, Grow::Read(_)));
-    if let Grow::Read(seen) = &mut ops[lie].1 {
+    let mutation = late(&ops, |op| matches!(op.1, Grow::Read(_)));
+    if let Grow::Read(seen) = &mut ops[mutation].1 {
         seen.pop_first();
     }
-    names(&check(&ops), &[ops[lie].0.call]);
+    names(&check(&ops), &[ops[mutation].0.call]);
 }
 
 #[test]
@@ -102,17 +105,19 @@ fn a_count_too_high_is_found() {
     let mut ops = large(|_| Counting { count: 0, by: 1, answers: false }, 20_000, 1);
     ops.retain(|(span, (reads, _))| span.answered() || !reads);
     let check = |ops: &[Op<(bool, Option<i64>)>]| {
-        let reads =
-            ops.iter().filter_map(|(span, (reads, told))| reads.then_some((*span, (*told)?))).collect();
+        let reads = ops
+            .iter()
+            .filter_map(|(span, (reads, returned))| reads.then_some((*span, (*returned)?)))
+            .collect();
         let increments = ops.iter().filter(|op| !op.1.0).map(|op| op.0).collect();
         counter::check(&Counter { by: 1, increments, reads })
     };
     assert_eq!(check(&ops), Special::Valid);
     for change in [1_000_000, -3_000] {
-        let mut spoiled = ops.clone();
-        let lie = late(&spoiled, |op| op.1.0);
-        spoiled[lie].1.1 = spoiled[lie].1.1.map(|told| told + change);
-        names(&check(&spoiled), &[spoiled[lie].0.call]);
+        let mut mutated = ops.clone();
+        let mutation = late(&mutated, |op| op.1.0);
+        mutated[mutation].1.1 = mutated[mutation].1.1.map(|returned| returned + change);
+        names(&check(&mutated), &[mutated[mutation].0.call]);
     }
 }
 
@@ -130,8 +135,8 @@ fn a_token_out_of_order_is_found() {
         fenced_lock::check(&typed)
     };
     assert_eq!(check(&ops), Special::Valid);
-    let mut spoiled = ops.clone();
-    let lie = late(&spoiled, |op| op.1.1);
-    spoiled[lie].1.2 = Some(1_000_000_000);
-    names(&check(&spoiled), &[spoiled[lie].0.call]);
+    let mut mutated = ops.clone();
+    let mutation = late(&mutated, |op| op.1.1);
+    mutated[mutation].1.2 = Some(1_000_000_000);
+    names(&check(&mutated), &[mutated[mutation].0.call]);
 }

@@ -15,12 +15,12 @@ pub(super) struct Queue {
     pub(super) any: Random,
 }
 
-pub(super) type Asked = (QueueAct, u64);
+pub(super) type TestOp = (QueueAct, u64);
 
 impl Object for Queue {
-    type Op = Asked;
+    type Op = TestOp;
 
-    fn ask(&mut self, random: &mut Random, _process: usize) -> Asked {
+    fn request(&mut self, random: &mut Random, _process: usize) -> TestOp {
         if random.percent(50) {
             self.unique += 1;
             return (QueueAct::Enqueue, self.unique);
@@ -28,7 +28,7 @@ impl Object for Queue {
         (QueueAct::Unknown, 0)
     }
 
-    fn act(&mut self, op: &mut Asked, _process: usize) -> bool {
+    fn act(&mut self, op: &mut TestOp, _process: usize) -> bool {
         if op.0 == QueueAct::Enqueue {
             self.holds.push_back(op.1);
             return true;
@@ -42,14 +42,14 @@ impl Object for Queue {
         true
     }
 
-    fn lost(&mut self, op: &mut Asked) {
+    fn lost(&mut self, op: &mut TestOp) {
         if op.0 != QueueAct::Enqueue {
             *op = (QueueAct::Unknown, 0);
         }
     }
 }
 
-fn step(ordered: bool, state: &[u64], (act, element): &Asked) -> Vec<Vec<u64>> {
+fn step(ordered: bool, state: &[u64], (act, element): &TestOp) -> Vec<Vec<u64>> {
     let without = |at: usize| {
         let mut rest = state.to_vec();
         rest.remove(at);
@@ -68,7 +68,7 @@ fn step(ordered: bool, state: &[u64], (act, element): &Asked) -> Vec<Vec<u64>> {
 }
 
 /// As `possible`, for steps with a choice: each choice is an operation of its own.
-fn truth(ordered: bool, ops: &[Op<Asked>]) -> bool {
+fn truth(ordered: bool, ops: &[Op<TestOp>]) -> bool {
     if ordered {
         return possible(Vec::new(), ops, |state: &Vec<u64>, op| step(true, state, op).pop());
     }
@@ -77,16 +77,16 @@ fn truth(ordered: bool, ops: &[Op<Asked>]) -> bool {
     let elements: Vec<u64> =
         ops.iter().filter(|op| op.1.0 == QueueAct::Enqueue).map(|op| op.1.1).chain([0]).collect();
     (0..elements.len().pow(unknown.len() as u32)).any(|mut choice| {
-        let mut told = ops.to_vec();
+        let mut assigned = ops.to_vec();
         for &at in &unknown {
-            told[at].1 = (QueueAct::Dequeue, elements[choice % elements.len()]);
+            assigned[at].1 = (QueueAct::Dequeue, elements[choice % elements.len()]);
             choice /= elements.len();
         }
-        possible(Vec::new(), &told, |state: &Vec<u64>, op| step(false, state, op).pop())
+        possible(Vec::new(), &assigned, |state: &Vec<u64>, op| step(false, state, op).pop())
     })
 }
 
-pub(super) fn history(seed: u64, ordered: bool, lost: u64, most: u64) -> Vec<Op<Asked>> {
+pub(super) fn history(seed: u64, ordered: bool, lost: u64, most: u64) -> Vec<Op<TestOp>> {
     let mut random = Random(seed.wrapping_mul(0x5851_f42d_4c95_7f2d));
     let any = Random(seed);
     // What is simulated without order is often wrong for a queue.
@@ -122,26 +122,26 @@ fn agree(ordered: bool, lost: u64) -> Tally {
         let answer = if ordered { fifo_queue::check(&typed) } else { check_bag(&typed) };
         tally.compare(&answer, truth(ordered, &ops), &ops);
     }
-    tally.is_balanced();
+    tally.assert_balanced();
     tally
 }
 
 #[test]
 fn answered_queues_agree_with_brute_force() {
     let tally = agree(true, 0);
-    assert!(tally.not_mine < cases() / 20, "{tally:?}");
+    assert!(tally.declined < cases() / 20, "{tally:?}");
 }
 
 #[test]
 fn queues_agree_with_brute_force() {
     let tally = agree(true, 10);
-    assert!(tally.not_mine < cases() / 10, "{tally:?}");
+    assert!(tally.declined < cases() / 10, "{tally:?}");
 }
 
 #[test]
 fn unordered_queues_agree_with_brute_force() {
     let tally = agree(false, 8);
-    assert!(tally.not_mine < cases() / 10, "{tally:?}");
+    assert!(tally.declined < cases() / 10, "{tally:?}");
 }
 
 #[test]

@@ -16,7 +16,7 @@ struct Register {
     values: u64,
 }
 
-type Asked = (Act, u64, u64);
+type TestOp = (Act, u64, u64);
 
 impl Register {
     fn fresh(&mut self, random: &mut Random) -> u64 {
@@ -26,9 +26,9 @@ impl Register {
 }
 
 impl Object for Register {
-    type Op = Asked;
+    type Op = TestOp;
 
-    fn ask(&mut self, random: &mut Random, _process: usize) -> Asked {
+    fn request(&mut self, random: &mut Random, _process: usize) -> TestOp {
         match random.below(if self.cas { 12 } else { 8 }) {
             0..=4 => (Act::Read, 0, 0),
             5..=7 => (Act::Write, self.fresh(random), 0),
@@ -39,7 +39,7 @@ impl Object for Register {
         }
     }
 
-    fn act(&mut self, (act, value, from): &mut Asked, _process: usize) -> bool {
+    fn act(&mut self, (act, value, from): &mut TestOp, _process: usize) -> bool {
         match act {
             Act::Read => *value = self.holds,
             Act::Write => self.holds = *value,
@@ -49,14 +49,14 @@ impl Object for Register {
         true
     }
 
-    fn lost(&mut self, (act, ..): &mut Asked) {
+    fn lost(&mut self, (act, ..): &mut TestOp) {
         if *act == Act::FailedCas {
             *act = Act::Cas;
         }
     }
 }
 
-fn history(random: &mut Random, register: Register, most: u64) -> Vec<Op<Asked>> {
+fn history(random: &mut Random, register: Register, most: u64) -> Vec<Op<TestOp>> {
     let mut ops = simulate(&mut { register }, random, most, 12);
     if !register.failed {
         ops.retain(|(_, (act, ..))| *act != Act::FailedCas);
@@ -77,11 +77,11 @@ fn history(random: &mut Random, register: Register, most: u64) -> Vec<Op<Asked>>
     ops
 }
 
-fn typed(ops: &[Op<Asked>]) -> Vec<RegisterOp> {
+fn typed(ops: &[Op<TestOp>]) -> Vec<RegisterOp> {
     ops.iter().map(|&(span, (act, value, from))| RegisterOp { span, act, value, from }).collect()
 }
 
-fn step(state: &u64, (act, value, from): &Asked) -> Option<u64> {
+fn step(state: &u64, (act, value, from): &TestOp) -> Option<u64> {
     match act {
         Act::Read => (state == value).then_some(*state),
         Act::Write => Some(*value),
@@ -103,7 +103,7 @@ fn agree(register: Register, most: u64) -> Tally {
             is_an_order(&typed, &explain(&typed).unwrap());
         }
     }
-    tally.is_balanced();
+    tally.assert_balanced();
     tally
 }
 
@@ -127,20 +127,20 @@ const UNIQUE: Register = Register { holds: INITIAL, unique: 0, cas: false, faile
 #[test]
 fn reads_and_writes_agree_with_brute_force() {
     let tally = agree(UNIQUE, 9);
-    assert_eq!(tally.not_mine, 0);
+    assert_eq!(tally.declined, 0);
 }
 
 #[test]
 fn cas_agrees_with_brute_force() {
     let tally = agree(Register { cas: true, ..UNIQUE }, 10);
-    assert_eq!(tally.not_mine, 0);
+    assert_eq!(tally.declined, 0);
 }
 
 #[test]
 fn failed_cas_that_tell_agree_with_brute_force() {
     let tally = agree(Register { cas: true, failed: true, ..UNIQUE }, 10);
     println!("{tally:?}");
-    assert!(tally.not_mine < cases() / 50, "too much is left undecided: {tally:?}");
+    assert!(tally.declined < cases() / 50, "too much is left undecided: {tally:?}");
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn repeated_values_are_not_accepted() {
         let truth = possible(INITIAL, &ops, step);
         tally.compare(&check(&typed(&ops)), truth, &ops);
     }
-    assert!(tally.not_mine > cases() / 4 && tally.valid > 0 && tally.invalid > 0, "{tally:?}");
+    assert!(tally.declined > cases() / 4 && tally.valid > 0 && tally.invalid > 0, "{tally:?}");
 }
 
 #[test]
@@ -162,11 +162,11 @@ fn the_argument_is_the_one_that_a_person_would_give() {
     let stale =
         [op(0, 1, Act::Write, 5), op(2, 3, Act::Write, 6), op(4, 5, Act::Read, 6), op(6, 7, Act::Read, 5)];
     let Special::Invalid(found) = check(&stale) else { panic!() };
-    let told =
+    let render =
         |sentence: &checkers::linearizability::special::Sentence| sentence.write(|at| format!("#{at}"));
-    let steps: Vec<String> = found.steps.iter().map(told).collect();
+    let steps: Vec<String> = found.steps.iter().map(render).collect();
     assert_eq!(
-        told(&found.finding),
+        render(&found.finding),
         "#6 cannot be explained: the value that it found had been replaced before it was invoked"
     );
     assert_eq!(

@@ -18,7 +18,7 @@ pub(super) struct Set {
 impl Object for Set {
     type Op = (SetAct, u64);
 
-    fn ask(&mut self, random: &mut Random, _process: usize) -> (SetAct, u64) {
+    fn request(&mut self, random: &mut Random, _process: usize) -> (SetAct, u64) {
         let some = 1 + random.below(self.added + 1);
         match random.below(10) {
             0..=2 => {
@@ -87,8 +87,8 @@ fn sets_agree_with_brute_force() {
         });
         tally.compare(&set::check(&typed), truth, &ops);
     }
-    tally.is_balanced();
-    assert!(tally.not_mine < cases() / 10);
+    tally.assert_balanced();
+    assert!(tally.declined < cases() / 10);
 }
 
 #[derive(Default)]
@@ -107,7 +107,7 @@ pub(super) enum Grow {
 impl Object for Growing {
     type Op = Grow;
 
-    fn ask(&mut self, random: &mut Random, _process: usize) -> Grow {
+    fn request(&mut self, random: &mut Random, _process: usize) -> Grow {
         self.added += 1;
         if random.percent(50) { Grow::Add(self.added) } else { Grow::Read(BTreeSet::new()) }
     }
@@ -161,6 +161,6 @@ fn growing_sets_agree_with_brute_force() {
         });
         tally.compare(&grow_only_set::check(&typed), truth, &ops);
     }
-    tally.is_balanced();
-    assert_eq!(tally.not_mine, 0);
+    tally.assert_balanced();
+    assert_eq!(tally.declined, 0);
 }

@@ -13,10 +13,10 @@ use super::polygraph::{Chain, Polygraph};
 use super::solve::Forced;
 
 /// Levels of cases at most; a person follows no more than eight cases.
-const LEVELS: usize = 3;
+const MAX_DEPTH: usize = 3;
 
 /// Looks at nodes of the graph, for the whole proof.
-const LOOKS: u64 = 20_000_000;
+const MAX_VISITS: u64 = 20_000_000;
 
 /// An order of two chains of writes.
 #[derive(Clone, Debug)]
@@ -24,7 +24,7 @@ pub(super) enum Step {
     /// The other way round there would be a cycle.
     Follows(Forced),
     /// A case: it is supposed.
-    Supposed { key: u32, before: Chain, after: Chain },
+    Assumed { key: u32, before: Chain, after: Chain },
 }
 
 /// A part of the proof: what follows, and how it ends.
@@ -65,14 +65,14 @@ pub(super) fn prove(graph: &Polygraph) -> Option<Proof> {
             return None;
         }
     }
-    for levels in 0..=LEVELS {
+    for depth in 0..=MAX_DEPTH {
         let dag = Dag::new(graph.nodes, &graph.edges, &graph.hint)?;
         let mut prover = Prover { graph, dag, steps: Vec::new() };
-        if let Some(all) = prover.case(pairs.clone(), levels) {
+        if let Some(all) = prover.case(pairs.clone(), depth) {
             let (all, _) = simplify(&prover.steps, all);
             return Some(Proof { steps: prover.steps, all });
         }
-        if prover.dag.steps > LOOKS {
+        if prover.dag.steps > MAX_VISITS {
             return None;
         }
     }
@@ -87,14 +87,14 @@ struct Prover<'g> {
 
 impl Prover<'_> {
     /// A refutation of what the graph has become, with so many levels of cases. The graph is left as it was.
-    fn case(&mut self, mut pairs: Vec<Pair>, levels: usize) -> Option<Case> {
+    fn case(&mut self, mut pairs: Vec<Pair>, depth: usize) -> Option<Case> {
         let mut added = Vec::new();
-        let case = self.refute(&mut pairs, levels, &mut added);
-        self.take_back(added);
+        let case = self.refute(&mut pairs, depth, &mut added);
+        self.undo(added);
         case
     }
 
-    fn refute(&mut self, pairs: &mut Vec<Pair>, levels: usize, added: &mut Vec<(u32, u32)>) -> Option<Case> {
+    fn refute(&mut self, pairs: &mut Vec<Pair>, depth: usize, added: &mut Vec<(u32, u32)>) -> Option<Case> {
         let mut follows = Vec::new();
         loop {
             let known = follows.len();
@@ -113,7 +113,7 @@ impl Prover<'_> {
                     }
                     (None, None) => left.push((key, one, other)),
                 }
-                if self.dag.steps > LOOKS {
+                if self.dag.steps > MAX_VISITS {
                     return None;
                 }
             }
@@ -122,47 +122,47 @@ impl Prover<'_> {
                 break;
             }
         }
-        if levels == 0 {
+        if depth == 0 {
             return None;
         }
         for at in 0..pairs.len() {
             let (key, one, other) = pairs[at];
             let mut rest = pairs.clone();
             rest.swap_remove(at);
-            let Some(first) = self.supposed(key, (one, other), &rest, levels) else { continue };
-            let Some(second) = self.supposed(key, (other, one), &rest, levels) else { continue };
+            let Some(first) = self.assumed(key, (one, other), &rest, depth) else { continue };
+            let Some(second) = self.assumed(key, (other, one), &rest, depth) else { continue };
             return Some(Case { follows, end: End::Cases(Box::new([first, second])) });
         }
         None
     }
 
-    fn supposed(
+    fn assumed(
         &mut self,
         key: u32,
         (one, other): (usize, usize),
         rest: &[Pair],
-        levels: usize,
+        depth: usize,
     ) -> Option<(u32, Case)> {
-        if self.dag.steps > LOOKS {
+        if self.dag.steps > MAX_VISITS {
             return None;
         }
         let (before, after) = (self.graph.chains[one], self.graph.chains[other]);
         let mut added = Vec::new();
-        let step = self.put(Step::Supposed { key, before, after }, before, after, &mut added);
-        let case = self.case(rest.to_vec(), levels - 1);
-        self.take_back(added);
+        let step = self.put(Step::Assumed { key, before, after }, before, after, &mut added);
+        let case = self.case(rest.to_vec(), depth - 1);
+        self.undo(added);
         Some((step, case?))
     }
 
     /// Why one chain is before another, if the other way round there would be a cycle.
     fn forced(&mut self, key: u32, before: Chain, after: Chain) -> Option<Forced> {
         let [follows, missed] = self.graph.edges_of(&after, &before);
-        let mut way = self.dag.way(follows.1, follows.0, usize::MAX);
-        if way.is_none() && missed != follows {
-            way = self.dag.way(missed.1, missed.0, usize::MAX);
+        let mut path = self.dag.path(follows.1, follows.0, usize::MAX);
+        if path.is_none() && missed != follows {
+            path = self.dag.path(missed.1, missed.0, usize::MAX);
         }
-        let (way, uses) = way?;
-        Some(Forced { key, before, after, way, uses })
+        let (path, uses) = path?;
+        Some(Forced { key, before, after, path, uses })
     }
 
     /// Adds a step and its edges; no cycle is closed, since that was looked at.
@@ -179,7 +179,7 @@ impl Prover<'_> {
         number
     }
 
-    fn take_back(&mut self, added: Vec<(u32, u32)>) {
+    fn undo(&mut self, added: Vec<(u32, u32)>) {
         for (first, second) in added.into_iter().rev() {
             self.dag.undo(first, second);
         }
@@ -225,8 +225,8 @@ fn simplify(steps: &[Step], case: Case) -> (Case, BTreeSet<u32>) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::polygraph::{Keeps, Kind};
-    use super::super::solve::{Attempt, Established, attempt};
+    use super::super::polygraph::{ExtraOrder, Kind};
+    use super::super::solve::{Attempt, SearchStats, attempt};
     use super::*;
     use crate::checker::Budget;
     use crate::event::{Event, EventType, Process};
@@ -302,9 +302,9 @@ mod tests {
     /// Every step of a way is an edge that is known, or of a pair that was put down before.
     fn follows(graph: &Polygraph, scope: &[(u32, u32)], forced: &Forced) {
         let ends = graph.edges_of(&forced.after, &forced.before).map(|(first, second)| (second, first));
-        let way = &forced.way;
-        assert!(ends.contains(&(way[0], way[way.len() - 1])), "{forced:?}");
-        for two in way.windows(2) {
+        let path = &forced.path;
+        assert!(ends.contains(&(path[0], path[path.len() - 1])), "{forced:?}");
+        for two in path.windows(2) {
             let edge = (two[0], two[1]);
             assert!(graph.edges.contains(&edge) || scope.contains(&edge), "{edge:?} of {forced:?}");
         }
@@ -324,12 +324,12 @@ mod tests {
                 1
             }
             End::Cases(both) => {
-                let supposed = both.each_ref().map(|(at, _)| match &steps[*at as usize] {
-                    Step::Supposed { before, after, .. } => (*before, *after),
+                let assumed = both.each_ref().map(|(at, _)| match &steps[*at as usize] {
+                    Step::Assumed { before, after, .. } => (*before, *after),
                     Step::Follows(forced) => panic!("{forced:?} is not supposed"),
                 });
-                assert!(same(&supposed[0].0, &supposed[1].1) && same(&supposed[0].1, &supposed[1].0));
-                let parts = both.iter().zip(supposed).map(|((_, part), (before, after))| {
+                assert!(same(&assumed[0].0, &assumed[1].1) && same(&assumed[0].1, &assumed[1].0));
+                let parts = both.iter().zip(assumed).map(|((_, part), (before, after))| {
                     let more = graph.edges_of(&before, &after);
                     verify(graph, steps, part, scope.iter().copied().chain(more).collect())
                 });
@@ -345,10 +345,10 @@ mod tests {
         for round in 0..6_000 {
             let history = history(&if round % 4 < 2 { any(&mut random) } else { crossed(&mut random) });
             let txns = TxnHistory::new(&history, Holds::Registers).unwrap();
-            let Built { committed, faults, .. } = build(&txns);
-            assert_eq!(faults.count, 0);
+            let Built { committed, bad_reads, .. } = build(&txns);
+            assert_eq!(bad_reads.count, 0);
             let kind = if round % 2 == 0 { Kind::Serial } else { Kind::Snapshot };
-            let Ok(graph) = Polygraph::new(&committed, kind, Keeps::Nothing) else { continue };
+            let Ok(graph) = Polygraph::new(&committed, kind, ExtraOrder::None) else { continue };
             if Dag::new(graph.nodes, &graph.edges, &graph.hint).is_none() {
                 continue;
             }
@@ -356,9 +356,9 @@ mod tests {
             let attempted = attempt(
                 &committed,
                 kind,
-                Keeps::Nothing,
+                ExtraOrder::None,
                 &mut Meter::new(&budget),
-                &mut Established::default(),
+                &mut SearchStats::default(),
             );
             let proof = prove(&graph);
             match (attempted, proof) {

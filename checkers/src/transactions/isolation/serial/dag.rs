@@ -12,7 +12,7 @@ pub(crate) struct Dag {
     out: Vec<Vec<(u32, u32)>>,
     into: Vec<Vec<u32>>,
     /// The place of each node in the order.
-    pub place: Vec<u32>,
+    pub position: Vec<u32>,
     mark: Vec<u32>,
     from: Vec<(u32, u32)>,
     marks: u32,
@@ -35,10 +35,10 @@ impl Dag {
             .filter(|node| waits[*node as usize] == 0)
             .map(|node| std::cmp::Reverse((hint[node as usize], node)))
             .collect();
-        let mut place = vec![0; nodes];
+        let mut position = vec![0; nodes];
         let mut placed = 0;
         while let Some(std::cmp::Reverse((_, node))) = ready.pop() {
-            place[node as usize] = placed;
+            position[node as usize] = placed;
             placed += 1;
             for (after, _) in &out[node as usize] {
                 let wait = &mut waits[*after as usize];
@@ -50,7 +50,7 @@ impl Dag {
         }
         let mark = vec![0; nodes];
         let from = vec![(NONE, NONE); nodes];
-        (placed as usize == nodes).then_some(Dag { out, into, place, mark, from, marks: 0, steps: 0 })
+        (placed as usize == nodes).then_some(Dag { out, into, position, mark, from, marks: 0, steps: 0 })
     }
 
     /// What is before a node, by number.
@@ -60,7 +60,7 @@ impl Dag {
 
     /// The shortest way from one node to another: its nodes, both ends included, and the labels of its
     /// edges. None either if there is none among the nearest `limit` nodes.
-    pub fn way(&mut self, start: u32, end: u32, limit: usize) -> Option<(Vec<u32>, Vec<u32>)> {
+    pub fn path(&mut self, start: u32, end: u32, limit: usize) -> Option<(Vec<u32>, Vec<u32>)> {
         if start == end {
             return Some((vec![start], Vec::new()));
         }
@@ -74,8 +74,8 @@ impl Dag {
         mut limit: usize,
         mut all: Option<&mut Vec<u32>>,
     ) -> Option<(Vec<u32>, Vec<u32>)> {
-        let bound = self.place[end as usize];
-        if self.place[start as usize] > bound {
+        let bound = self.position[end as usize];
+        if self.position[start as usize] > bound {
             return None;
         }
         self.marks += 1;
@@ -91,7 +91,7 @@ impl Dag {
                 all.push(node);
             }
             for (after, label) in &self.out[node as usize] {
-                if self.place[*after as usize] > bound || self.mark[*after as usize] == self.marks {
+                if self.position[*after as usize] > bound || self.mark[*after as usize] == self.marks {
                     continue;
                 }
                 self.mark[*after as usize] = self.marks;
@@ -128,10 +128,10 @@ impl Dag {
         if first == second {
             return Err((vec![first], Vec::new()));
         }
-        if self.place[first as usize] > self.place[second as usize] {
+        if self.position[first as usize] > self.position[second as usize] {
             let mut after = Vec::new();
-            if let Some(way) = self.forward(second, first, usize::MAX, Some(&mut after)) {
-                return Err(way);
+            if let Some(path) = self.forward(second, first, usize::MAX, Some(&mut after)) {
+                return Err(path);
             }
             self.reorder(first, second, after);
         }
@@ -141,7 +141,7 @@ impl Dag {
     }
 
     fn reorder(&mut self, first: u32, second: u32, mut after: Vec<u32>) {
-        let bound = self.place[second as usize];
+        let bound = self.position[second as usize];
         self.marks += 1;
         self.mark[first as usize] = self.marks;
         let mut before = vec![first];
@@ -151,19 +151,20 @@ impl Dag {
             done += 1;
             self.steps += 1;
             for other in &self.into[node as usize] {
-                if self.place[*other as usize] > bound && self.mark[*other as usize] != self.marks {
+                if self.position[*other as usize] > bound && self.mark[*other as usize] != self.marks {
                     self.mark[*other as usize] = self.marks;
                     before.push(*other);
                 }
             }
         }
-        let place = &mut self.place;
-        before.sort_unstable_by_key(|node| place[*node as usize]);
-        after.sort_unstable_by_key(|node| place[*node as usize]);
-        let mut places: Vec<u32> = before.iter().chain(&after).map(|node| place[*node as usize]).collect();
-        places.sort_unstable();
-        for (node, at) in before.iter().chain(&after).zip(places) {
-            place[*node as usize] = at;
+        let position = &mut self.position;
+        before.sort_unstable_by_key(|node| position[*node as usize]);
+        after.sort_unstable_by_key(|node| position[*node as usize]);
+        let mut positions: Vec<u32> =
+            before.iter().chain(&after).map(|node| position[*node as usize]).collect();
+        positions.sort_unstable();
+        for (node, at) in before.iter().chain(&after).zip(positions) {
+            position[*node as usize] = at;
         }
     }
 
@@ -183,12 +184,16 @@ mod tests {
         let hint: Vec<u32> = (0..6).collect();
         let mut dag = Dag::new(6, &[(0, 1), (4, 5)], &hint).unwrap();
         dag.add(5, 0, 7).unwrap();
-        assert!(dag.place[4] < dag.place[5] && dag.place[5] < dag.place[0] && dag.place[0] < dag.place[1]);
+        assert!(
+            dag.position[4] < dag.position[5]
+                && dag.position[5] < dag.position[0]
+                && dag.position[0] < dag.position[1]
+        );
         let (nodes, labels) = dag.add(1, 4, 8).unwrap_err();
         assert_eq!((nodes, labels), (vec![4, 5, 0, 1], vec![7]));
         dag.undo(5, 0);
         dag.add(1, 4, 8).unwrap();
-        assert!(dag.place[1] < dag.place[4]);
+        assert!(dag.position[1] < dag.position[4]);
         assert!(Dag::new(2, &[(0, 1), (1, 0)], &hint).is_none());
     }
 }

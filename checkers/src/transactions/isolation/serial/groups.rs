@@ -6,13 +6,13 @@
 //! the others from an answer.
 
 use super::super::super::history::NONE;
-use super::super::cycle::{Before, components};
+use super::super::cycle::{Predecessors, components};
 use super::super::meter::Meter;
 use super::dag::Dag;
-use super::search::{Choice, End, search};
+use super::search::{Choice, SearchOutcome, search};
 
 /// How the search of all groups ended.
-pub(super) enum Ends {
+pub(super) enum GroupsOutcome {
     /// All of them have an order.
     Found,
     /// One has none; the nodes of all cycles that showed it.
@@ -39,7 +39,7 @@ struct Both<'g> {
 
 impl<'g> Both<'g> {
     fn new(dag: &'g Dag, choices: &[Choice]) -> Self {
-        let nodes = dag.place.len();
+        let nodes = dag.position.len();
         let edges = || choices.iter().flat_map(|choice| choice.yes.into_iter().chain(choice.no));
         let mut start = vec![0u32; nodes + 1];
         edges().for_each(|(_, after)| start[after as usize + 1] += 1);
@@ -56,7 +56,7 @@ impl<'g> Both<'g> {
     }
 }
 
-impl Before for Both<'_> {
+impl Predecessors for Both<'_> {
     fn nodes(&self) -> usize {
         self.start.len() - 1
     }
@@ -98,12 +98,12 @@ pub(super) fn search_all(
     meter: &mut Meter<'_>,
     conflicts: &mut u64,
     groups_found: &mut Groups,
-) -> Ends {
+) -> GroupsOutcome {
     if choices.is_empty() {
-        return Ends::Found;
+        return GroupsOutcome::Found;
     }
-    if let Err(reason) = meter.may_hold(choices.len() * 48 + dag.place.len() * 40) {
-        return Ends::Open(reason);
+    if let Err(reason) = meter.may_hold(choices.len() * 48 + dag.position.len() * 40) {
+        return GroupsOutcome::Open(reason);
     }
     let mut left = groups(dag, choices);
     groups_found.total = left.len() as u64;
@@ -122,9 +122,9 @@ pub(super) fn search_all(
             let mut own = Meter::new(&budget);
             let these: Vec<Choice> = group.iter().map(|at| choices[*at as usize]).collect();
             match search(&these, dag, &mut own, conflicts) {
-                End::Found => {}
-                End::None(nodes) => return Ends::None(nodes),
-                End::Stopped(reason) => {
+                SearchOutcome::Found => {}
+                SearchOutcome::None(nodes) => return GroupsOutcome::None(nodes),
+                SearchOutcome::Stopped(reason) => {
                     // The end of a part is the end of the whole, in the eyes of whoever gave the budget.
                     why = if own.left() == 0 { meter.ended() } else { reason };
                     open.push(group);
@@ -133,14 +133,14 @@ pub(super) fn search_all(
             if let Err(reason) = meter.take(own.steps).and_then(|()| meter.ask()) {
                 open.extend(queue);
                 if open.is_empty() {
-                    return Ends::Found;
+                    return GroupsOutcome::Found;
                 }
                 groups_found.open = open;
-                return Ends::Open(reason);
+                return GroupsOutcome::Open(reason);
             }
         }
         left = open;
     }
     groups_found.open = left;
-    if groups_found.open.is_empty() { Ends::Found } else { Ends::Open(why) }
+    if groups_found.open.is_empty() { GroupsOutcome::Found } else { GroupsOutcome::Open(why) }
 }

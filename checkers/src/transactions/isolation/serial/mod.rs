@@ -10,8 +10,8 @@ mod shape;
 mod solve;
 
 pub(crate) use dag::Dag;
-pub(crate) use polygraph::{Keeps, Kind};
-pub(crate) use solve::{decide, plainly_explained};
+pub(crate) use polygraph::{ExtraOrder, Kind};
+pub(crate) use solve::{decide, is_trivially_serializable};
 
 /// Labels from here on are of pairs that were forced before any choice; below they are literals.
 const FORCED: u32 = 1 << 31;

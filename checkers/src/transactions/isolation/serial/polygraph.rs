@@ -22,13 +22,13 @@ pub(crate) enum Kind {
 
 /// What an explanation must respect beside reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Keeps {
+pub(crate) enum ExtraOrder {
     /// Nothing.
-    Nothing,
+    None,
     /// The order of each session.
     Sessions,
     /// What was answered before another began, and sessions.
-    Time,
+    RealTime,
 }
 
 /// A helping node of the graph.
@@ -51,7 +51,7 @@ pub(crate) struct Chain {
 
 /// What no choice can explain.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Clash {
+pub(crate) enum DirectViolation {
     /// Two transactions each wrote on top of the same version.
     Update { key: u32, base: u32, one: u32, other: u32 },
     /// A transaction read two versions of a key.
@@ -91,7 +91,7 @@ impl Polygraph {
     }
 
     /// The transaction of a node of the graph, or what else it is.
-    pub fn meaning(&self, at: u32) -> Result<u32, Aux> {
+    pub fn txn_or_aux(&self, at: u32) -> Result<u32, Aux> {
         if at >= self.first_aux {
             return Err(self.aux[(at - self.first_aux) as usize]);
         }
@@ -120,7 +120,11 @@ impl Polygraph {
     ///
     /// # Errors
     /// Something that no choice can explain.
-    pub fn new(committed: &Committed<'_>, kind: Kind, keeps: Keeps) -> Result<Self, Clash> {
+    pub fn new(
+        committed: &Committed<'_>,
+        kind: Kind,
+        extra_order: ExtraOrder,
+    ) -> Result<Self, DirectViolation> {
         let count = committed.len();
         let per = if kind == Kind::Serial { 1 } else { 2 };
         let mut graph = Polygraph {
@@ -145,7 +149,7 @@ impl Polygraph {
                 }
             }
         }
-        if keeps != Keeps::Nothing {
+        if extra_order != ExtraOrder::None {
             for session in 0..committed.sessions() {
                 let mut before = NONE;
                 for node in committed.session(session).iter() {
@@ -156,7 +160,7 @@ impl Polygraph {
                 }
             }
         }
-        if keeps == Keeps::Time {
+        if extra_order == ExtraOrder::RealTime {
             graph.time(committed);
         }
         graph.versions(committed)?;
@@ -195,7 +199,7 @@ impl Polygraph {
         }
     }
 
-    fn versions(&mut self, committed: &Committed<'_>) -> Result<(), Clash> {
+    fn versions(&mut self, committed: &Committed<'_>) -> Result<(), DirectViolation> {
         let keys = committed.history.keys.len();
         let writes = committed.writes.len();
         // Which of the writes is right after another, and before.
@@ -230,7 +234,7 @@ impl Polygraph {
                 let key = read.key;
                 let (by, one) = std::mem::replace(&mut read_by[key as usize], (node, read.from));
                 if by == node && one != read.from {
-                    return Err(Clash::Reread { key, reader: node, one, other: read.from });
+                    return Err(DirectViolation::Reread { key, reader: node, one, other: read.from });
                 }
                 if read.from != INIT {
                     self.edges.push((self.commit(read.from), self.begin(node)));
@@ -241,7 +245,12 @@ impl Polygraph {
                 };
                 if let Some(own) = committed.write_at(node, key) {
                     if *following != NONE && *following != node {
-                        return Err(Clash::Update { key, base: read.from, one: *following, other: node });
+                        return Err(DirectViolation::Update {
+                            key,
+                            base: read.from,
+                            one: *following,
+                            other: node,
+                        });
                     }
                     *following = node;
                     if read.from != INIT {

@@ -2,14 +2,14 @@
 
 use super::super::super::history::NONE;
 use super::super::committed::{Committed, INIT};
+use super::super::describe::Describer;
 use super::super::explain::Explain;
 use super::super::level::Level;
 use super::super::meter::Meter;
-use super::super::words::Words;
 use super::cases::{Case, End, Proof, Step, prove};
-use super::polygraph::{Aux, Chain, Clash, Keeps, Kind, Polygraph};
+use super::polygraph::{Aux, Chain, DirectViolation, ExtraOrder, Kind, Polygraph};
 use super::shape::Shape;
-use super::solve::{Attempt, Established, Forced, Refuted, attempt, needed};
+use super::solve::{Attempt, Forced, Refuted, SearchStats, attempt, needed};
 use crate::checker::Budget;
 use crate::evidence::Finding;
 
@@ -21,27 +21,27 @@ const ATTEMPTS: usize = 600;
 /// are left out, has an explanation if the whole has one: so transactions go one by one while the
 /// rest is still refuted.
 pub(super) fn finding(
-    words: &Words<'_>,
+    describe: &Describer<'_>,
     committed: &Committed<'_>,
     level: Level,
     kind: Kind,
-    keeps: Keeps,
+    extra_order: ExtraOrder,
     refuted: Refuted,
     meter: &Meter<'_>,
 ) -> Finding {
     let involved = involved(committed, &refuted);
-    let smaller = Smaller { kind, keeps, budget: meter.part(STEPS) };
-    if let Some((part, refuted)) = smaller.search(committed, involved) {
-        return say(words, &part, level, (kind, keeps), &refuted);
+    let shrinker = Shrinker { kind, extra_order, budget: meter.part(STEPS) };
+    if let Some((part, refuted)) = shrinker.search(committed, involved) {
+        return to_finding(describe, &part, level, (kind, extra_order), &refuted);
     }
-    say(words, committed, level, (kind, keeps), &refuted)
+    to_finding(describe, committed, level, (kind, extra_order), &refuted)
 }
 
 /// The transactions of a refutation.
 fn involved(committed: &Committed<'_>, refuted: &Refuted) -> Vec<u32> {
-    let of_way = |graph: &Polygraph, way: &[u32]| -> Vec<u32> {
-        way.iter()
-            .flat_map(|at| match graph.meaning(*at) {
+    let of_path = |graph: &Polygraph, path: &[u32]| -> Vec<u32> {
+        path.iter()
+            .flat_map(|at| match graph.txn_or_aux(*at) {
                 Ok(node) => vec![node],
                 Err(Aux::Readers { writer, .. }) if writer != INIT => vec![writer],
                 Err(_) => Vec::new(),
@@ -49,12 +49,12 @@ fn involved(committed: &Committed<'_>, refuted: &Refuted) -> Vec<u32> {
             .collect()
     };
     let mut all = match refuted {
-        Refuted::Clash(Clash::Update { base, one, other, .. }) => vec![*base, *one, *other],
-        Refuted::Clash(Clash::Reread { reader, one, other, .. }) => vec![*reader, *one, *other],
-        Refuted::Known { graph, cycle } => of_way(graph, cycle),
+        Refuted::Direct(DirectViolation::Update { base, one, other, .. }) => vec![*base, *one, *other],
+        Refuted::Direct(DirectViolation::Reread { reader, one, other, .. }) => vec![*reader, *one, *other],
+        Refuted::Known { graph, cycle } => of_path(graph, cycle),
         Refuted::Searched { involved, .. } => involved.clone(),
         Refuted::Forced { graph, forced, last } => {
-            let mut all = of_way(graph, &last.way);
+            let mut all = of_path(graph, &last.path);
             let mut pairs: Vec<&Forced> =
                 needed(forced, &last.uses).into_iter().map(|at| &forced[at]).collect();
             pairs.push(last);
@@ -63,7 +63,7 @@ fn involved(committed: &Committed<'_>, refuted: &Refuted) -> Vec<u32> {
                 pairs.extend(needed(forced, &opposite.uses).into_iter().map(|at| &forced[at]));
             }
             for pair in pairs {
-                all.extend(of_way(graph, &pair.way));
+                all.extend(of_path(graph, &pair.path));
                 all.extend([pair.before.first, pair.before.last, pair.after.first, pair.after.last]);
             }
             all
@@ -75,17 +75,17 @@ fn involved(committed: &Committed<'_>, refuted: &Refuted) -> Vec<u32> {
     all
 }
 
-struct Smaller<'b> {
+struct Shrinker<'b> {
     kind: Kind,
-    keeps: Keeps,
+    extra_order: ExtraOrder,
     budget: Budget<'b>,
 }
 
-impl Smaller<'_> {
+impl Shrinker<'_> {
     fn refutes<'a>(&self, committed: &Committed<'a>, nodes: &[u32]) -> Option<(Committed<'a>, Refuted)> {
         let part = committed.part(nodes);
         let mut meter = Meter::new(&self.budget);
-        match attempt(&part, self.kind, self.keeps, &mut meter, &mut Established::default()) {
+        match attempt(&part, self.kind, self.extra_order, &mut meter, &mut SearchStats::default()) {
             Attempt::Refuted(refuted) => Some((part, *refuted)),
             _ => None,
         }
@@ -137,10 +137,10 @@ impl Smaller<'_> {
 }
 
 /// How many steps a person reads.
-const SAID: usize = 40;
+const MAX_STEPS_SHOWN: usize = 40;
 
 /// From so many transactions on no proof by cases is sought.
-const FEW: usize = 200;
+const MAX_TXNS_FOR_CASES: usize = 200;
 
 /// What is left out in the middle of an argument, whose end says what is wrong.
 fn shortened(mut steps: Vec<String>, limit: usize) -> Vec<String> {
@@ -154,41 +154,41 @@ fn shortened(mut steps: Vec<String>, limit: usize) -> Vec<String> {
     steps
 }
 
-fn say(
-    words: &Words<'_>,
+fn to_finding(
+    describe: &Describer<'_>,
     committed: &Committed<'_>,
     level: Level,
-    (kind, keeps): (Kind, Keeps),
+    (kind, extra_order): (Kind, ExtraOrder),
     refuted: &Refuted,
 ) -> Finding {
-    let explain = Explain { words, committed, level };
-    let say = Say { explain: &explain, kind, keeps };
+    let explain = Explain { describe, committed, level };
+    let text = ProofText { explain: &explain, kind, extra_order };
     let all: Vec<u32> = (0..committed.len() as u32).collect();
     let level = level.name();
     match refuted {
-        Refuted::Clash(clash) => say.clash(clash),
+        Refuted::Direct(violation) => text.violation(violation),
         Refuted::Known { graph, cycle } => {
-            let mut way = cycle.clone();
+            let mut path = cycle.clone();
             // Starting at a helping node would lose the edge that leads through it.
-            way.rotate_left(cycle.iter().position(|at| graph.meaning(*at).is_ok()).unwrap_or(0));
-            way.extend(way.first().copied());
-            let steps = say.way(graph, &way);
-            let about = say.nodes(graph, cycle);
+            path.rotate_left(cycle.iter().position(|at| graph.txn_or_aux(*at).is_ok()).unwrap_or(0));
+            path.extend(path.first().copied());
+            let steps = text.path(graph, &path);
+            let about = text.nodes(graph, cycle);
             let sentence = format!(
                 "not {level}: the dependencies form the cycle {}",
-                Shape::of(&explain, keeps, graph, cycle)
+                Shape::of(&explain, extra_order, graph, cycle)
             );
             explain.finding("cycle", sentence, &about, None, steps)
         }
         Refuted::Forced { .. } | Refuted::Searched { .. }
-            if committed.len() <= FEW
-                && let Some((graph, proof)) = say.proof() =>
+            if committed.len() <= MAX_TXNS_FOR_CASES
+                && let Some((graph, proof)) = text.proof() =>
         {
             let mut steps = Vec::new();
-            say.case(&graph, &proof, &proof.all, "", &mut steps);
+            text.case(&graph, &proof, &proof.all, "", &mut steps);
             let (key, pair) = first_pair(&proof);
             let what = match &proof.all.end {
-                End::Neither(one, other) => say.neither(&graph, [one, other]),
+                End::Neither(one, other) => text.neither(&graph, [one, other]),
                 End::Cases(_) => {
                     format!("neither can be first, as {} cases show", cases(&proof.all))
                 }
@@ -197,25 +197,37 @@ fn say(
                 "not {level}: of {} and {}, which both wrote key {}, {what}",
                 explain.name(pair[0]),
                 explain.name(pair[1]),
-                words.key(key)
+                describe.key(key)
             );
-            explain.finding("no-order-of-writes", sentence, &all, Some(key), shortened(steps, SAID_OF_CASES))
+            explain.finding(
+                "no-order-of-writes",
+                sentence,
+                &all,
+                Some(key),
+                shortened(steps, MAX_CASE_STEPS_SHOWN),
+            )
         }
         Refuted::Forced { graph, forced, last } => {
             let mut roots = last.uses.clone();
             roots.extend(forced.last().map(|opposite| opposite.uses.clone()).unwrap_or_default());
             let mut steps: Vec<String> =
-                needed(forced, &roots).into_iter().map(|at| say.forced(graph, &forced[at])).collect();
-            steps.extend(forced.last().map(|opposite| say.forced(graph, opposite)));
-            steps.push(format!("but just as well {}: a contradiction", say.forced(graph, last)));
+                needed(forced, &roots).into_iter().map(|at| text.forced(graph, &forced[at])).collect();
+            steps.extend(forced.last().map(|opposite| text.forced(graph, opposite)));
+            steps.push(format!("but just as well {}: a contradiction", text.forced(graph, last)));
             let sentence = format!(
                 "not {level}: of {} and {}, which both wrote key {}, {}",
                 explain.name(last.before.last),
                 explain.name(last.after.first),
-                words.key(last.key),
-                say.neither(graph, [forced.last().unwrap_or(last), last])
+                describe.key(last.key),
+                text.neither(graph, [forced.last().unwrap_or(last), last])
             );
-            explain.finding("no-order-of-writes", sentence, &all, Some(last.key), shortened(steps, SAID))
+            explain.finding(
+                "no-order-of-writes",
+                sentence,
+                &all,
+                Some(last.key),
+                shortened(steps, MAX_STEPS_SHOWN),
+            )
         }
         Refuted::Searched { involved, conflicts } => {
             let few = involved.len().min(64);
@@ -236,14 +248,14 @@ fn say(
                     ));
                 }
             }
-            steps.truncate(SAID);
+            steps.truncate(MAX_STEPS_SHOWN);
             explain.finding("no-order-of-writes", sentence, nodes, None, steps)
         }
     }
 }
 
 /// Steps of a proof by cases that a person reads.
-const SAID_OF_CASES: usize = 80;
+const MAX_CASE_STEPS_SHOWN: usize = 80;
 
 /// How many cases a proof has.
 fn cases(case: &Case) -> usize {
@@ -258,27 +270,27 @@ fn first_pair(proof: &Proof) -> (u32, [u32; 2]) {
     let (key, before, after) = match &proof.all.end {
         End::Neither(forced, _) => (forced.key, forced.before, forced.after),
         End::Cases(both) => match &proof.steps[both[0].0 as usize] {
-            Step::Supposed { key, before, after } => (*key, *before, *after),
+            Step::Assumed { key, before, after } => (*key, *before, *after),
             Step::Follows(forced) => (forced.key, forced.before, forced.after),
         },
     };
     (key, [before.last, after.first])
 }
 
-struct Say<'e, 'a> {
+struct ProofText<'e, 'a> {
     explain: &'e Explain<'e, 'a>,
     kind: Kind,
-    keeps: Keeps,
+    extra_order: ExtraOrder,
 }
 
-impl Say<'_, '_> {
+impl ProofText<'_, '_> {
     fn neither(&self, graph: &Polygraph, both: [&Forced; 2]) -> String {
-        format!("neither can be first: {}", Shape::of_both(self.explain, self.keeps, graph, both))
+        format!("neither can be first: {}", Shape::of_both(self.explain, self.extra_order, graph, both))
     }
 
     /// A proof by cases, if one is found.
     fn proof(&self) -> Option<(Polygraph, Proof)> {
-        let graph = Polygraph::new(self.explain.committed, self.kind, self.keeps).ok()?;
+        let graph = Polygraph::new(self.explain.committed, self.kind, self.extra_order).ok()?;
         let proof = prove(&graph)?;
         Some((graph, proof))
     }
@@ -298,13 +310,13 @@ impl Say<'_, '_> {
                 steps.push(format!("{within}but just as well {opposite}: a contradiction"));
             }
             End::Cases(both) => {
-                for (nth, (supposed, part)) in both.iter().enumerate() {
+                for (nth, (assumed, part)) in both.iter().enumerate() {
                     let inner = if number.is_empty() {
                         format!("{}", nth + 1)
                     } else {
                         format!("{number}.{}", nth + 1)
                     };
-                    if let Step::Supposed { key, before, after } = &proof.steps[*supposed as usize] {
+                    if let Step::Assumed { key, before, after } = &proof.steps[*assumed as usize] {
                         steps.push(format!(
                             "case {inner}: if {} is before {}",
                             self.chain(before, *key, true),
@@ -317,17 +329,17 @@ impl Say<'_, '_> {
         }
     }
 
-    fn nodes(&self, graph: &Polygraph, way: &[u32]) -> Vec<u32> {
-        let mut nodes: Vec<u32> = way.iter().filter_map(|at| graph.meaning(*at).ok()).collect();
+    fn nodes(&self, graph: &Polygraph, path: &[u32]) -> Vec<u32> {
+        let mut nodes: Vec<u32> = path.iter().filter_map(|at| graph.txn_or_aux(*at).ok()).collect();
         nodes.dedup();
         nodes
     }
 
-    fn clash(&self, clash: &Clash) -> Finding {
+    fn violation(&self, violation: &DirectViolation) -> Finding {
         let explain = self.explain;
-        let (key, base, one, other) = match *clash {
-            Clash::Update { key, base, one, other } => (key, base, one, other),
-            Clash::Reread { key, reader, one, other } => {
+        let (key, base, one, other) = match *violation {
+            DirectViolation::Update { key, base, one, other } => (key, base, one, other),
+            DirectViolation::Reread { key, reader, one, other } => {
                 let sentence = format!(
                     "not {}: {} read both {} and {}",
                     explain.level.name(),
@@ -365,7 +377,7 @@ impl Say<'_, '_> {
             .collect();
         steps.push(format!(
             "whichever of them is second must have seen the other's write of key {}",
-            explain.words.key(key)
+            explain.describe.key(key)
         ));
         explain.finding("lost-update", sentence, &[base, one, other], Some(key), steps)
     }
@@ -376,9 +388,9 @@ impl Say<'_, '_> {
     }
 
     fn forced(&self, graph: &Polygraph, forced: &Forced) -> String {
-        let Forced { key, before, after, way, .. } = forced;
+        let Forced { key, before, after, path, .. } = forced;
         let (first, second) = (self.chain(before, *key, true), self.chain(after, *key, false));
-        let missed = way.last() == Some(&after.readers) && after.readers != NONE;
+        let missed = path.last() == Some(&after.readers) && after.readers != NONE;
         let consequence = if missed {
             format!(
                 "the readers of {} would be before {}",
@@ -388,21 +400,21 @@ impl Say<'_, '_> {
         } else {
             format!("{} would be before {}", self.explain.name(after.last), self.explain.name(before.first))
         };
-        let why = self.way(graph, way);
+        let why = self.path(graph, path);
         let why = if why.is_empty() { "that is one and the same".to_owned() } else { why.join(", and ") };
-        let cycle = Shape::of(self.explain, self.keeps, graph, way);
+        let cycle = Shape::of(self.explain, self.extra_order, graph, path);
         format!(
             "{first} is before {second}: the other way round {consequence}; but {why}, which closes the cycle {cycle}"
         )
     }
 
     /// A sentence for each edge of a way that says something.
-    fn way(&self, graph: &Polygraph, way: &[u32]) -> Vec<String> {
+    fn path(&self, graph: &Polygraph, path: &[u32]) -> Vec<String> {
         let mut steps = Vec::new();
         let mut previous = NONE;
         let mut through: Option<Aux> = None;
-        for at in way {
-            match graph.meaning(*at) {
+        for at in path {
+            match graph.txn_or_aux(*at) {
                 Err(aux) => through = Some(aux),
                 Ok(node) => {
                     if previous != NONE && previous != node {
@@ -440,7 +452,7 @@ impl Say<'_, '_> {
             None => {}
         }
         let committed = explain.committed;
-        if self.keeps == Keeps::Nothing && committed.in_session_before(first, second) {
+        if self.extra_order == ExtraOrder::None && committed.in_session_before(first, second) {
             // Sessions do not count here: the reason is another.
             let saw = committed.reads_of(second).iter().find(|read| read.from == first);
             if let Some(read) = saw {
@@ -451,7 +463,7 @@ impl Say<'_, '_> {
         }
         let shared = committed.writes_of(first).iter().find(|write| committed.writes_key(second, write.key));
         match shared {
-            Some(write) => format!("{one} wrote key {} before {other}", explain.words.key(write.key)),
+            Some(write) => format!("{one} wrote key {} before {other}", explain.describe.key(write.key)),
             None => format!("{one} is before {other}"),
         }
     }

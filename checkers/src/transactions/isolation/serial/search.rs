@@ -18,7 +18,7 @@ pub(crate) struct Choice {
 }
 
 /// How a search ended.
-pub(crate) enum End {
+pub(crate) enum SearchOutcome {
     /// A choice for all pairs has no cycle.
     Found,
     /// None has one; the nodes of all cycles that showed it.
@@ -56,12 +56,17 @@ struct Search<'s> {
 }
 
 /// Searches until an answer or the end of the budget. `conflicts` counts dead ends.
-pub(crate) fn search(choices: &[Choice], dag: &mut Dag, meter: &mut Meter<'_>, conflicts: &mut u64) -> End {
+pub(crate) fn search(
+    choices: &[Choice],
+    dag: &mut Dag,
+    meter: &mut Meter<'_>,
+    conflicts: &mut u64,
+) -> SearchOutcome {
     let count = choices.len();
     if let Err(reason) = meter.may_hold(count * 160) {
-        return End::Stopped(reason);
+        return SearchOutcome::Stopped(reason);
     }
-    let nodes = dag.place.len();
+    let nodes = dag.position.len();
     let mut search = Search {
         choices,
         dag,
@@ -85,49 +90,49 @@ pub(crate) fn search(choices: &[Choice], dag: &mut Dag, meter: &mut Meter<'_>, c
     };
     let end = search.run(meter);
     *conflicts += search.conflicts;
-    if !matches!(end, End::Found) {
-        search.take_all_back();
+    if !matches!(end, SearchOutcome::Found) {
+        search.undo_all();
     }
     end
 }
 
 impl Search<'_> {
-    fn run(&mut self, meter: &mut Meter<'_>) -> End {
+    fn run(&mut self, meter: &mut Meter<'_>) -> SearchOutcome {
         let mut restart_at = 200;
-        let mut patience = 200;
+        let mut restart_interval = 200;
         let mut counted = self.dag.steps;
         loop {
             let conflict = self.propagate();
             let steps = self.dag.steps - counted + 1;
             counted = self.dag.steps;
             if let Err(reason) = meter.take(steps).and_then(|()| meter.may_hold(self.bytes)) {
-                return End::Stopped(reason);
+                return SearchOutcome::Stopped(reason);
             }
             if let Some(conflict) = conflict {
                 self.conflicts += 1;
                 if self.levels.is_empty() {
                     let nodes = 0..self.involved.len() as u32;
-                    return End::None(nodes.filter(|node| self.involved[*node as usize]).collect());
+                    return SearchOutcome::None(nodes.filter(|node| self.involved[*node as usize]).collect());
                 }
                 self.learn(conflict);
                 continue;
             }
             if self.conflicts >= restart_at {
-                patience += patience / 2;
-                restart_at = self.conflicts + patience;
-                self.back_to(0);
+                restart_interval += restart_interval / 2;
+                restart_at = self.conflicts + restart_interval;
+                self.backtrack(0);
                 continue;
             }
-            let Some(choice) = self.next_choice() else { return End::Found };
+            let Some(choice) = self.next_choice() else { return SearchOutcome::Found };
             self.levels.push(self.trail.len() as u32);
             let [(first, second), _] = self.choices[choice as usize].yes;
-            let agrees = self.dag.place[first as usize] < self.dag.place[second as usize];
+            let agrees = self.dag.position[first as usize] < self.dag.position[second as usize];
             self.assign(2 * choice + u32::from(!agrees), NONE);
         }
     }
 
     /// The graph is as it was.
-    fn take_all_back(&mut self) {
+    fn undo_all(&mut self) {
         while let Some((first, second)) = self.edges.pop() {
             self.dag.undo(first, second);
         }
@@ -197,9 +202,9 @@ impl Search<'_> {
                 kept += 1;
                 continue;
             }
-            let instead = (2..clause.len()).find(|place| !self.truth[(clause[*place] ^ 1) as usize]);
-            if let Some(place) = instead {
-                clause.swap(1, place);
+            let instead = (2..clause.len()).find(|position| !self.truth[(clause[*position] ^ 1) as usize]);
+            if let Some(position) = instead {
+                clause.swap(1, position);
                 self.watched_by[clause[1] as usize].push(number);
                 continue;
             }
@@ -262,14 +267,14 @@ impl Search<'_> {
         }
         self.bump /= 0.95;
         let mut back = 0;
-        for place in 1..learned.len() {
-            let level = self.level[learned[place] as usize / 2];
+        for position in 1..learned.len() {
+            let level = self.level[learned[position] as usize / 2];
             if level > back {
                 back = level;
-                learned.swap(1, place);
+                learned.swap(1, position);
             }
         }
-        self.back_to(back);
+        self.backtrack(back);
         let asserted = learned[0];
         if learned.len() == 1 {
             self.assign(asserted, NONE);
@@ -292,7 +297,7 @@ impl Search<'_> {
         self.heap.raised(choice, &self.activity);
     }
 
-    fn back_to(&mut self, level: u32) {
+    fn backtrack(&mut self, level: u32) {
         if self.levels.len() as u32 <= level {
             return;
         }
@@ -320,12 +325,12 @@ impl Search<'_> {
 /// The choices that are left, the most active first; of equals the one that came first.
 struct Heap {
     items: Vec<u32>,
-    place: Vec<u32>,
+    position: Vec<u32>,
 }
 
 impl Heap {
     fn new(count: usize) -> Self {
-        Heap { items: (0..count as u32).collect(), place: (0..count as u32).collect() }
+        Heap { items: (0..count as u32).collect(), position: (0..count as u32).collect() }
     }
 
     fn above(a: u32, b: u32, activity: &[f64]) -> bool {
@@ -336,25 +341,25 @@ impl Heap {
     fn pop(&mut self, activity: &[f64]) -> Option<u32> {
         let top = *self.items.first()?;
         let last = self.items.pop()?;
-        self.place[top as usize] = NONE;
+        self.position[top as usize] = NONE;
         if last != top {
             self.items[0] = last;
-            self.place[last as usize] = 0;
+            self.position[last as usize] = 0;
             self.sink(0, activity);
         }
         Some(top)
     }
 
     fn push(&mut self, choice: u32, activity: &[f64]) {
-        if self.place[choice as usize] == NONE {
-            self.place[choice as usize] = self.items.len() as u32;
+        if self.position[choice as usize] == NONE {
+            self.position[choice as usize] = self.items.len() as u32;
             self.items.push(choice);
             self.raised(choice, activity);
         }
     }
 
     fn raised(&mut self, choice: u32, activity: &[f64]) {
-        let mut at = match self.place[choice as usize] {
+        let mut at = match self.position[choice as usize] {
             NONE => return,
             at => at as usize,
         };
@@ -382,7 +387,7 @@ impl Heap {
 
     fn swap(&mut self, a: usize, b: usize) {
         self.items.swap(a, b);
-        self.place[self.items[a] as usize] = a as u32;
-        self.place[self.items[b] as usize] = b as u32;
+        self.position[self.items[a] as usize] = a as u32;
+        self.position[self.items[b] as usize] = b as u32;
     }
 }

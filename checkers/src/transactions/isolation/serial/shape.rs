@@ -1,7 +1,7 @@
 //! A cycle of transactions in one line, in Adya's notation: `T1 -rw-> T2 -rw-> T1 (write skew)`.
 
 use super::super::explain::Explain;
-use super::polygraph::{Aux, Keeps, Polygraph};
+use super::polygraph::{Aux, ExtraOrder, Polygraph};
 use super::solve::Forced;
 
 /// A longer cycle is shortened in the middle.
@@ -15,23 +15,28 @@ fn name(explain: &Explain<'_, '_>, node: u32) -> String {
         .committed
         .txn
         .get(node as usize)
-        .map_or_else(|| explain.name(node), |txn| explain.words.short_txn(*txn))
+        .map_or_else(|| explain.name(node), |txn| explain.describe.short_txn(*txn))
 }
 
 impl Shape {
     /// `cycle` holds nodes of the graph; the last one leads to the first.
-    pub(super) fn of(explain: &Explain<'_, '_>, keeps: Keeps, graph: &Polygraph, cycle: &[u32]) -> Self {
+    pub(super) fn of(
+        explain: &Explain<'_, '_>,
+        extra_order: ExtraOrder,
+        graph: &Polygraph,
+        cycle: &[u32],
+    ) -> Self {
         let committed = explain.committed;
         let mut edges = Vec::new();
         for (at, node) in cycle.iter().enumerate() {
-            let Ok(from) = graph.meaning(*node) else { continue };
-            let onward = || cycle[at + 1..].iter().chain(cycle).map(|node| graph.meaning(*node));
+            let Ok(from) = graph.txn_or_aux(*node) else { continue };
+            let onward = || cycle[at + 1..].iter().chain(cycle).map(|node| graph.txn_or_aux(*node));
             let Some(to) = onward().find_map(Result::ok).filter(|to| *to != from) else { continue };
             let kind = match onward().next() {
                 Some(Err(Aux::Readers { .. })) => "rw",
                 Some(Err(Aux::Moment)) => "realtime",
                 _ if committed.reads_of(to).iter().any(|read| read.from == from) => "wr",
-                _ if keeps != Keeps::Nothing && committed.in_session_before(from, to) => "process",
+                _ if extra_order != ExtraOrder::None && committed.in_session_before(from, to) => "process",
                 _ if committed.writes_of(from).iter().any(|write| committed.writes_key(to, write.key)) => {
                     "ww"
                 }
@@ -46,11 +51,12 @@ impl Shape {
     /// Both orders of two writes, each with the cycle that it closes; a write skew comes first.
     pub(super) fn of_both(
         explain: &Explain<'_, '_>,
-        keeps: Keeps,
+        extra_order: ExtraOrder,
         graph: &Polygraph,
         both: [&Forced; 2],
     ) -> String {
-        let mut cases = both.map(|forced| (Shape::of(explain, keeps, graph, &forced.way), forced.after.last));
+        let mut cases =
+            both.map(|forced| (Shape::of(explain, extra_order, graph, &forced.path), forced.after.last));
         cases.sort_by_key(|(shape, _)| !shape.is_write_skew());
         cases.map(|(shape, first)| format!("{shape} if {} is first", name(explain, first))).join("; ")
     }

@@ -2,14 +2,14 @@
 
 use super::super::super::history::NONE;
 use super::super::committed::Committed;
+use super::super::describe::Describer;
 use super::super::level::Level;
 use super::super::meter::Meter;
-use super::super::words::Words;
 use super::super::{Decision, cycle};
 use super::FORCED;
 use super::dag::Dag;
-use super::groups::{Ends, Groups, search_all};
-use super::polygraph::{Chain, Clash, Keeps, Kind, Polygraph};
+use super::groups::{Groups, GroupsOutcome, search_all};
+use super::polygraph::{Chain, DirectViolation, ExtraOrder, Kind, Polygraph};
 use super::refute;
 use super::search::Choice;
 
@@ -20,14 +20,14 @@ pub(super) struct Forced {
     pub before: Chain,
     pub after: Chain,
     /// The way back that closes the cycle, and the forced pairs that it uses.
-    pub way: Vec<u32>,
+    pub path: Vec<u32>,
     pub uses: Vec<u32>,
 }
 
 /// Why there is no explanation.
 pub(super) enum Refuted {
     /// Two wrote on top of one version.
-    Clash(Clash),
+    Direct(DirectViolation),
     /// What is known is a cycle already.
     Known { graph: Polygraph, cycle: Vec<u32> },
     /// A pair is forced both ways.
@@ -45,7 +45,7 @@ pub(super) enum Attempt {
 
 /// What was established, for whoever reads the judgement.
 #[derive(Default)]
-pub(crate) struct Established {
+pub(crate) struct SearchStats {
     /// Pairs of writes that follow from what was seen.
     pub forced: u64,
     /// Pairs left to choice.
@@ -61,9 +61,9 @@ pub(crate) struct Established {
     pub too_large: Vec<u32>,
 }
 
-impl Established {
+impl SearchStats {
     /// What was established before the budget ended.
-    fn in_words(&self, words: &Words<'_>, committed: &Committed<'_>) -> String {
+    fn summary(&self, describe: &Describer<'_>, committed: &Committed<'_>) -> String {
         let mut text = format!(
             "sessions, reads and {} forced pairs of writes have no cycle, {} pairs were left to choose, {} choices              came to a dead end",
             self.forced, self.choices, self.conflicts
@@ -72,8 +72,9 @@ impl Established {
             let more = all - names.len();
             names.join(", ") + &if more > 0 { format!(" and {more} more") } else { String::new() }
         };
-        let keys =
-            |keys: &[u32]| named(keys.iter().take(NAMED).map(|key| words.key(*key)).collect(), keys.len());
+        let keys = |keys: &[u32]| {
+            named(keys.iter().take(MAX_NAMED).map(|key| describe.key(*key)).collect(), keys.len())
+        };
         if self.groups > 1 {
             text += &format!(
                 "; of {} groups of pairs that do not depend on each other {} have an order",
@@ -83,7 +84,7 @@ impl Established {
         }
         let (nodes, of_keys, pairs) = &self.largest;
         if self.open > 0 {
-            let names = nodes.iter().take(NAMED).map(|node| words.txn(committed.txn[*node as usize]));
+            let names = nodes.iter().take(MAX_NAMED).map(|node| describe.txn(committed.txn[*node as usize]));
             text += &format!(
                 "; open {} {pairs} pairs of writes of key {} by {} transactions ({})",
                 if self.open == 1 { "are" } else { "are, in the largest of the others," },
@@ -100,34 +101,34 @@ impl Established {
 }
 
 /// How many keys and transactions of an open group are named.
-const NAMED: usize = 4;
+const MAX_NAMED: usize = 4;
 
 /// Decides one of these levels.
 pub(crate) fn decide(
-    words: &Words<'_>,
+    describe: &Describer<'_>,
     committed: &Committed<'_>,
     level: Level,
     kind: Kind,
-    keeps: Keeps,
+    extra_order: ExtraOrder,
     meter: &mut Meter<'_>,
-) -> (Decision, Established) {
-    let mut established = Established::default();
-    let decision = match attempt(committed, kind, keeps, meter, &mut established) {
-        Attempt::Proved => Decision::Holds,
+) -> (Decision, SearchStats) {
+    let mut stats = SearchStats::default();
+    let decision = match attempt(committed, kind, extra_order, meter, &mut stats) {
+        Attempt::Proved => Decision::Valid,
         Attempt::Stopped(reason) => {
-            Decision::Unknown(format!("{reason}; {}", established.in_words(words, committed)))
+            Decision::Unknown(format!("{reason}; {}", stats.summary(describe, committed)))
         }
         Attempt::Refuted(refuted) => {
-            Decision::Broken(refute::finding(words, committed, level, kind, keeps, *refuted, meter))
+            Decision::Invalid(refute::finding(describe, committed, level, kind, extra_order, *refuted, meter))
         }
     };
-    (decision, established)
+    (decision, stats)
 }
 
 /// Whether what is known at once, without any choice, is a serial order that keeps sessions. Of lists that is
 /// usual, since their reads show the order of versions.
-pub(crate) fn plainly_explained(committed: &Committed<'_>) -> bool {
-    let Ok(graph) = Polygraph::new(committed, Kind::Serial, Keeps::Sessions) else { return false };
+pub(crate) fn is_trivially_serializable(committed: &Committed<'_>) -> bool {
+    let Ok(graph) = Polygraph::new(committed, Kind::Serial, ExtraOrder::Sessions) else { return false };
     // Single writes that nobody saw may come in any order.
     let free = |chain: &Chain| chain.first == chain.last && chain.readers == NONE;
     graph.keys.iter().all(|(_, chains)| graph.chains[chains.clone()].iter().all(free))
@@ -135,7 +136,7 @@ pub(crate) fn plainly_explained(committed: &Committed<'_>) -> bool {
 }
 
 /// How many nodes a test of one pair looks at: what it misses is left to the search.
-const LOOK: usize = 256;
+const MAX_VISITS: usize = 256;
 
 /// Rounds of forcing at most; each forces what the one before made visible.
 const ROUNDS: usize = 6;
@@ -143,14 +144,14 @@ const ROUNDS: usize = 6;
 pub(super) fn attempt(
     committed: &Committed<'_>,
     kind: Kind,
-    keeps: Keeps,
+    extra_order: ExtraOrder,
     meter: &mut Meter<'_>,
-    established: &mut Established,
+    stats: &mut SearchStats,
 ) -> Attempt {
     let refuted = |refuted| Attempt::Refuted(Box::new(refuted));
-    let graph = match Polygraph::new(committed, kind, keeps) {
+    let graph = match Polygraph::new(committed, kind, extra_order) {
         Ok(graph) => graph,
-        Err(clash) => return refuted(Refuted::Clash(clash)),
+        Err(violation) => return refuted(Refuted::Direct(violation)),
     };
     if let Err(reason) = meter.may_hold(graph.nodes * 80 + graph.edges.len() * 24) {
         return Attempt::Stopped(reason);
@@ -166,11 +167,11 @@ pub(super) fn attempt(
         undecided: Vec::new(),
         bytes: 0,
         too_large: Vec::new(),
-        no_room: None,
+        memory_error: None,
     };
     match forcing.run(meter) {
         Err(Stop::Budget(reason)) => {
-            established.forced = forcing.forced.len() as u64;
+            stats.forced = forcing.forced.len() as u64;
             return Attempt::Stopped(reason);
         }
         Err(Stop::Both(last)) => {
@@ -179,7 +180,7 @@ pub(super) fn attempt(
         }
         Ok(()) => {}
     }
-    let Forcing { graph, forced, undecided, too_large, no_room, .. } = forcing;
+    let Forcing { graph, forced, undecided, too_large, memory_error, .. } = forcing;
     dag = forcing.dag;
     let choices: Vec<Choice> = undecided
         .iter()
@@ -188,28 +189,29 @@ pub(super) fn attempt(
             Choice { yes: graph.edges_of(one, other), no: graph.edges_of(other, one) }
         })
         .collect();
-    established.forced = forced.len() as u64;
-    established.choices = choices.len() as u64;
-    established.too_large = too_large;
+    stats.forced = forced.len() as u64;
+    stats.choices = choices.len() as u64;
+    stats.too_large = too_large;
     let mut groups = Groups::default();
-    let ends = search_all(&choices, &mut dag, meter, &mut established.conflicts, &mut groups);
-    established.groups = groups.total;
-    established.open = groups.open.len() as u64;
-    match ends {
-        Ends::Found => no_room.map_or(Attempt::Proved, Attempt::Stopped),
-        Ends::Open(reason) => {
-            established.largest = largest(&graph, &undecided, &groups);
+    let outcome = search_all(&choices, &mut dag, meter, &mut stats.conflicts, &mut groups);
+    stats.groups = groups.total;
+    stats.open = groups.open.len() as u64;
+    match outcome {
+        GroupsOutcome::Found => memory_error.map_or(Attempt::Proved, Attempt::Stopped),
+        GroupsOutcome::Open(reason) => {
+            stats.largest = largest(&graph, &undecided, &groups);
             Attempt::Stopped(reason)
         }
-        Ends::None(nodes) => {
-            let mut involved: Vec<u32> = nodes.iter().filter_map(|node| graph.meaning(*node).ok()).collect();
+        GroupsOutcome::None(nodes) => {
+            let mut involved: Vec<u32> =
+                nodes.iter().filter_map(|node| graph.txn_or_aux(*node).ok()).collect();
             // A dead end leans on what was forced before it.
             for pair in forced.iter().take(100_000) {
                 involved.extend([pair.before.last, pair.after.first]);
             }
             involved.sort_unstable();
             involved.dedup();
-            refuted(Refuted::Searched { involved, conflicts: established.conflicts })
+            refuted(Refuted::Searched { involved, conflicts: stats.conflicts })
         }
     }
 }
@@ -239,7 +241,7 @@ fn largest(graph: &Polygraph, undecided: &[(u32, u32)], groups: &Groups) -> (Vec
 /// The shortest cycle of what is known.
 fn known_cycle(graph: &Polygraph) -> Vec<u32> {
     struct Known(Vec<Vec<u32>>);
-    impl cycle::Before for Known {
+    impl cycle::Predecessors for Known {
         fn nodes(&self) -> usize {
             self.0.len()
         }
@@ -267,7 +269,7 @@ enum Stop {
 }
 
 /// Bytes that a pair costs that is left to choose, until its search begins.
-const PAIR: usize = 48;
+const BYTES_PER_PAIR: usize = 48;
 
 /// Tries each pair both ways against what is known.
 struct Forcing {
@@ -278,7 +280,7 @@ struct Forcing {
     bytes: usize,
     /// Keys that were left out, and why. What the others refute is refuted.
     too_large: Vec<u32>,
-    no_room: Option<String>,
+    memory_error: Option<String>,
 }
 
 impl Forcing {
@@ -292,14 +294,14 @@ impl Forcing {
                 let count = range.len();
                 if round == 0 {
                     // A pair that is left to choose costs much more than its entry here.
-                    match meter.may_hold(self.bytes + count * count * PAIR / 2) {
+                    match meter.may_hold(self.bytes + count * count * BYTES_PER_PAIR / 2) {
                         Ok(()) => {
                             self.bytes += count * count;
                             tables.push(vec![false; count * count]);
                         }
                         Err(reason) => {
                             self.too_large.push(*key);
-                            self.no_room = Some(reason);
+                            self.memory_error = Some(reason);
                             tables.push(Vec::new());
                         }
                     }
@@ -326,7 +328,7 @@ impl Forcing {
                         }
                     }
                 }
-                let held = self.bytes + self.undecided.len() * PAIR;
+                let held = self.bytes + self.undecided.len() * BYTES_PER_PAIR;
                 meter.may_hold(held).map_err(Stop::Budget)?;
             }
         }
@@ -344,10 +346,10 @@ impl Forcing {
         meter: &mut Meter<'_>,
     ) -> Result<(), Stop> {
         let mut order: Vec<usize> = (0..count).collect();
-        let place = |forcing: &Forcing, at: usize| {
-            forcing.dag.place[forcing.graph.commit(forcing.graph.chains[start + at].first) as usize]
+        let position = |forcing: &Forcing, at: usize| {
+            forcing.dag.position[forcing.graph.commit(forcing.graph.chains[start + at].first) as usize]
         };
-        order.sort_by_key(|at| place(self, *at));
+        order.sort_by_key(|at| position(self, *at));
         for distance in 1..count {
             for low in 0..count - distance {
                 let (a, b) = (order[low], order[low + distance]);
@@ -365,12 +367,12 @@ impl Forcing {
                 }
                 let steps = self.dag.steps;
                 let (one, other) = (self.graph.chains[start + a], self.graph.chains[start + b]);
-                if let Some((way, uses)) = self.contradiction(&other, &one, LOOK) {
+                if let Some((path, uses)) = self.contradiction(&other, &one, MAX_VISITS) {
                     table[a * count + b] = true;
-                    self.force(Forced { key, before: one, after: other, way, uses })?;
-                } else if let Some((way, uses)) = self.contradiction(&one, &other, LOOK) {
+                    self.force(Forced { key, before: one, after: other, path, uses })?;
+                } else if let Some((path, uses)) = self.contradiction(&one, &other, MAX_VISITS) {
                     table[b * count + a] = true;
-                    self.force(Forced { key, before: other, after: one, way, uses })?;
+                    self.force(Forced { key, before: other, after: one, path, uses })?;
                 }
                 meter.take(self.dag.steps - steps).map_err(Stop::Budget)?;
             }
@@ -381,11 +383,11 @@ impl Forcing {
     /// The way back if `before` were before `after`.
     fn contradiction(&mut self, before: &Chain, after: &Chain, limit: usize) -> Option<(Vec<u32>, Vec<u32>)> {
         let [follows, missed] = self.graph.edges_of(before, after);
-        let way = self.dag.way(follows.1, follows.0, limit);
-        if way.is_some() || missed == follows {
-            return way;
+        let path = self.dag.path(follows.1, follows.0, limit);
+        if path.is_some() || missed == follows {
+            return path;
         }
-        self.dag.way(missed.1, missed.0, limit)
+        self.dag.path(missed.1, missed.0, limit)
     }
 
     fn force(&mut self, forced: Forced) -> Result<(), Stop> {
@@ -393,11 +395,11 @@ impl Forcing {
         let edges = self.graph.edges_of(&forced.before, &forced.after);
         let distinct = if edges[0] == edges[1] { 1 } else { 2 };
         let Forced { key, before, after, .. } = forced;
-        self.bytes += forced.way.len() * 4 + 96;
+        self.bytes += forced.path.len() * 4 + 96;
         self.forced.push(forced);
         for (first, second) in &edges[..distinct] {
-            if let Err((way, uses)) = self.dag.add(*first, *second, label) {
-                return Err(Stop::Both(Box::new(Forced { key, before: after, after: before, way, uses })));
+            if let Err((path, uses)) = self.dag.add(*first, *second, label) {
+                return Err(Stop::Both(Box::new(Forced { key, before: after, after: before, path, uses })));
             }
         }
         Ok(())

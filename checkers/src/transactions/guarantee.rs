@@ -1,11 +1,13 @@
 //! From anomalies to a judgement.
 
-use super::consistency::{Anomaly, AnomalySet, Boundary, Model, all_that_imply, boundary, ruled_out};
+use super::anomaly_log::AnomalyLog;
+use super::consistency::{
+    Anomaly, AnomalySet, Boundary, ConsistencyModel, all_that_imply, boundary, ruled_out,
+};
 use super::cycles::{Found, find};
-use super::explain::{Explain, tell};
+use super::explain::{Explain, cycle_evidence};
 use super::graph::GraphBuilder;
 use super::history::{Txn, parts};
-use super::notes::Notes;
 use super::orders::Orders;
 use crate::checker::Budget;
 use crate::encoding::ValueRef;
@@ -18,28 +20,31 @@ const INCOMPLETE: Anomaly = Anomaly::known("cycle-search-incomplete");
 
 /// What a database promised: models, or single anomalies that must not occur.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Promise {
+pub struct Guarantee {
     /// Models that should hold.
-    pub models: Vec<Model>,
+    pub models: Vec<ConsistencyModel>,
     /// Anomalies that should not occur, nor any that is a case of one, whatever the models say.
     pub anomalies: Vec<Anomaly>,
 }
 
-impl Default for Promise {
+impl Default for Guarantee {
     /// Strict serializability.
     fn default() -> Self {
-        Promise { models: Model::by_name("strict-serializable").into_iter().collect(), anomalies: Vec::new() }
+        Guarantee {
+            models: ConsistencyModel::by_name("strict-serializable").into_iter().collect(),
+            anomalies: Vec::new(),
+        }
     }
 }
 
-impl Promise {
+impl Guarantee {
     /// These models, by any of their names.
     ///
     /// # Errors
     /// The first name that is none.
     pub fn models(names: &[&str]) -> Result<Self, String> {
-        let named = |name: &&str| Model::by_name(name).ok_or_else(|| (*name).to_owned());
-        Ok(Promise { models: names.iter().map(named).collect::<Result<_, _>>()?, anomalies: Vec::new() })
+        let named = |name: &&str| ConsistencyModel::by_name(name).ok_or_else(|| (*name).to_owned());
+        Ok(Guarantee { models: names.iter().map(named).collect::<Result<_, _>>()?, anomalies: Vec::new() })
     }
 
     /// Everything that would break it.
@@ -49,12 +54,12 @@ impl Promise {
     }
 
     /// Its models of which no anomaly is known: nothing that a checker finds can show that they do not hold.
-    pub fn beyond_judging(&self) -> Vec<Model> {
+    pub fn uncheckable_models(&self) -> Vec<ConsistencyModel> {
         self.models.iter().copied().filter(|model| model.proscribes().is_empty()).collect()
     }
 
     /// Whether some model or anomaly of it is about the order of time.
-    pub(super) fn is_about_time(&self) -> bool {
+    pub(super) fn uses_real_time(&self) -> bool {
         self.needs("-realtime")
     }
 
@@ -64,8 +69,8 @@ impl Promise {
 }
 
 /// The orders that the promise is about.
-pub(super) fn orders(promise: &Promise, txns: &[Txn], history: &History) -> Orders {
-    let (sessions, realtime) = (promise.needs("-process"), promise.is_about_time());
+pub(super) fn orders(guarantee: &Guarantee, txns: &[Txn], history: &History) -> Orders {
+    let (sessions, realtime) = (guarantee.needs("-process"), guarantee.uses_real_time());
     Orders::new(txns, history.len(), history.completions_only(), sessions || realtime, realtime)
 }
 
@@ -74,97 +79,101 @@ pub(super) struct Inferred<'s, 'h> {
     pub(super) algorithm: &'static str,
     pub(super) history: &'h History,
     pub(super) txns: &'s [Txn],
-    pub(super) notes: Notes<'h>,
+    pub(super) log: AnomalyLog<'h>,
     pub(super) graph: GraphBuilder,
     pub(super) explain: &'s dyn Explain,
 }
 
 /// Searches the graph for cycles and says what the history shows of the promise.
-pub(super) fn judge(inferred: Inferred<'_, '_>, promise: &Promise, budget: &Budget<'_>) -> CheckResult {
-    let Inferred { algorithm, history, txns, mut notes, graph, explain } = inferred;
-    let beyond = beyond(promise);
-    if promise.proscribes().is_empty() {
+pub(super) fn check_guarantee(
+    inferred: Inferred<'_, '_>,
+    guarantee: &Guarantee,
+    budget: &Budget<'_>,
+) -> CheckResult {
+    let Inferred { algorithm, history, txns, mut log, graph, explain } = inferred;
+    let uncheckable = uncheckable(guarantee);
+    if guarantee.proscribes().is_empty() {
         let nothing = "no model and no anomaly was asked for, so there is no promise to judge";
-        return CheckResult::unknown(algorithm, beyond.unwrap_or_else(|| nothing.to_owned()));
+        return CheckResult::unknown(algorithm, uncheckable.unwrap_or_else(|| nothing.to_owned()));
     }
-    let orders = orders(promise, txns, history);
+    let orders = orders(guarantee, txns, history);
     if graph.is_empty() && orders.is_empty() {
-        notes.mark(EMPTY);
+        log.mark(EMPTY);
     }
     let graph = graph.finish(orders.process_next, orders.after);
     let mut found = find(&graph, budget);
     drop(graph);
-    if !found.unshown.is_empty() {
-        notes.mark(INCOMPLETE);
+    if !found.without_witness.is_empty() {
+        log.mark(INCOMPLETE);
     }
-    drop_what_adds_nothing(&mut found, notes.found);
-    let all = found.cycles.iter().fold(notes.found.union(found.unshown), |mut set, cycle| {
+    drop_redundant(&mut found, log.found);
+    let all = found.cycles.iter().fold(log.found.union(found.without_witness), |mut set, cycle| {
         set.insert(cycle.anomaly);
         set
     });
-    let prohibited = promise.proscribes();
+    let prohibited = guarantee.proscribes();
     let bad = all.intersection(prohibited);
-    let doubts: Vec<Anomaly> = all.iter().filter(|anomaly| anomaly.is_doubt()).collect();
-    let reportable = doubts.iter().fold(bad, |mut set, doubt| {
-        set.insert(*doubt);
+    let inconclusive: Vec<Anomaly> = all.iter().filter(|anomaly| anomaly.is_inconclusive()).collect();
+    let reportable = inconclusive.iter().fold(bad, |mut set, anomaly| {
+        set.insert(*anomaly);
         set
     });
 
     let mut evidence: Vec<(bool, usize, Evidence)> = Vec::new();
-    for (anomaly, finding) in notes.findings.drain(..) {
+    for (anomaly, finding) in log.findings.drain(..) {
         let weight = finding.operations.len();
         evidence.push((!prohibited.contains(anomaly), weight, Evidence::Finding(finding)));
     }
     for cycle in &found.cycles {
-        let told = tell(history, txns, explain, cycle);
-        let asked = prohibited.contains(cycle.anomaly);
-        evidence.push((!asked, cycle.steps.len(), Evidence::TransactionCycle(told)));
+        let explained = cycle_evidence(history, txns, explain, cycle);
+        let is_prohibited = prohibited.contains(cycle.anomaly);
+        evidence.push((!is_prohibited, cycle.steps.len(), Evidence::TransactionCycle(explained)));
     }
     evidence.sort_by_key(|(other, weight, _)| (*other, *weight));
     let evidence: Vec<Evidence> = evidence.into_iter().map(|(_, _, evidence)| evidence).collect();
 
-    let mut judgement = if !bad.is_empty() {
-        let mut judgement = CheckResult::invalid(algorithm, evidence);
-        if judgement.evidence.is_empty() {
-            judgement.reason = format!("a cycle exists that breaks the promise: {}", names(bad).join(", "));
+    let mut result = if !bad.is_empty() {
+        let mut result = CheckResult::invalid(algorithm, evidence);
+        if result.evidence.is_empty() {
+            result.reason = format!("a cycle exists that breaks the promise: {}", names(bad).join(", "));
         }
-        judgement
-    } else if let Some(doubt) = doubts.first() {
-        CheckResult { evidence, ..CheckResult::unknown(algorithm, doubtful(*doubt)) }
-    } else if !somebody_read(history) {
+        result
+    } else if let Some(anomaly) = inconclusive.first() {
+        CheckResult { evidence, ..CheckResult::unknown(algorithm, inconclusive_reason(*anomaly)) }
+    } else if !has_ok_read(history) {
         CheckResult { evidence, ..CheckResult::unknown(algorithm, NOTHING_READ) }
-    } else if let Some(beyond) = beyond {
-        CheckResult { evidence, ..CheckResult::unknown(algorithm, beyond) }
+    } else if let Some(uncheckable) = uncheckable {
+        CheckResult { evidence, ..CheckResult::unknown(algorithm, uncheckable) }
     } else {
         CheckResult { evidence, ..CheckResult::valid(algorithm) }
     };
-    if judgement.verdict == Verdict::Valid && !all.is_empty() {
-        judgement.reason = format!("found {}, which this promise allows", names(all).join(", "));
+    if result.verdict == Verdict::Valid && !all.is_empty() {
+        result.reason = format!("found {}, which this promise allows", names(all).join(", "));
     }
     let Boundary { not, also_not } = boundary(all);
-    judgement = judgement
+    result = result
         .with("anomaly-types", names(reportable))
         .with("not", not.names())
         .with("also-not", also_not.names())
         .with("transactions", txns.len());
     if all != reportable {
-        judgement = judgement
+        result = result
             .with("allowed-anomaly-types", names(all.iter().filter(|a| !reportable.contains(*a)).collect()));
     }
     if found.components > 0 {
-        judgement = judgement
+        result = result
             .with("strongly-connected-components", found.components)
             .with("largest-component", found.largest);
     }
-    for (anomaly, count) in notes.counts() {
-        judgement = judgement.with(&format!("count-{anomaly}"), *count);
+    for (anomaly, count) in log.counts() {
+        result = result.with(&format!("count-{anomaly}"), *count);
     }
-    judgement
+    result
 }
 
 /// What can be said of models that no anomaly rules out.
-fn beyond(promise: &Promise) -> Option<String> {
-    let models: Vec<&str> = promise.beyond_judging().into_iter().map(Model::name).collect();
+fn uncheckable(guarantee: &Guarantee) -> Option<String> {
+    let models: Vec<&str> = guarantee.uncheckable_models().into_iter().map(ConsistencyModel::name).collect();
     (!models.is_empty()).then(|| {
         format!(
             "no anomaly is known that rules out {}, so this checker cannot tell whether it holds; the levels of \
@@ -179,7 +188,7 @@ pub(super) const NOTHING_READ: &str =
     "no transaction that was answered read anything; any order explains that";
 
 /// Whether an answered transaction read something: without one, nothing was observed of the database.
-pub(super) fn somebody_read(history: &History) -> bool {
+pub(super) fn has_ok_read(history: &History) -> bool {
     let reads = |mop: ValueRef<'_>| parts(mop).is_some_and(|(f, ..)| f == "r" || f == "rp");
     let ok = |operation: &Operation<'_>| operation.status() == OpStatus::Ok;
     let mut answers = history.operations().filter(ok).filter_map(|operation| operation.completion);
@@ -192,7 +201,7 @@ fn names(anomalies: AnomalySet) -> Vec<&'static str> {
     names
 }
 
-fn doubtful(anomaly: Anomaly) -> &'static str {
+fn inconclusive_reason(anomaly: Anomaly) -> &'static str {
     match anomaly.name() {
         "empty-transaction-graph" => "no transaction depends on another, so the history shows nothing",
         "cycle-search-incomplete" => "the budget ended before every kind of cycle had been sought",
@@ -205,15 +214,18 @@ fn doubtful(anomaly: Anomaly) -> &'static str {
 /// A cycle with a step that both data and time or session demand has a severer name through the latter
 /// only if that rules out more than everything else that was found; and what is known to be cyclic needs
 /// no mention if a cycle shows it.
-fn drop_what_adds_nothing(found: &mut Found, others: AnomalySet) {
-    let firm = found.cycles.iter().filter(|cycle| !cycle.doubly_ordered).fold(others, |mut set, cycle| {
-        set.insert(cycle.anomaly);
-        set
-    });
-    let out = ruled_out(firm);
+fn drop_redundant(found: &mut Found, others: AnomalySet) {
+    let unambiguous =
+        found.cycles.iter().filter(|cycle| !cycle.doubly_ordered).fold(others, |mut set, cycle| {
+            set.insert(cycle.anomaly);
+            set
+        });
+    let out = ruled_out(unambiguous);
     let adds = |anomaly: Anomaly| {
         ruled_out([anomaly].into_iter().collect()).iter().any(|model| !out.contains(model))
     };
-    found.cycles.retain(|cycle| !cycle.doubly_ordered || firm.contains(cycle.anomaly) || adds(cycle.anomaly));
-    found.unshown = found.unshown.iter().filter(|anomaly| adds(*anomaly)).collect();
+    found
+        .cycles
+        .retain(|cycle| !cycle.doubly_ordered || unambiguous.contains(cycle.anomaly) || adds(cycle.anomaly));
+    found.without_witness = found.without_witness.iter().filter(|anomaly| adds(*anomaly)).collect();
 }

@@ -7,26 +7,26 @@ use crate::history::History;
 use crate::value::Value;
 
 /// How many of one kind have evidence; the others are counted.
-const MAX_TOLD: usize = 16;
+const MAX_REPORTED: usize = 16;
 /// How many characters of a value a sentence quotes.
 const MAX_QUOTED: usize = 120;
 
 /// Collects anomalies that are not cycles.
-pub(super) struct Notes<'h> {
+pub(super) struct AnomalyLog<'h> {
     history: &'h History,
     pub(super) found: AnomalySet,
     counts: Vec<(Anomaly, usize)>,
     pub(super) findings: Vec<(Anomaly, Finding)>,
 }
 
-impl<'h> Notes<'h> {
+impl<'h> AnomalyLog<'h> {
     pub(super) fn new(history: &'h History) -> Self {
-        Notes { history, found: AnomalySet::default(), counts: Vec::new(), findings: Vec::new() }
+        AnomalyLog { history, found: AnomalySet::default(), counts: Vec::new(), findings: Vec::new() }
     }
 
     /// An anomaly about `key`, shown by the transactions invoked at `calls`. The sentence is given their
     /// names, in that order: `T1` is the first of them in the history.
-    pub(super) fn note(
+    pub(super) fn record(
         &mut self,
         anomaly: Anomaly,
         key: Option<Value>,
@@ -42,7 +42,7 @@ impl<'h> Notes<'h> {
             }
         };
         self.counts[at].1 += 1;
-        if self.counts[at].1 > MAX_TOLD {
+        if self.counts[at].1 > MAX_REPORTED {
             return;
         }
         let mut sorted = calls.to_vec();

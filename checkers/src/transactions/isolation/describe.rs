@@ -6,12 +6,12 @@ use crate::history::History;
 use crate::value::Value;
 
 /// Both forms of a history, to quote from.
-pub(crate) struct Words<'a> {
+pub(crate) struct Describer<'a> {
     pub history: &'a History,
     pub txns: &'a TxnHistory,
 }
 
-impl Words<'_> {
+impl Describer<'_> {
     /// `T12`: the transaction invoked at event 12, as the quoted operations have it.
     pub fn txn(&self, txn: u32) -> String {
         match self.txns.txns.get(txn as usize) {

@@ -38,7 +38,7 @@ fn acyclic(closed: &Table) -> bool {
 }
 
 /// What took part: sessions and who read from whom. The initial state is `None`.
-struct World {
+struct Execution {
     count: usize,
     session: Vec<usize>,
     writes: Vec<Vec<u64>>,
@@ -47,7 +47,7 @@ struct World {
     causes: Table,
 }
 
-impl World {
+impl Execution {
     fn new(txns: &[Txn]) -> Self {
         let writes = |txn: &Txn| -> Vec<(u64, i64)> {
             let written = |op: &Op| match op {
@@ -57,11 +57,11 @@ impl World {
             txn.ops.iter().filter_map(written).collect()
         };
         let read = |txn: &Txn, value: i64| {
-            txn.fate == OpStatus::Ok
+            txn.status == OpStatus::Ok
                 && txn.ops.iter().any(|op| matches!(op, Op::R(_, seen) if seen.contains(&value)))
         };
         // Nobody knows what an unanswered one read, so it matters only to those who read from it.
-        let happened = |txn: &&Txn| match txn.fate {
+        let happened = |txn: &&Txn| match txn.status {
             OpStatus::Ok => true,
             OpStatus::Info => {
                 writes(txn).iter().any(|(_, value)| txns.iter().any(|other| read(other, *value)))
@@ -84,7 +84,7 @@ impl World {
             .iter()
             .map(|txn| {
                 let seen = |op: &Op| match op {
-                    Op::R(key, seen) if txn.fate == OpStatus::Ok => {
+                    Op::R(key, seen) if txn.status == OpStatus::Ok => {
                         Some((*key, seen.first().map(|v| from(*v).unwrap())))
                     }
                     _ => None,
@@ -100,7 +100,7 @@ impl World {
                 });
             }
         }
-        World {
+        Execution {
             count,
             session: txns.iter().map(|txn| txn.session).collect(),
             writes: txns.iter().map(|txn| writes(txn).into_iter().map(|(key, _)| key).collect()).collect(),
@@ -127,19 +127,19 @@ impl World {
     }
 
     fn holds(&self, level: Level) -> bool {
-        let everybody: Vec<usize> = (0..self.count).collect();
+        let all_txns: Vec<usize> = (0..self.count).collect();
         let own = |session: usize| -> Vec<usize> {
-            everybody.iter().copied().filter(|at| self.session[*at] == session).collect()
+            all_txns.iter().copied().filter(|at| self.session[*at] == session).collect()
         };
         match level {
             Level::WeakCausal => {
                 acyclic(&self.causes)
                     && self
-                        .forced(&self.causes, &everybody)
+                        .forced(&self.causes, &all_txns)
                         .is_some_and(|pairs| pairs.iter().all(|(t2, t1)| !bit(&self.causes, *t1, *t2)))
             }
             Level::Causal => {
-                let Some(pairs) = self.forced(&self.causes, &everybody) else { return false };
+                let Some(pairs) = self.forced(&self.causes, &all_txns) else { return false };
                 let mut all = self.causes.clone();
                 pairs.into_iter().for_each(|(t2, t1)| {
                     put(&mut all, t2, t1);
@@ -243,21 +243,21 @@ fn replicas(random: &mut Random, sessions: usize, txns: usize, keys: u64, wrong:
             continue;
         }
         ops.extend(written.iter().map(|(key, value)| Op::W(*key, *value)));
-        let fate = match random.below(40) {
+        let status = match random.below(40) {
             0 => OpStatus::Fail,
             1 | 2 => OpStatus::Info,
             _ => OpStatus::Ok,
         };
         let number = all.len();
-        if fate != OpStatus::Fail {
+        if status != OpStatus::Fail {
             has[replica].push(number);
             for (key, value) in &written {
                 held[replica].insert(*key, (*value, number));
             }
         }
-        let txn = Txn { session, fate, ops, call: 2 * number, ret: 2 * number + 1 };
+        let txn = Txn { session, status, ops, call: 2 * number, ret: 2 * number + 1 };
         all.push((txn, written));
-        if fate == OpStatus::Info || random.below(per_session) == 0 {
+        if status == OpStatus::Info || random.below(per_session) == 0 {
             names[at] = (next, next % count);
             next += 1;
         }
@@ -280,16 +280,16 @@ fn many_sessions_agree_with_relations_as_tables() {
         let keys = 1 + random.below(4);
         let wrong = [0, 0, 2, 20][random.below(4) as usize];
         let txns = replicas(&mut random, sessions, 40 + 20 * (seed as usize % 8), keys, wrong);
-        let world = World::new(&txns);
+        let execution = Execution::new(&txns);
         let history = history(&txns, Holds::Registers);
         for (at, level) in LEVELS.into_iter().enumerate() {
-            let judgement = Isolation::new(level, Holds::Registers).check(&history, &Budget::default());
-            let expected = world.holds(level);
+            let result = Isolation::new(level, Holds::Registers).check(&history, &Budget::default());
+            let expected = execution.holds(level);
             let found = if expected { Verdict::Valid } else { Verdict::Invalid };
             assert_eq!(
-                judgement.verdict, found,
+                result.verdict, found,
                 "seed {seed}, {level:?}: {} {:#?}",
-                judgement.reason, judgement.evidence
+                result.reason, result.evidence
             );
             seen[at][usize::from(expected)] += 1;
         }
@@ -308,7 +308,7 @@ fn a_crowd_costs_no_more_than_a_few() {
     let mut txns: Vec<Txn> = (0..30_000)
         .map(|at| Txn {
             session: at,
-            fate: OpStatus::Ok,
+            status: OpStatus::Ok,
             ops: vec![Op::W(1, at as i64)],
             call: at,
             ret: at + 30_000,
@@ -317,7 +317,7 @@ fn a_crowd_costs_no_more_than_a_few() {
     for reader in 0..3 {
         let (session, call) = (30_000 + reader, 60_000 + 2 * reader);
         let ops = vec![Op::R(1, (0..30_000).collect())];
-        txns.push(Txn { session, fate: OpStatus::Ok, ops, call, ret: call + 1 });
+        txns.push(Txn { session, status: OpStatus::Ok, ops, call, ret: call + 1 });
     }
     let one_list = history(&txns, Holds::Lists);
     let sessions = 100_000;
@@ -330,15 +330,15 @@ fn a_crowd_costs_no_more_than_a_few() {
         };
         // All write at once; then all read the last write of the key, which is the first of eight sessions.
         let call = 2 * sessions * second + if second == 0 { sessions - 1 - session } else { session };
-        Txn { session, fate: OpStatus::Ok, ops, call, ret: call + sessions }
+        Txn { session, status: OpStatus::Ok, ops, call, ret: call + sessions }
     });
-    let crowd = history(&twice.collect::<Vec<_>>(), Holds::Registers);
+    let many_sessions = history(&twice.collect::<Vec<_>>(), Holds::Registers);
     for level in Level::all().filter(|level| level.is_polynomial()) {
         for (what, history, holds) in
-            [("one list", &one_list, Holds::Lists), ("two each", &crowd, Holds::Registers)]
+            [("one list", &one_list, Holds::Lists), ("two each", &many_sessions, Holds::Registers)]
         {
-            let judgement = Isolation::new(level, holds).check(history, &budget);
-            assert_eq!(judgement.verdict, Verdict::Valid, "{what}, {level:?}: {}", judgement.reason);
+            let result = Isolation::new(level, holds).check(history, &budget);
+            assert_eq!(result.verdict, Verdict::Valid, "{what}, {level:?}: {}", result.reason);
         }
     }
 }

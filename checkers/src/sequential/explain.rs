@@ -3,8 +3,8 @@
 use super::meter::Meter;
 use super::program::{EntriesOf, Entry, Program};
 use super::rows::Rows;
-use super::saturate::{Cycle, Edge, Why};
-use super::search::{Found, Searched, search};
+use super::saturate::{Cycle, Edge, EdgeKind};
+use super::search::{SearchOutcome, SearchResult, search};
 use crate::checker::Budget;
 use crate::evidence::Finding;
 use crate::history::History;
@@ -17,17 +17,17 @@ const SMALL: usize = 64;
 /// How many steps each attempt to make it smaller may take.
 const SHRINK_STEPS: u64 = 20_000;
 /// How many sentences and operations a piece of evidence carries.
-const MAX_TOLD: usize = 64;
+const MAX_REPORTED: usize = 64;
 
 /// Puts findings into words.
-pub(super) struct Text<'t, M: Model> {
+pub(super) struct Explainer<'t, M: Model> {
     pub(super) model: &'t M,
     pub(super) history: &'t History,
     pub(super) part: &'t EntriesOf<M>,
 }
 
-impl<M: Model> Text<'_, M> {
-    fn say(&self, entry: &Entry<M::Input, M::Output>) -> String {
+impl<M: Model> Explainer<'_, M> {
+    fn describe(&self, entry: &Entry<M::Input, M::Output>) -> String {
         let op = &entry.op;
         let what = self.model.describe(&op.input, op.output.as_ref());
         let key = self.part.keys[op.object as usize].as_ref().map(|key| format!(" of key {key}"));
@@ -40,13 +40,13 @@ impl<M: Model> Text<'_, M> {
     }
 
     fn op(&self, op: u32) -> String {
-        self.say(&self.part.entries[op as usize])
+        self.describe(&self.part.entries[op as usize])
     }
 
     fn finding(&self, problem: &str, sentence: String, steps: Vec<String>, mut calls: Vec<usize>) -> Finding {
         calls.sort_unstable();
         calls.dedup();
-        calls.truncate(MAX_TOLD);
+        calls.truncate(MAX_REPORTED);
         let mut finding = Finding::new(self.history, problem, sentence, &calls).because(steps);
         let mut keys = self.part.keys.iter();
         if let (Some(Some(key)), None) = (keys.next(), keys.next()) {
@@ -56,7 +56,7 @@ impl<M: Model> Text<'_, M> {
         finding
     }
 
-    pub(super) fn made_up(&self, op: u32) -> Finding {
+    pub(super) fn unwritten_value(&self, op: u32) -> Finding {
         let sentence = format!("{} found a value that no client wrote{HINT}", self.op(op));
         let call = self.part.entries[op as usize].op.call;
         self.finding("made-up", sentence, Vec::new(), vec![call])
@@ -67,28 +67,28 @@ impl<M: Model> Text<'_, M> {
         let why = |edge: &Edge| {
             let (from, to) = (self.op(edge.from), self.op(edge.to));
             match edge.why {
-                Why::Process => {
+                EdgeKind::Process => {
                     format!("{from} comes before {to}: the same process did one and then the other")
                 }
-                Why::Reads => format!("{from} comes before {to}, which found what it left"),
-                Why::FindsFirst => {
+                EdgeKind::Reads => format!("{from} comes before {to}, which found what it left"),
+                EdgeKind::ReadsInitial => {
                     format!(
                         "{from} comes before {to}: it found what was there at first, and that is gone then"
                     )
                 }
-                Why::Overwritten { reader } => format!(
+                EdgeKind::Overwritten { reader } => format!(
                     "{from} comes before {to}: it comes before {}, which found what the latter left",
                     self.op(reader)
                 ),
-                Why::StillRead { written } => format!(
+                EdgeKind::StillRead { written } => format!(
                     "{from} comes before {to}: it found what {} left, which comes before {to}",
                     self.op(written)
                 ),
             }
         };
-        let mut steps: Vec<String> = premises.iter().take(MAX_TOLD).map(why).collect();
-        if premises.len() > MAX_TOLD {
-            steps.push(format!("{} more steps of this kind", premises.len() - MAX_TOLD));
+        let mut steps: Vec<String> = premises.iter().take(MAX_REPORTED).map(why).collect();
+        if premises.len() > MAX_REPORTED {
+            steps.push(format!("{} more steps of this kind", premises.len() - MAX_REPORTED));
         }
         steps.extend(cycle.iter().map(why));
         steps.push("so each of these comes before itself, and there is no order".to_owned());
@@ -101,7 +101,9 @@ impl<M: Model> Text<'_, M> {
         let mut ops: Vec<u32> = Vec::new();
         for edge in cycle.iter().chain(premises) {
             let third = match edge.why {
-                Why::Overwritten { reader: other } | Why::StillRead { written: other } => Some(other),
+                EdgeKind::Overwritten { reader: other } | EdgeKind::StillRead { written: other } => {
+                    Some(other)
+                }
                 _ => None,
             };
             ops.extend([Some(edge.from), Some(edge.to), third].into_iter().flatten());
@@ -113,9 +115,9 @@ impl<M: Model> Text<'_, M> {
         let mut took_effect = Vec::new();
         while let Some(&op) = ops.get(at) {
             at += 1;
-            let finds = |row: &u32| rows.source(*row) == Some(op);
+            let reads_from = |row: &u32| rows.source(*row) == Some(op);
             if !self.part.entries[op as usize].certain
-                && let Some(reader) = rows.certain().find(finds)
+                && let Some(reader) = rows.certain().find(reads_from)
             {
                 took_effect.push(format!(
                     "{} was not answered, and took effect: {} found what it left",
@@ -133,7 +135,7 @@ impl<M: Model> Text<'_, M> {
     }
 
     /// That a search found no order. It may be repeated to say it with fewer operations.
-    pub(super) fn searched(&self, searched: &Searched, budget: &Budget<'_>) -> Finding {
+    pub(super) fn searched(&self, searched: &SearchResult, budget: &Budget<'_>) -> Finding {
         let smaller = if self.part.entries.len() <= SMALL { self.smaller(budget) } else { self.part.clone() };
         let mut processes: Vec<(u32, Vec<String>)> = Vec::new();
         for entry in &smaller.entries {
@@ -159,7 +161,7 @@ impl<M: Model> Text<'_, M> {
             steps.extend(processes.iter().map(did));
             steps.push("all orders of these that keep what each process did were tried".to_owned());
         }
-        for &op in searched.blocked.iter().take(MAX_TOLD) {
+        for &op in searched.blocked.iter().take(MAX_REPORTED) {
             let entry = &self.part.entries[op as usize].op;
             if let Some(needs) = self.model.requirement(&entry.input, entry.output.as_ref()) {
                 steps.push(format!(
@@ -193,7 +195,7 @@ impl<M: Model> Text<'_, M> {
             if meter.ask().is_err() {
                 left = 0;
             }
-            searched.found == Found::None
+            searched.found == SearchOutcome::None
         };
         let mut at = part.entries.len();
         while at > 0 {

@@ -5,13 +5,13 @@
 //! add to them.
 
 use super::super::history::TxnHistory;
-use super::words::Words;
+use super::describe::Describer;
 use crate::evidence::Finding;
 use crate::initial::HINT;
 
 /// What is wrong with a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FaultKind {
+pub(crate) enum BadReadKind {
     /// Nobody wrote the value: out of thin air.
     Garbage,
     /// Only an aborted transaction wrote it.
@@ -30,26 +30,26 @@ pub(crate) enum FaultKind {
     Incompatible,
 }
 
-impl FaultKind {
+impl BadReadKind {
     /// The name in the field.
     pub fn name(self) -> &'static str {
         match self {
-            FaultKind::Garbage => "garbage-read",
-            FaultKind::Aborted => "aborted-read",
-            FaultKind::Intermediate => "intermediate-read",
-            FaultKind::Future => "future-read",
-            FaultKind::Internal => "internal",
-            FaultKind::Duplicate => "duplicate-elements",
-            FaultKind::Split => "split-append",
-            FaultKind::Incompatible => "incompatible-order",
+            BadReadKind::Garbage => "garbage-read",
+            BadReadKind::Aborted => "aborted-read",
+            BadReadKind::Intermediate => "intermediate-read",
+            BadReadKind::Future => "future-read",
+            BadReadKind::Internal => "internal",
+            BadReadKind::Duplicate => "duplicate-elements",
+            BadReadKind::Split => "split-append",
+            BadReadKind::Incompatible => "incompatible-order",
         }
     }
 }
 
 /// A read that no level allows.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Fault {
-    pub kind: FaultKind,
+pub(crate) struct BadRead {
+    pub kind: BadReadKind,
     /// The transaction that read.
     pub txn: u32,
     /// The key that it read.
@@ -62,64 +62,64 @@ pub(crate) struct Fault {
 
 /// All faults are counted, the first few kept.
 #[derive(Debug, Default)]
-pub(crate) struct Faults {
+pub(crate) struct BadReads {
     pub count: u64,
-    pub first: Vec<Fault>,
+    pub first: Vec<BadRead>,
 }
 
 /// More pieces of evidence than a person reads.
-const KEPT: usize = 16;
+const MAX_REPORTED: usize = 16;
 
-impl Faults {
-    pub fn add(&mut self, fault: Fault) {
+impl BadReads {
+    pub fn add(&mut self, bad_read: BadRead) {
         self.count += 1;
-        if self.first.len() < KEPT {
-            self.first.push(fault);
+        if self.first.len() < MAX_REPORTED {
+            self.first.push(bad_read);
         }
     }
 }
 
 /// The fault as evidence.
-pub(super) fn finding(words: &Words<'_>, fault: &Fault) -> Finding {
-    let Fault { kind, txn, key, version, other } = *fault;
-    let reader = words.txn(txn);
-    let what = words.version(key, version);
+pub(super) fn finding(describe: &Describer<'_>, bad_read: &BadRead) -> Finding {
+    let BadRead { kind, txn, key, version, other } = *bad_read;
+    let reader = describe.txn(txn);
+    let what = describe.version(key, version);
     let mut about = vec![txn];
-    let history: &TxnHistory = words.txns;
+    let history: &TxnHistory = describe.txns;
     if (other as usize) < history.txns.len() {
         about.push(other);
     }
-    let writer = || words.txn(other);
+    let writer = || describe.txn(other);
     let sentence = match kind {
-        FaultKind::Garbage => format!("{reader} read {what}, which no client wrote{HINT}"),
-        FaultKind::Aborted => {
+        BadReadKind::Garbage => format!("{reader} read {what}, which no client wrote{HINT}"),
+        BadReadKind::Aborted => {
             format!("{reader} read {what}, which only {} wrote, and that one aborted", writer())
         }
-        FaultKind::Intermediate => format!(
+        BadReadKind::Intermediate => format!(
             "{reader} read {what} of {}, which wrote that key again before it ended: nobody should see \
              but the last",
             writer()
         ),
-        FaultKind::Future => format!("{reader} read {what}, which it wrote itself only later"),
-        FaultKind::Internal => format!(
+        BadReadKind::Future => format!("{reader} read {what}, which it wrote itself only later"),
+        BadReadKind::Internal => format!(
             "{reader} had written key {} itself, and then read {what} instead of its own last write",
-            words.key(key)
+            describe.key(key)
         ),
-        FaultKind::Duplicate => {
+        BadReadKind::Duplicate => {
             format!("{reader} read {what} twice in one list, but it was appended once")
         }
-        FaultKind::Split => format!(
+        BadReadKind::Split => format!(
             "{reader} read a list of key {} in which what one transaction appended does not stand together in \
              its order: at {what}, of {}",
-            words.key(key),
+            describe.key(key),
             writer()
         ),
-        FaultKind::Incompatible => format!(
+        BadReadKind::Incompatible => format!(
             "{reader} and {} read lists of key {} of which neither begins with the other: no order of \
              the appends explains both",
             writer(),
-            words.key(key)
+            describe.key(key)
         ),
     };
-    words.finding(kind.name(), sentence, &about, Some(key), Vec::new())
+    describe.finding(kind.name(), sentence, &about, Some(key), Vec::new())
 }
