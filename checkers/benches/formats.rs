@@ -1,8 +1,8 @@
-//! How fast histories are read, and how long hostile files last.
+//! Measures how fast histories are parsed, including malformed and pathological files.
 //!
-//! `cargo bench -p checkers --bench formats [-- WORDS]`: only rows that contain all words; with the variable `FILE` the
-//! time of that file. The histories are generated here, the same ones every time: a million operations and
-//! a million transactions. Throughput is in MB a second.
+//! `cargo bench -p checkers --bench formats [-- WORDS]` runs the rows whose names contain all the words.
+//! Set `FILE` to measure that file instead. The generated histories are deterministic and have a million
+//! operations or transactions. Throughput is in MB per second.
 
 use std::fmt::Write as _;
 use std::io::BufReader;
@@ -13,9 +13,9 @@ mod measure;
 
 use measure::Bench;
 
-/// Of each history.
+/// The number of events in each history.
 const EVENTS: usize = 2_000_000;
-/// Of each hostile file.
+/// The size of each hostile file.
 const HOSTILE_BYTES: usize = 10 << 20;
 
 fn main() {
@@ -38,11 +38,11 @@ fn file(bench: &Bench, path: &str) {
     };
     match formats::detect(&bytes, path) {
         Some(format) => row(bench, &format!("{path} ({format})"), format, || bytes),
-        None => println!("{path}: no format fits"),
+        None => println!("{path}: unknown format"),
     }
 }
 
-/// Counts thousands of bytes, so that throughput is in MB a second.
+/// Measures one file. It counts kilobytes as operations, so the throughput column shows MB per second.
 fn row(bench: &Bench, name: &str, format: Format, make: impl FnOnce() -> Vec<u8>) {
     if !bench.wants(name) {
         return;
@@ -56,7 +56,7 @@ fn row(bench: &Bench, name: &str, format: Format, make: impl FnOnce() -> Vec<u8>
     });
 }
 
-/// What a row is made of.
+/// A row's name, format and input generator.
 type Input = (&'static str, Format, fn() -> Vec<u8>);
 
 const HISTORIES: &[Input] = &[
@@ -86,7 +86,7 @@ enum Layout {
     Plume,
 }
 
-/// Numbers that look random and are the same every time: SplitMix64.
+/// A deterministic random number generator (SplitMix64).
 struct Random(u64);
 
 impl Random {
@@ -98,7 +98,7 @@ impl Random {
     }
 }
 
-/// 50 clients, half of whose operations are reads.
+/// Generates register operations by 50 clients. Half of the operations are reads.
 fn registers(layout: Layout) -> Vec<u8> {
     let mut random = Random(1);
     let mut out = match layout {
@@ -147,12 +147,12 @@ fn registers(layout: Layout) -> Vec<u8> {
             Layout::Csv => writeln!(out, "{process},{kind},{f},k{key},{},{time}", edn.replace("nil", "")),
             Layout::Awdit | Layout::Plume => Ok(()),
         };
-        done.expect("a string takes all");
+        done.expect("writing to a string cannot fail");
     }
     out.into_bytes()
 }
 
-/// Transactions of up to four micro-operations at 20 clients; reads see the last elements of a list.
+/// Generates list-append transactions of up to four micro-operations by 20 clients.
 fn transactions() -> Vec<u8> {
     let mut random = Random(2);
     let mut out = String::new();
@@ -196,7 +196,7 @@ fn transactions() -> Vec<u8> {
     out.into_bytes()
 }
 
-/// 50 sessions of transactions of four accesses.
+/// Generates 50 sessions whose transactions have four accesses each.
 fn sessions(layout: Layout) -> Vec<u8> {
     let mut random = Random(3);
     let mut out = String::new();
@@ -241,7 +241,7 @@ fn sessions(layout: Layout) -> Vec<u8> {
     out.into_bytes()
 }
 
-/// Files that somebody wrote to hold us up.
+/// Generates files designed to make a parser slow.
 fn hostile() -> Vec<(&'static str, Format, Vec<u8>)> {
     let many = |text: &str| text.repeat(HOSTILE_BYTES / text.len());
     let edn = |value: &str| format!("{{:type :invoke :process 0 :f :w :value {value}}}");
@@ -262,7 +262,7 @@ fn hostile() -> Vec<(&'static str, Format, Vec<u8>)> {
     let nest = |open: &str, inner: &str, close: &str| open.repeat(120) + inner + &close.repeat(120);
     let rows: Vec<(&'static str, Format, String)> = vec![
         ("edn: only opening brackets", Format::Edn, edn(&many("["))),
-        ("edn: a string without an end", Format::Edn, edn(&("\"".to_owned() + &many("abc")))),
+        ("edn: an unterminated string", Format::Edn, edn(&("\"".to_owned() + &many("abc")))),
         ("edn: only escapes", Format::Edn, edn(&format!("\"{}\"", many("\\n")))),
         ("edn: only NUL", Format::Edn, many("\0")),
         ("edn: a number of 10 MB", Format::Edn, edn(&many("9"))),
@@ -287,8 +287,8 @@ fn hostile() -> Vec<(&'static str, Format, Vec<u8>)> {
         ("json: a map of 900,000 keys, not sorted", Format::Json, json(&format!("{{{json_keys}}}"))),
         ("json: only escapes", Format::Json, json(&format!("\"{}\"", many("\\u00e4")))),
         ("jsonl: a map of 900,000 keys, not sorted", Format::Jsonl, jsonl(&format!("{{{json_keys}}}"))),
-        ("jsonl: a string without an end", Format::Jsonl, jsonl(&many("\"a"))),
-        ("jepsen-log: chatter", Format::JepsenLog, many("a b c\n")),
+        ("jsonl: an unterminated string", Format::Jsonl, jsonl(&many("\"a"))),
+        ("jepsen-log: unrelated lines", Format::JepsenLog, many("a b c\n")),
         ("jepsen-log: one line", Format::JepsenLog, many("1 :invoke ")),
         ("plume: every access aborted", Format::Plume, many("w(1,2,3,-1)\n")),
         ("dbcop-text: a million names", Format::DbcopText, lines(|n| format!("[x{n}:=1]\n"), 800_000)),

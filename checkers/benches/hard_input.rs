@@ -1,5 +1,5 @@
-//! Histories that a plain search cannot decide, and the time to find a counterexample.
-//! `cargo bench -p checkers --bench hard_input`.
+//! Measures histories that a plain search cannot decide, and the time to find a counterexample. Run it
+//! with `cargo bench -p checkers --bench hard_input`.
 
 use checkers::linearizability::smallest;
 use checkers::registry::linearizable_by_name;
@@ -9,7 +9,7 @@ use checkers::{Budget, Event, EventType, History, Value};
 mod etcd_store;
 mod measure;
 #[path = "../tests/suite/simulate.rs"]
-#[allow(dead_code, reason = "the tests use more of it")]
+#[allow(dead_code, reason = "shared with the tests")]
 mod simulate;
 
 use etcd_store::{Bug, Traffic, simulate_etcd};

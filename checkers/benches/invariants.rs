@@ -1,5 +1,5 @@
-//! How the checkers of single promises grow: each with the shapes that hurt it, at 10k, 100k and 1M operations.
-//! `cargo bench -p checkers --bench promises`; words choose rows: `-- set-full 100k`.
+//! Measures how the invariant checkers scale on their worst-case inputs, at 10k, 100k and 1M operations.
+//! Run it with `cargo bench -p checkers --bench invariants`. Words select rows: `-- set-full 100k`.
 
 use checkers::history::{HistoryBuilder, Rules};
 use checkers::registry::checker_by_name;
@@ -9,7 +9,7 @@ mod measure;
 
 use measure::Bench;
 
-/// An operation: what is asked, what is answered, and whether it only looks.
+/// An operation with its request and response.
 struct Op {
     f: &'static str,
     input: Value,
@@ -17,32 +17,32 @@ struct Op {
     is_query: bool,
 }
 
-/// It changes something, and answers what it was asked.
+/// Creates an update whose response repeats its request.
 fn update(f: &'static str, input: impl Into<Value>) -> Op {
     let input = input.into();
     Op { f, output: input.clone(), input, is_query: false }
 }
 
-/// It looks, and is told this.
+/// Creates a query that returns `output`.
 fn query(f: &'static str, output: impl Into<Value>) -> Op {
     Op { f, input: Value::Nil, output: output.into(), is_query: true }
 }
 
-/// How operations lie in time.
+/// How operations overlap in time.
 #[derive(Clone, Copy)]
 enum Layout {
-    /// Each behind the other, by ten clients.
+    /// Ten clients run one operation at a time.
     Sequential,
-    /// All begin before one ends; each by a client of its own.
+    /// Each operation has its own client, and all are invoked before any completes.
     Concurrent,
-    /// Only those that look are answered.
+    /// Only queries complete.
     Unanswered,
 }
 
 impl Layout {
     const ALL: [(&str, Layout); 3] = [
-        ("in turn", Layout::Sequential),
-        ("all at once", Layout::Concurrent),
+        ("sequential", Layout::Sequential),
+        ("concurrent", Layout::Concurrent),
         ("unanswered", Layout::Unanswered),
     ];
 
@@ -51,7 +51,7 @@ impl Layout {
         let mut time = 0;
         let mut push = |process: u64, event_type, f: &str, value: Value| {
             time += 1_000;
-            let process = Process::client(process).expect("so many clients");
+            let process = Process::client(process).expect("a valid client number");
             builder.push_event(&Event::new(time, process, event_type, f, value)).expect("a history");
         };
         let mut later = Vec::new();
@@ -95,10 +95,10 @@ fn keyed(op: Op, key: i64) -> Op {
     Op { input: Value::pair(key, op.input), output: Value::pair(key, op.output), ..op }
 }
 
-/// `n` operations of a shape.
+/// Generates the given number of operations.
 type Shape = fn(i64) -> Box<dyn Iterator<Item = Op>>;
 
-/// Now and then a long read of all that was added so far.
+/// Generates additions, interleaved with `often` reads of all elements added so far.
 fn growing(n: i64, f: &'static str, often: i64) -> Box<dyn Iterator<Item = Op>> {
     let every = (n / often).max(2);
     Box::new((0..n).map(move |i| {
@@ -169,7 +169,7 @@ fn revisions(from: i64, to: i64) -> Value {
     Value::list((from..to).map(|r| Value::pair(r, r)).collect::<Vec<_>>())
 }
 
-/// Checker, shape by name.
+/// The checker name, input name and generator of each row.
 const SHAPES: &[(&str, &str, Shape)] = &[
     ("set", "one final read", |n| {
         Box::new((0..n - 1).map(|i| update("add", i)).chain([query("read", list(0..n - 1))]))
@@ -189,10 +189,10 @@ const SHAPES: &[(&str, &str, Shape)] = &[
     ("set-full", "empty reads", |n| {
         Box::new((0..n).map(|i| if i % 2 == 0 { update("add", i) } else { query("read", list(0..0)) }))
     }),
-    ("set-full", "reads of the last", |n| {
+    ("set-full", "reads of the last element", |n| {
         Box::new((0..n).map(|i| if i % 2 == 0 { update("add", i) } else { query("read", list(i - 1..i)) }))
     }),
-    ("set-full", "reads of one that stays", |n| {
+    ("set-full", "reads of the first element", |n| {
         Box::new((0..n).map(|i| if i % 2 == 0 { update("add", i) } else { query("read", list(0..1)) }))
     }),
     ("set-full-linearizable", "ten long reads", |n| growing(n, "add", 10)),
@@ -231,7 +231,7 @@ const SHAPES: &[(&str, &str, Shape)] = &[
                 .map(|i| if i % 2 == 0 { query("read", balances(8)) } else { transfer(i % 8, (i + 1) % 8) }),
         )
     }),
-    ("bank", "as many accounts", |n| {
+    ("bank", "many accounts", |n| {
         Box::new(
             [query("read", balances(n))]
                 .into_iter()
@@ -239,7 +239,7 @@ const SHAPES: &[(&str, &str, Shape)] = &[
                 .chain([query("read", balances(n))]),
         )
     }),
-    ("bank", "another total each", |n| {
+    ("bank", "different totals", |n| {
         Box::new((0..n).map(|i| query("read", Value::Map([(Value::Int(0), Value::Int(i))].into()))))
     }),
     ("long-fork", "groups of two", |n| {
@@ -282,10 +282,10 @@ const SHAPES: &[(&str, &str, Shape)] = &[
         )
     }),
     ("causal-reverse", "ten long reads", |n| growing(n, "write", 10)),
-    ("causal-reverse", "reads of the last", |n| {
+    ("causal-reverse", "reads of the last write", |n| {
         Box::new((0..n).map(|i| if i % 2 == 0 { update("write", i) } else { query("read", list(i - 1..i)) }))
     }),
-    ("adya-g2", "two inserts a key", |n| {
+    ("adya-g2", "two inserts per key", |n| {
         Box::new((0..n).map(|i| update("insert", Value::pair(i / 2, Value::pair(i, Value::Nil)))))
     }),
     ("adya-g2", "one key", |n| {
@@ -323,7 +323,7 @@ const SHAPES: &[(&str, &str, Shape)] = &[
     ("kafka", "send and poll", |n| {
         Box::new((0..n).map(|i| if i % 2 == 0 { send(0, i / 2, i / 2) } else { poll(0, i / 2..i / 2 + 1) }))
     }),
-    ("kafka", "as many keys", |n| {
+    ("kafka", "many keys", |n| {
         Box::new((0..n).map(|i| if i % 2 == 0 { send(i / 2, 7, 0) } else { poll(i / 2, 7..8) }))
     }),
     ("kafka", "one poll of all", |n| Box::new((0..n - 1).map(|i| send(0, i, i)).chain([poll(0, 0..n - 1)]))),
@@ -339,12 +339,12 @@ const SHAPES: &[(&str, &str, Shape)] = &[
             (0..n).map(|i| if i % 2 == 0 { send(0, i / 2, i / 2) } else { poll(0, 0..(i / 2 + 1).min(5)) }),
         )
     }),
-    ("lock-safety", "handed on", |n| {
+    ("lock-safety", "handover", |n| {
         Box::new(
             (0..n).map(|i| if i % 20 < 10 { query("acquire", i) } else { update("release", Value::Nil) }),
         )
     }),
-    ("lock-safety", "all hold it", |n| Box::new((0..n).map(|i| query("acquire", i)))),
+    ("lock-safety", "many holders", |n| Box::new((0..n).map(|i| query("acquire", i)))),
     ("lock-safety", "tokens used", |n| {
         Box::new((0..n).map(|i| {
             if i % 2 == 0 { query("acquire", i) } else { Op { input: (i - 1).into(), ..query("use", i - 1) } }
@@ -353,7 +353,7 @@ const SHAPES: &[(&str, &str, Shape)] = &[
     ("leader-election", "five nodes", |n| {
         Box::new((0..n).map(|i| query("leader", leader_view(i % 5, i / 100))))
     }),
-    ("leader-election", "as many nodes", |n| Box::new((0..n).map(|i| query("leader", leader_view(i, i))))),
+    ("leader-election", "many nodes", |n| Box::new((0..n).map(|i| query("leader", leader_view(i, i))))),
     ("leader-election", "one long answer", |n| {
         Box::new(
             [query("leader", Value::list((0..n).map(|i| leader_view(i % 5, n - i)).collect::<Vec<_>>()))]
@@ -365,7 +365,7 @@ const SHAPES: &[(&str, &str, Shape)] = &[
             (0..n - 5).map(|i| update("add", i)).chain((0..5).map(move |node| of_node(node, list(0..n - 5)))),
         )
     }),
-    ("convergence", "as many nodes", |n| {
+    ("convergence", "many nodes", |n| {
         Box::new([update("add", 1)].into_iter().chain((0..n - 1).map(|node| of_node(node, list(0..1)))))
     }),
     ("convergence", "all differ", |n| {
@@ -381,7 +381,7 @@ const SHAPES: &[(&str, &str, Shape)] = &[
     ("durability", "one value", |n| {
         Box::new((0..n).map(|i| if i % 2 == 0 { update("write", 7) } else { query("read", 7) }))
     }),
-    ("atomic-commit", "three each", |n| {
+    ("atomic-commit", "three participants", |n| {
         Box::new((0..n).map(|i| {
             if i % 4 == 0 { update("commit", i / 4) } else { query("outcome", outcome(i / 4, i % 4)) }
         }))
@@ -396,7 +396,7 @@ const SHAPES: &[(&str, &str, Shape)] = &[
             .into_iter(),
         )
     }),
-    ("watch", "told at once", |n| {
+    ("watch", "immediate delivery", |n| {
         Box::new((0..n).map(|i| {
             if i % 2 == 0 {
                 Op { output: (i / 2).into(), ..update("write", i / 2) }
@@ -408,14 +408,14 @@ const SHAPES: &[(&str, &str, Shape)] = &[
     ("watch", "one long answer", |n| {
         Box::new((0..n - 1).map(|i| update("write", i)).chain([query("watch", revisions(0, n - 1))]))
     }),
-    ("watch", "every second", |n| {
+    ("watch", "alternate revisions", |n| {
         let half =
             move |from: i64| Value::list((from..n).step_by(2).map(|r| Value::pair(r, r)).collect::<Vec<_>>());
         Box::new(
             (0..n - 2).map(|i| update("write", i)).chain([query("watch", half(0)), query("watch", half(1))]),
         )
     }),
-    ("watch", "told again", |n| {
+    ("watch", "repeated delivery", |n| {
         Box::new((0..n).map(|i| {
             if i % 2 == 0 {
                 Op { output: (i / 2).into(), ..update("write", i / 2) }
@@ -429,16 +429,16 @@ const SHAPES: &[(&str, &str, Shape)] = &[
             (0..n).map(|i| keyed(if i % 2 == 0 { update("add", 1) } else { query("read", i / 2 + 1) }, 7)),
         )
     }),
-    ("per-key-counter", "as many keys", |n| {
+    ("per-key-counter", "many keys", |n| {
         Box::new((0..n).map(|i| keyed(if i % 2 == 0 { update("add", 1) } else { query("read", 1) }, i / 2)))
     }),
-    ("per-key-set", "as many keys", |n| {
+    ("per-key-set", "many keys", |n| {
         Box::new(
             (0..n)
                 .map(|i| keyed(if i % 2 == 0 { update("add", 1) } else { query("read", list(1..2)) }, i / 2)),
         )
     }),
-    ("per-key-set-full", "as many keys, large elements", |n| {
+    ("per-key-set-full", "many keys, large elements", |n| {
         Box::new((0..n).map(|i| {
             let large = 4_000_000;
             keyed(
@@ -447,19 +447,19 @@ const SHAPES: &[(&str, &str, Shape)] = &[
             )
         }))
     }),
-    ("per-key-set-full", "as many keys, all lost", |n| {
+    ("per-key-set-full", "many keys, all lost", |n| {
         Box::new(
             (0..n)
                 .map(|i| keyed(if i % 2 == 0 { update("add", 1) } else { query("read", list(0..0)) }, i / 2)),
         )
     }),
-    ("per-key-causal", "as many keys", |n| {
+    ("per-key-causal", "many keys", |n| {
         Box::new((0..n).map(|i| keyed(if i % 2 == 0 { update("write", 1) } else { query("read", 1) }, i / 2)))
     }),
     ("per-key-staleness", "one key", |n| {
         Box::new((0..n).map(|i| keyed(if i % 2 == 0 { update("write", i) } else { query("read", i - 1) }, 7)))
     }),
-    ("per-key-staleness", "as many keys", |n| {
+    ("per-key-staleness", "many keys", |n| {
         Box::new((0..n).map(|i| keyed(if i % 2 == 0 { update("write", 1) } else { query("read", 1) }, i / 2)))
     }),
 ];

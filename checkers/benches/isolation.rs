@@ -1,8 +1,8 @@
-//! How fast levels of isolation are decided, the decoding of the transactions included where nothing is said of it.
+//! Measures the isolation level checker. Times include decoding unless the row says otherwise.
 //!
-//! `cargo bench -p checkers --bench isolation [-- WORDS]`: only rows that contain all words. Peers
-//! on the same class of machine, 1M transactions of this shape: AWDIT 2.1 s (read committed), 2.5 s
-//! (read atomic), 4.0 s (causal).
+//! `cargo bench -p checkers --bench isolation [-- WORDS]` runs the rows whose names contain all the
+//! words. For 1M transactions of this shape on the same class of machine, AWDIT takes 2.1 s (read
+//! committed), 2.5 s (read atomic) and 4.0 s (causal).
 
 use checkers::transactions::history::{Holds, TxnHistory};
 use checkers::transactions::isolation::{Isolation, Level};
@@ -12,7 +12,7 @@ use checkers::{Budget, Checker, Event, EventType, History, Process, Value};
 mod isolation_database;
 mod measure;
 #[path = "../tests/suite/simulate.rs"]
-#[allow(dead_code, reason = "the tests use more of it")]
+#[allow(dead_code, reason = "shared with the tests")]
 mod simulate;
 
 use isolation_database::{Load, Mode, run};
@@ -57,25 +57,29 @@ fn main() {
     }
 }
 
-/// Many sessions of a few transactions each.
+/// Measures histories with many short sessions.
 fn many_sessions(bench: &Bench) {
     let base = Load::registers(200_000);
     for (what, holds, load) in [
-        ("20k lists, each append a session", Holds::Lists, Load { txns: 20_000, clients: 20_000, ..base }),
-        ("200k, 20 at a time, 2 a session", Holds::Registers, Load { per_process: 2, ..base }),
         (
-            "200k, 1k at a time, 2 a session",
+            "20k on lists, one session per append",
+            Holds::Lists,
+            Load { txns: 20_000, clients: 20_000, ..base },
+        ),
+        ("200k, 20 concurrent, 2 per session", Holds::Registers, Load { per_process: 2, ..base }),
+        (
+            "200k, 1k concurrent, 2 per session",
             Holds::Registers,
             Load { per_process: 2, clients: 1_000, ..base },
         ),
         (
-            "200k, all at once, 2 a session",
+            "200k, all concurrent, 2 per session",
             Holds::Registers,
             Load { per_process: 2, clients: 100_000, ..base },
         ),
-        ("200k, 1k at a time", Holds::Registers, Load { clients: 1_000, ..base }),
+        ("200k, 1k concurrent", Holds::Registers, Load { clients: 1_000, ..base }),
         (
-            "20k, all at once, 2 a session, hot keys",
+            "20k, all concurrent, 2 per session, hot keys",
             Holds::Registers,
             Load { txns: 20_000, per_process: 2, clients: 10_000, writes_per_key: 100_000, ..base },
         ),
@@ -88,7 +92,7 @@ fn many_sessions(bench: &Bench) {
             row(bench, what, &history, holds, level);
         }
     }
-    let what = "20k appends at once to one list, 20 reads";
+    let what = "20k concurrent appends to one list, 20 reads";
     if wanted(bench, what) {
         let history = one_list(20_000, 20);
         for level in Level::all().filter(|level| level.is_polynomial()) {
@@ -97,12 +101,12 @@ fn many_sessions(bench: &Bench) {
     }
 }
 
-/// Whether any level is to be measured on it.
+/// Returns whether the filter selects this history at any level.
 fn wanted(bench: &Bench, what: &str) -> bool {
     Level::all().any(|level| bench.wants(&format!("{}: {what}", level.name())))
 }
 
-/// So many sessions append to one list at the same time, once each; then others read it.
+/// Generates concurrent appends to one list, each in its own session, followed by reads of the list.
 fn one_list(appends: u64, reads: u64) -> History {
     let list = |mop: Vec<Value>| Value::list([Value::list(mop)]);
     let append = |at: u64| list(vec!["append".into(), "x".into(), Value::Int(at as i64)]);
@@ -133,8 +137,8 @@ fn row(bench: &Bench, what: &str, history: &History, holds: Holds, level: Level)
         }
     });
     if matches!(level, Level::ReadCommitted | Level::ReadAtomic | Level::Causal) {
-        bench.row(&format!("{name}, decoded before"), count, || {
-            let txns = TxnHistory::new(history, holds).expect("it is made of transactions");
+        bench.row(&format!("{name}, without decoding"), count, || {
+            let txns = TxnHistory::new(history, holds).expect("a transaction history");
             let isolation = Isolation::new(level, holds);
             move || {
                 isolation.check_transactions(history, &txns, &Budget::default()).verdict.as_str().to_owned()

@@ -1,8 +1,7 @@
-//! How fast linearizability is judged.
+//! Measures the linearizability checker.
 //!
-//! `cargo bench -p checkers --bench linearizability [-- WORDS]`: only rows that contain all words.
-//! Histories are made here, the same on every machine; the etcd logs are looked for where the tests
-//! look for them.
+//! `cargo bench -p checkers --bench linearizability [-- WORDS]` runs the rows whose names contain all
+//! the words. The generated histories are deterministic. The etcd logs come from the test corpus.
 
 use checkers::linearizability::special::fifo_queue::{self, QueueAct, QueueOp};
 use checkers::linearizability::special::{Span, Special};
@@ -17,7 +16,7 @@ mod measure;
 #[path = "../tests/suite/simulate.rs"]
 mod simulate;
 #[path = "../tests/suite/text.rs"]
-#[allow(dead_code, reason = "the tests use more of it")]
+#[allow(dead_code, reason = "shared with the tests")]
 mod text;
 
 use measure::{Bench, BenchClock};
@@ -88,7 +87,7 @@ fn queues(bench: &Bench) {
     }
 }
 
-/// A queue used by ten clients; its elements pass through in order. Spoiled: two of them do not.
+/// Generates a FIFO queue history with ten clients. If `mutated`, two dequeued elements are swapped.
 fn queue(operations: usize, mutated: bool) -> Vec<QueueOp> {
     let mut random = Random(7);
     let mut ops = Vec::with_capacity(operations);
@@ -131,7 +130,7 @@ fn queue(operations: usize, mutated: bool) -> Vec<QueueOp> {
     ops
 }
 
-/// The search alone.
+/// Measures the general search without the specialized checkers.
 fn general(bench: &Bench) {
     let search =
         |history: &History| check(&Linearizability::new(CasRegister::default()).general_only(), history, 1);
@@ -160,11 +159,10 @@ fn general(bench: &Bench) {
             );
         }
     }
-    // Where the search itself is what takes time, two threads share it.
+    // The search dominates the time for these histories, so a second thread can help.
     for (clients, values) in [(5, 0), (10, 4), (20, 8)] {
         for threads in [1, 2] {
-            let different =
-                if values == 0 { "each value once".to_owned() } else { format!("{values} values") };
+            let different = if values == 0 { "unique values".to_owned() } else { format!("{values} values") };
             let name = format!(
                 "search in parts, 400000 operations, 1 key, {different}, {clients} clients, {threads} threads"
             );
@@ -209,7 +207,7 @@ fn general(bench: &Bench) {
     );
 }
 
-/// A stack whose elements nobody can tell apart, so that the search is what decides.
+/// Generates a stack history. Elements can repeat, so only the search can decide it.
 fn stack(operations: usize, clients: u64, different: u64) -> Calls<Stack> {
     let mut random = Random(11);
     let mut holds: Vec<Value> = Vec::new();
@@ -248,7 +246,7 @@ fn stack(operations: usize, clients: u64, different: u64) -> Calls<Stack> {
 
 fn etcd(bench: &Bench) {
     let Some(corpus) = corpus_path::corpus() else {
-        println!("{:>10}  etcd logs: not here", "-");
+        println!("{:>10}  etcd logs: corpus not found", "-");
         return;
     };
     let index = std::fs::read_to_string(corpus.join("INDEX.tsv")).unwrap_or_default();
@@ -289,7 +287,7 @@ fn check<M: Model>(checker: &Linearizability<M>, history: &History, threads: usi
     format!("{} by {}, {} steps{size}", result.verdict, result.algorithm, result.details["steps"])
 }
 
-/// A valid history, and the same with one stale read.
+/// Measures a valid history and a copy with one stale read.
 fn both(bench: &Bench, clock: BenchClock, name: &str, plan: Plan, check: impl Fn(&History) -> String + Copy) {
     for (verdict, mutated) in [("valid", false), ("invalid", true)] {
         bench.row_by(clock, &format!("{name}, {verdict}"), plan.operations, || {

@@ -1,5 +1,4 @@
-//! How fast stores of text are judged.
-//! `cargo bench -p checkers --bench models`.
+//! Measures the key-value model. Run it with `cargo bench -p checkers --bench models`.
 
 use checkers::models::Kv;
 use checkers::registry::linearizable_by_name;
@@ -9,7 +8,7 @@ use checkers::{Budget, Checker, History, Linearizability};
 mod kv_store;
 mod measure;
 #[path = "../tests/suite/simulate.rs"]
-#[allow(dead_code, reason = "the tests use more of it")]
+#[allow(dead_code, reason = "shared with the tests")]
 mod simulate;
 
 use kv_store::simulate_kv;

@@ -1,8 +1,8 @@
-//! How fast sequential consistency is judged, and staleness measured.
-//! `cargo bench -p checkers --bench sequential [-- WORDS]`: only rows that contain all words.
+//! Measures the sequential consistency and staleness checkers. `cargo bench -p checkers --bench
+//! sequential [-- WORDS]` runs the rows whose names contain all the words.
 //!
-//! Three kinds of histories: linearizable; one whose processes' clocks differ, so that it is sequentially
-//! consistent and not linearizable; and the same in which a process went back.
+//! There are three kinds of history: linearizable; skewed in time, so sequentially consistent but not
+//! linearizable; and skewed with two reads of one process reversed.
 
 use checkers::registry::sequential_by_name;
 use checkers::sequential::Scope;
@@ -11,7 +11,7 @@ use checkers::{Budget, Checker, History};
 
 mod measure;
 #[path = "../tests/suite/simulate.rs"]
-#[allow(dead_code, reason = "the tests use more of it")]
+#[allow(dead_code, reason = "shared with the tests")]
 mod simulate;
 #[path = "../tests/suite/skew.rs"]
 mod skew;
@@ -51,10 +51,10 @@ fn sequential(bench: &Bench, plan: Plan) {
         skewed(&history, 100_000, 3)
     });
     row(bench, &format!("sequential, {what}, invalid"), plan, Scope::Whole, |history| {
-        // Of few operations on many keys no two reads may suit.
+        // A short history on many keys may have no suitable pair of reads.
         reverse_reads(&history, 40).map_or(history.clone(), |(back, _)| skewed(&back, 100_000, 3))
     });
-    // Whatever is written is one of five values, so that only the search can know.
+    // Only five distinct values are written, so only the search can decide.
     if operations <= 10_000 {
         let few = Plan { values: 5, ..plan };
         row(bench, &format!("sequential, {what}, repeated values"), few, Scope::Whole, |history| {
@@ -81,7 +81,7 @@ fn staleness(bench: &Bench, plan: Plan) {
     let Plan { operations, clients, keys, .. } = plan;
     let what = format!("{operations} operations, {} keys, {clients} clients, 1 % unanswered", keys.max(1));
     for (which, mutated, skew) in
-        [("fresh", false, 0), ("one stale read", true, 0), ("clocks differ", false, 40_000)]
+        [("fresh", false, 0), ("one stale read", true, 0), ("clock skew", false, 40_000)]
     {
         bench.row(&format!("staleness, {what}, {which}"), operations, || {
             let mut history = simulate(plan);

@@ -1,10 +1,15 @@
-//! How fast transactions are judged by dependency cycles.
+//! Measures the checkers that search for dependency cycles.
 //!
-//! `cargo bench -p checkers --bench transactions [-- WORDS]`: only rows that contain all words. Histories are made in memory in
-//! the shape of Elle's own generator: 20 processes, 1 to 4 micro-operations, half of them reads, 10 active
-//! keys chosen exponentially, a key retired after 32 writes, each transaction executed at one instant
-//! between call and answer. Elle's figures for such histories: 100,000 list-append transactions 5 to 7
-//! CPU-s, 1,000,000 64 to 77 CPU-s and 5 to 12 GB; rw-register with linearizable keys 65 CPU-s for 10,000.
+//! `cargo bench -p checkers --bench transactions [-- WORDS]` runs the rows whose names contain all the
+//! words.
+//!
+//! The histories resemble those of Elle's generator: 20 processes, 1 to 4 micro-operations of which half
+//! are reads, and 10 active keys with an exponential distribution, each retired after 32 writes. A
+//! transaction executes atomically between its invocation and completion.
+//!
+//! On such histories, Elle takes 5 to 7 CPU seconds for 100,000 list-append transactions, and 64 to 77
+//! CPU seconds and 5 to 12 GB for 1,000,000. It takes 65 CPU seconds for 10,000 rw-register transactions
+//! with linearizable keys.
 
 use std::collections::HashMap;
 
@@ -40,14 +45,14 @@ struct Shape {
     txns: usize,
     processes: usize,
     lists: bool,
-    /// Reads are made at one instant and writes at a later one: lost updates, and much else.
+    /// Applies writes later than reads, which causes lost updates and other anomalies.
     non_atomic: bool,
 }
 
-/// A transaction between call and answer.
+/// A transaction that has been invoked but has not completed.
 struct Pending {
     mops: Vec<Mop>,
-    /// What each micro-operation left its key at, once that is known.
+    /// The value of the key after each micro-operation, once the transaction has executed.
     results: Option<Vec<Vec<u32>>>,
     applied: bool,
 }
@@ -64,7 +69,7 @@ fn apply(mops: &[Mop], lists: bool, contents: &mut HashMap<u32, Vec<u32>>) {
     }
 }
 
-/// A history of a database that executes each transaction at one instant, or, if `non_atomic`, at two.
+/// Simulates a database that executes each transaction in one step, or in two if `non_atomic` is set.
 fn simulate(shape: &Shape) -> History {
     let Shape { txns, processes, lists, non_atomic } = *shape;
     let mut random = Random(0x9e37_79b9_7f4a_7c15);
@@ -199,7 +204,7 @@ fn main() {
         row(&bench, "list-append, strict serializable", &lists, &ListAppend::default());
         row(&bench, "rw-register, linearizable keys", &registers, &keys);
         if txns <= 1_000_000 {
-            row(&bench, "list-append, reads and writes apart", &non_atomic, &ListAppend::default());
+            row(&bench, "list-append, non-atomic", &non_atomic, &ListAppend::default());
             row(&bench, "list-append, serializable", &lists, &ListAppend { promise: serializable() });
             row(&bench, "list-append, 1000 processes", &many_processes, &ListAppend::default());
             row(&bench, "rw-register, no options", &registers, &RwRegister::default());

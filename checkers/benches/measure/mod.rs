@@ -1,8 +1,8 @@
-//! What all benches share: which rows are wanted, how a row is timed, and what is printed of it.
+//! Row selection, timing and output for all benches.
 //!
-//! CPU time is that of the whole process, all threads, as the kernel counts it (`CLOCK_PROCESS_CPUTIME_ID`): other work on
-//! the machine disturbs it least. Memory is counted by the allocator, not read from the resident set,
-//! because a heap that was once larger keeps its pages.
+//! CPU time covers all threads of the process (`CLOCK_PROCESS_CPUTIME_ID`), because other work on the
+//! machine affects it least. The allocator counts memory. The resident set size would be misleading,
+//! because the heap keeps its pages after it shrinks.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,51 +10,52 @@ use std::time::{Duration, Instant};
 
 use nix::time::{ClockId, clock_gettime};
 
-/// No row is repeated more often.
+/// The maximum number of samples per row.
 const MAX_RUNS: usize = 25;
-/// A row is repeated until it took so long, but at least three times…
+/// A row is repeated for at least this long, and at least three times.
 const MIN_TOTAL: Duration = Duration::from_secs(1);
-/// …unless one time takes so long.
+/// A row is not repeated after this time, even if it has fewer than three samples.
 const MAX_TOTAL: Duration = Duration::from_secs(5);
-/// What is shorter is done so often that it takes as long.
+/// Shorter work is run in a loop until one sample takes this long.
 const MIN_SAMPLE: Duration = Duration::from_millis(5);
 
-/// Which clock a row is read from.
+/// The clock that times a row.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum BenchClock {
     /// CPU time of all threads.
     Cpu,
-    /// Time on the wall: what several threads are for.
+    /// Wall-clock time, which shows the benefit of several threads.
     Wall,
 }
 
-/// The rows of one bench.
+/// Selects, measures and prints the rows of one bench.
 pub struct Bench {
     words: Vec<String>,
 }
 
 impl Bench {
-    /// From the command line, whose words a row's name must all contain; prints the heading.
+    /// Reads the filter words from the command line and prints the table heading.
     pub fn from_args() -> Self {
         let words = std::env::args().skip(1).filter(|word| !word.starts_with("--")).collect();
         println!("{:>11} {:>9} {:>9} {:>9}  {:<66} result", "CPU ms", "kop/s", "held MB", "peak MB", "row");
         Bench { words }
     }
 
-    /// Whether a row is asked for.
+    /// Returns whether the row's name contains all filter words.
     pub fn wants(&self, name: &str) -> bool {
         self.words.iter().all(|word| name.contains(word.as_str()))
     }
 
-    /// Prepares and measures a row, if it is wanted: the median of several times, what was held before, the history's
-    /// memory above all, and the most that was held.
+    /// Prepares and measures a row if it is selected. Prints the median time, the memory in use before
+    /// the work (mostly the history), and the peak memory.
     ///
-    /// `count` operations are done each time; `work` says what came of it.
+    /// `prepare` returns the work, which performs `count` operations and returns a summary of its
+    /// result.
     pub fn row<W: FnMut() -> String>(&self, name: &str, count: usize, prepare: impl FnOnce() -> W) {
         self.row_by(BenchClock::Cpu, name, count, prepare);
     }
 
-    /// The same by either clock.
+    /// Like [`Bench::row`], with a choice of clock.
     pub fn row_by<W: FnMut() -> String>(
         &self,
         clock: BenchClock,
@@ -102,7 +103,7 @@ fn now(clock: BenchClock) -> Duration {
         BenchClock::Cpu => ClockId::CLOCK_PROCESS_CPUTIME_ID,
         BenchClock::Wall => ClockId::CLOCK_MONOTONIC,
     };
-    clock_gettime(id).map(Duration::from).expect("a clock that every Linux has")
+    clock_gettime(id).map(Duration::from).expect("Linux provides this clock")
 }
 
 struct Counting;
@@ -119,27 +120,27 @@ impl Counting {
     }
 }
 
-// SAFETY: everything is passed on to the system's allocator as it came.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         Counting::grew(layout.size());
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract.
         unsafe { System.alloc(layout) }
     }
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         Counting::grew(layout.size());
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract.
         unsafe { System.alloc_zeroed(layout) }
     }
     unsafe fn dealloc(&self, ptr: *mut u8, layout: Layout) {
         LIVE.fetch_sub(layout.size(), Ordering::Relaxed);
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract.
         unsafe { System.dealloc(ptr, layout) }
     }
     unsafe fn realloc(&self, ptr: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         Counting::grew(size);
         LIVE.fetch_sub(layout.size(), Ordering::Relaxed);
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract.
         unsafe { System.realloc(ptr, layout, size) }
     }
 }

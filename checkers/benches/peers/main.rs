@@ -1,10 +1,8 @@
-//! The same files judged by us and by peers, one after the other, each in a process of its own.
+//! Compares Stormglass with other checkers on the same files, one process at a time.
 //!
-//! `ci/peers` builds the peers from checkouts and runs this; by hand: `cargo bench -p checkers --bench peers [-- WORDS]`, with
-//! the programs in the variables `PORCUPINE` (see `porcupine.go` beside this) and `AWDIT`. A peer that
-//! is not named is left out. What is measured is the whole process, reading included: CPU time of all its threads, and its
-//! largest resident set. Porcupine gets 10 seconds a file, AWDIT 20
-//! (60 with a million transactions).
+//! Run `ci/peers`, or `cargo bench -p checkers --bench peers [-- WORDS]` with the paths of the peer
+//! programs in `PORCUPINE` and `AWDIT`. A peer whose variable is unset is skipped.
+//! `docs/measurements.md` describes the method and the interface that each program must have.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -21,7 +19,7 @@ use nix::sys::time::TimeValLike;
 #[path = "../../tests/suite/corpus_path.rs"]
 mod corpus_path;
 #[path = "../../tests/suite/isolation_database.rs"]
-#[allow(dead_code, reason = "the tests use more of it")]
+#[allow(dead_code, reason = "shared with the tests")]
 mod isolation_database;
 #[path = "../../tests/suite/simulate.rs"]
 mod simulate;
@@ -38,7 +36,7 @@ fn main() {
     }
 }
 
-/// The child that is us.
+/// Checks a file with Stormglass. Runs in a child process.
 fn check(what: &str, file: &Path) {
     let text = std::fs::File::open(file).expect("the file that the bench wrote");
     let text = std::io::BufReader::with_capacity(1 << 16, text);
@@ -50,15 +48,15 @@ fn check(what: &str, file: &Path) {
     println!("{}", checker.check(&history, &Budget::default()).verdict);
 }
 
-/// The child that runs another one, and says what it used.
+/// Runs a command and prints its resource usage and verdict. Runs in a child process.
 fn measure(command: &[String]) {
     let output = Command::new(&command[0]).args(&command[1..]).output().expect("a program that can be run");
-    let used = getrusage(UsageWho::RUSAGE_CHILDREN).expect("every Linux counts");
+    let used = getrusage(UsageWho::RUSAGE_CHILDREN).expect("Linux provides getrusage");
     let cpu = used.user_time().num_microseconds() + used.system_time().num_microseconds();
     let stdout = String::from_utf8_lossy(&output.stdout);
     let printed = |words: [&str; 3]| stdout.lines().any(|line| words.contains(&line.trim()));
     let verdict = match output.status.code() {
-        Some(124) => "too long",
+        Some(124) => "timed out",
         Some(_) if printed(["valid", "Ok", "Consistent."]) => "valid",
         Some(_) if printed(["invalid", "Illegal", "Inconsistent."]) => "invalid",
         _ => "no answer",
@@ -66,7 +64,7 @@ fn measure(command: &[String]) {
     println!("{cpu} {} {verdict}", used.max_rss());
 }
 
-/// What a child used.
+/// The resource usage and verdict of a child process.
 struct Usage {
     millis: f64,
     megabytes: f64,
@@ -93,12 +91,12 @@ fn run(seconds: u32, program: &Path, arguments: &[&str]) -> Usage {
 struct Peers {
     words: Vec<String>,
     scratch: PathBuf,
-    /// How often a peer was compared, and how often it was faster.
+    /// The number of comparisons, and the number in which the peer was faster.
     rows: std::cell::Cell<(u32, u32)>,
 }
 
 impl Peers {
-    /// One file, judged by both.
+    /// Checks one file with Stormglass and with the peer.
     fn row(
         &self,
         name: &str,
@@ -113,10 +111,10 @@ impl Peers {
             return;
         }
         let path = self.scratch.join("history.txt");
-        std::fs::write(&path, write()).expect("a place to write to");
+        std::fs::write(&path, write()).expect("a writable temporary directory");
         let file = path.to_string_lossy();
         let this_program = std::env::current_exe().expect("this program");
-        // One after the other, more than once where it is short.
+        // Alternate between the two programs. Repeat the peer only if it is fast.
         let mut stormglass: Vec<Usage> = Vec::new();
         let mut other: Vec<Usage> = Vec::new();
         for round in 0..3 {
@@ -147,24 +145,24 @@ impl Peers {
 
 fn rows(words: &[String]) {
     let scratch = std::env::temp_dir().join(format!("stormglass-peers-{}", std::process::id()));
-    std::fs::create_dir_all(&scratch).expect("a place to write to");
+    std::fs::create_dir_all(&scratch).expect("a writable temporary directory");
     let peers = Peers { words: words.to_vec(), scratch, rows: std::cell::Cell::new((0, 0)) };
     println!(
-        "{:>9} {:>8} {:>9} {:>8} {:>7}  row: our verdict and theirs",
-        "our ms", "MB", "their ms", "MB", "ratio"
+        "{:>9} {:>8} {:>9} {:>8} {:>7}  row: verdicts of Stormglass and the peer",
+        "CPU ms", "MB", "peer ms", "MB", "ratio"
     );
     registers(&peers);
     etcd(&peers);
     isolation(&peers);
     let (rows, slower) = peers.rows.get();
-    println!("{rows} rows; we took longer in {slower}");
+    println!("{rows} rows; Stormglass was slower in {slower}");
     let _ = std::fs::remove_dir_all(&peers.scratch);
 }
 
 fn registers(peers: &Peers) {
     for operations in [1_000, 10_000] {
         for cas in [false, true] {
-            // Of a thousand keys a small history has too few operations each to go wrong.
+            // With a thousand keys, a small history has too few operations per key for a stale read.
             for keys in [1, 10, 1_000].into_iter().filter(|keys| keys * 10 <= operations as u64) {
                 for clients in [5, 25, 100] {
                     for info in [0, 1, 5] {
@@ -191,7 +189,7 @@ fn registers(peers: &Peers) {
 }
 
 fn etcd(peers: &Peers) {
-    let Some(corpus) = corpus_path::corpus() else { return println!("etcd logs: not here") };
+    let Some(corpus) = corpus_path::corpus() else { return println!("etcd logs: corpus not found") };
     let index = std::fs::read_to_string(corpus.join("INDEX.tsv")).unwrap_or_default();
     let names =
         index.lines().filter(|row| row.contains("\tjepsen-log\t")).filter_map(|row| row.split('\t').next());
@@ -217,7 +215,7 @@ fn isolation(peers: &Peers) {
     }
 }
 
-/// In the format of our generator of register histories.
+/// Writes a register history in the `histgen` format.
 fn histgen(history: &History) -> String {
     let mut text = String::new();
     for (index, event) in history.events().enumerate().filter(|(_, event)| !event.process.is_nemesis()) {
@@ -245,12 +243,12 @@ fn histgen(history: &History) -> String {
             event.time,
             event.process.number().unwrap_or(0)
         )
-        .expect("a string takes all");
+        .expect("writing to a string cannot fail");
     }
     text
 }
 
-/// As accesses of sessions; what was read before anybody wrote it is left out.
+/// Writes a history in Plume's format, omitting reads of the initial state.
 fn plume(history: &History) -> String {
     let mut text = String::new();
     for (number, operation) in history.operations().enumerate() {
@@ -262,7 +260,8 @@ fn plume(history: &History) -> String {
             let Some((f, key, value)) = mop.as_triple() else { continue };
             if let (Some(f), Some(key), Some(value)) = (f.as_str(), key.as_int(), value.as_int()) {
                 let session = operation.process().number().unwrap_or(0);
-                writeln!(text, "{f}({key},{value},{session},{number})").expect("a string takes all");
+                writeln!(text, "{f}({key},{value},{session},{number})")
+                    .expect("writing to a string cannot fail");
             }
         }
     }

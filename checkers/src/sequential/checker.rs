@@ -1,4 +1,4 @@
-//! The checker of sequential consistency.
+//! The sequential consistency checker.
 
 use super::explain::Explainer;
 use super::meter::{Meter, Spent};
@@ -25,33 +25,36 @@ const ZONES: &str = "zones";
 const WITNESS: &str = "an order found without going back";
 const SATURATION: &str = "saturation of forced orders";
 const SEARCH: &str = "search over what each process has done";
-/// How many steps for each operation two searches that take turns get at first, and how many more in all.
+/// The step limit for the first turn of the two alternating searches: steps per operation, and a
+/// constant.
 const FIRST_TURN: (u64, u64) = (2, 4096);
-/// How much more they get with each turn.
+/// The factor by which the step limit grows with each turn.
 const NEXT_TURN: u64 = 16;
-/// Up to so many operations all that is forced is found out at once, instead of beginning where it looks bad.
+/// Histories with at most this many operations are saturated whole, without trying windows around
+/// suspects first.
 const SMALL_HISTORY: usize = 4_096;
-/// Of more chains than these, and more numbers, it is found out for one stretch after the other.
+/// A history that exceeds both this number of chains and [`FEW_CLOCK_ENTRIES`] is saturated window by
+/// window.
 const FEW_CHAINS: usize = 64;
 const FEW_CLOCK_ENTRIES: usize = 1 << 24;
-/// Around how many operations a contradiction is looked for.
+/// The maximum number of operations around which to look for a contradiction.
 const SUSPECTS: usize = 16;
-/// How many objects' evidence a judgement carries.
+/// The maximum number of objects with evidence in a result.
 const MAX_OBJECTS_REPORTED: usize = 8;
 
-/// What must be in one order.
+/// The set of operations that must have a single order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// All operations.
+    /// All operations, across all keys.
     Whole,
-    /// The operations of each key, for itself. That is less: keys may be in different orders.
+    /// The operations of each key separately. This is weaker, because the orders of different keys may
+    /// conflict.
     PerKey,
 }
 
-/// What an operation of a register did; see `rows.rs`.
 type EffectFnOf<M> = EffectFn<<M as Model>::Input, <M as Model>::Output>;
 
-/// Judges whether a history is sequentially consistent with respect to a model.
+/// Checks whether a history is sequentially consistent with respect to a model.
 #[derive(Clone, Debug)]
 pub struct Sequential<M: Model> {
     model: M,
@@ -60,22 +63,22 @@ pub struct Sequential<M: Model> {
 }
 
 impl<M: Model> Sequential<M> {
-    /// A checker against any model.
+    /// Creates a checker for any model.
     pub fn new(model: M, scope: Scope) -> Self {
         Sequential { model, scope, registers: None }
     }
 }
 
 impl<M: Model<Input = RegisterInput, Output = RegisterOutput>> Sequential<M> {
-    /// A checker against a model of registers that are null at first, or a cas-register; one or several.
-    /// Orders that the reads force are found without a search.
+    /// Creates a checker for one or more registers or CAS registers that are initially null. It finds
+    /// the orders that reads force without a search.
     pub fn of_registers(model: M, scope: Scope) -> Self {
         Sequential { model, scope, registers: Some(Effect::of) }
     }
 }
 
 impl Sequential<AnyModel> {
-    /// The same for one of these models that was chosen by its name.
+    /// Like [`Sequential::of_registers`], for a register model selected by name.
     pub(crate) fn of_registers_by_name(model: AnyModel, scope: Scope) -> Self {
         let effect_of = |input: &Thing, output: Option<&Thing>| match input.inmost() {
             Some(input) => Effect::of(input, output.and_then(Thing::inmost)),
@@ -85,7 +88,7 @@ impl Sequential<AnyModel> {
     }
 }
 
-/// What is known of one program.
+/// The outcome for one part of the history, with the algorithm that produced it.
 enum Outcome {
     Valid(&'static str),
     Invalid(&'static str, Box<Finding>),
@@ -117,19 +120,18 @@ impl<M: Model> Checker for Sequential<M> {
             Ok(all) => all,
             Err(error) => return CheckResult::unknown(SEARCH, error.to_string()),
         };
-        // A cas that failed may be an answer, and then it says something.
+        // A failed CAS can be an observation too.
         let observed = all.calls().iter().any(|calls| self.model.observes(calls));
         if !observed && !history.operations().any(|operation| operation.status() == OpStatus::Ok) {
             return CheckResult::unknown(
                 SEARCH,
-                "no client operation was answered with ok; there is nothing to judge",
+                "no client operation completed with ok; there is nothing to check",
             );
         }
         if !observed {
             return CheckResult::unknown(
                 SEARCH,
-                "nothing was observed: no operation was answered as it could not always have been; any order \
-                 explains that",
+                "nothing was observed: no response depends on the state, so any order explains the history",
             );
         }
         let (operations, objects) = (all.entries.len(), all.keys.len());
@@ -145,7 +147,7 @@ impl<M: Model> Checker for Sequential<M> {
         let (mut valid, mut invalid, total) = (0, 0, parts.len());
         let mut left = parts.len() as u64;
         for part in parts {
-            // Whoever is cheap leaves more for the others.
+            // Steps that one key does not use go to the remaining keys.
             let fair = budget.max_steps.saturating_sub(meter.steps()) / left.max(1);
             left -= 1;
             let mut sub_meter = Meter::new(budget, fair);
@@ -155,7 +157,7 @@ impl<M: Model> Checker for Sequential<M> {
                     self.check_part(history, &part, &Budget { max_steps: fair, ..*budget }, &mut sub_meter)
                 }
             };
-            // With many keys it is asked here whether to stop: none may be large enough to ask.
+            // Poll for cancellation here, because every key may be too small to poll on its own.
             stopped = stopped.or(meter.step(sub_meter.steps().min(fair)).err());
             match known {
                 Outcome::Valid(by) => {
@@ -187,7 +189,8 @@ impl<M: Model> Checker for Sequential<M> {
             CheckResult::unknown(
                 by,
                 format!(
-                    "{which}{reason} after an order of {placed} of {size} operations, no contradiction found{done}"
+                    "{which}{reason} after ordering {placed} of {size} operations, no contradiction \
+                     found{done}"
                 ),
             )
         } else {
@@ -227,8 +230,8 @@ impl<M: Model> Sequential<M> {
         }
     }
 
-    /// Registers whose values are written once each: first an order is looked for that needs no guess,
-    /// then a contradiction, and only then is there a search.
+    /// Checks registers with unique values. It tries a greedy order, then looks for a contradiction, and
+    /// searches only as a last resort.
     fn check_registers(
         &self,
         explainer: &Explainer<'_, M>,
@@ -267,7 +270,7 @@ impl<M: Model> Sequential<M> {
         let forced = match saturated {
             Saturated::Open(forced) => forced,
             Saturated::Contradiction(cycle) => {
-                // The same may follow from less.
+                // A smaller window may yield a smaller proof.
                 let ends: Vec<u32> = cycle.edges.iter().map(|edge| edge.from).collect();
                 let smaller = match members.len() > SMALL_HISTORY {
                     true => windows::around(rows, &ends_of(&ends), meter).ok().flatten(),
@@ -276,7 +279,8 @@ impl<M: Model> Sequential<M> {
                 return Ok(invalid(&smaller.unwrap_or(cycle)));
             }
         };
-        // With what is forced, and by the clock, or by where each operation can stand.
+        // Retry the greedy order with the forced pairs, ranked first by real time and then by feasible
+        // position.
         let mut ranks = vec![u32::MAX; rows.all.len()];
         members.iter().zip(&forced.rank).for_each(|(&row, &rank)| ranks[row as usize] = rank);
         for rank in [Vec::new(), ranks] {
@@ -296,8 +300,9 @@ impl<M: Model> Sequential<M> {
         })
     }
 
-    /// Anything: two searches take turns. One asks whether each object is linearizable, which is local, and
-    /// stronger: if every object has an order that keeps real time, the whole has.
+    /// Checks any model by alternating between two searches. One tests each object for linearizability,
+    /// which is stronger and local: if every object is linearizable, the whole history is. The other
+    /// searches for a sequentially consistent order.
     fn check_general(
         &self,
         explainer: &Explainer<'_, M>,
@@ -309,7 +314,7 @@ impl<M: Model> Sequential<M> {
         let mut may_be_linearizable = true;
         let mut open: Vec<Calls<M>> = part.calls();
         open.retain(|calls| match self.model.special(calls, explainer.history) {
-            // Of several objects the last one's; of an object that is searched, the search.
+            // The result names the last specialized algorithm that succeeded.
             Some((name, Special::Valid)) => {
                 by = name;
                 false
@@ -359,7 +364,7 @@ impl<M: Model> Sequential<M> {
         }
     }
 
-    /// An entry that found a value which is never written.
+    /// Returns an entry that read a value that is never written.
     fn unwritten(&self, part: &EntriesOf<M>) -> Option<u32> {
         let call = part.calls().into_iter().find_map(|mut calls| {
             // Real time does not count here: a later write may explain a read.
@@ -369,8 +374,8 @@ impl<M: Model> Sequential<M> {
         part.entries.iter().position(|entry| entry.op.call == call).map(|at| at as u32)
     }
 
-    /// Drops the objects that are linearizable, as far as that can be known in so many steps; whether all
-    /// may still be.
+    /// Removes the objects that can be proven linearizable within `steps`. Returns whether the remaining
+    /// ones may still be linearizable.
     fn drop_linearizable(
         &self,
         open: &mut Vec<Calls<M>>,
@@ -394,7 +399,7 @@ impl<M: Model> Sequential<M> {
                 }
                 Answer::Unknown { .. } => (share, true),
             };
-            // Whoever is told to stop is told so by the search as well.
+            // The search that follows polls for cancellation too, and reports the reason.
             may_be &= meter.step(taken).is_ok();
             stays
         });
@@ -402,13 +407,13 @@ impl<M: Model> Sequential<M> {
     }
 }
 
-/// Which of the algorithms that confirmed keys is named: the one that had the most to do.
+/// Ranks algorithms by cost. A valid result names the most expensive one that any key needed.
 fn cost(algorithm: &str) -> usize {
     let known = ["", ZONES, LINEARIZABLE, WITNESS, SEARCH];
     known.iter().position(|known| *known == algorithm).unwrap_or(1)
 }
 
-/// Operations that contradict linearizability, as rows; `None` if all registers are linearizable.
+/// Returns the rows that violate linearizability, or `None` if all registers are linearizable.
 fn suspects(rows: &Rows, meter: &mut Meter<'_>) -> Result<Option<Vec<u32>>, Spent> {
     let mut linearizable = true;
     let mut suspects: Vec<u32> = Vec::new();
@@ -425,7 +430,7 @@ fn suspects(rows: &Rows, meter: &mut Meter<'_>) -> Result<Option<Vec<u32>>, Spen
     Ok((!linearizable).then_some(suspects))
 }
 
-/// The first and the last of them.
+/// Returns the earliest and latest rows, at most [`SUSPECTS`] in total.
 fn ends_of(rows: &[u32]) -> Vec<u32> {
     let mut rows = rows.to_vec();
     rows.sort_unstable();

@@ -1,4 +1,4 @@
-//! Findings in words.
+//! Evidence text for sequential consistency violations.
 
 use super::meter::Meter;
 use super::program::{EntriesOf, Entry, Program};
@@ -12,14 +12,14 @@ use crate::initial::HINT;
 use crate::model::Model;
 use crate::value::Value;
 
-/// Up to so many operations, evidence of a search is made smaller.
+/// Evidence from the search is shrunk if it has at most this many operations.
 const SMALL: usize = 64;
-/// How many steps each attempt to make it smaller may take.
+/// The step limit for each shrinking attempt.
 const SHRINK_STEPS: u64 = 20_000;
-/// How many sentences and operations a piece of evidence carries.
+/// The maximum number of steps and operations in a finding.
 const MAX_REPORTED: usize = 64;
 
-/// Puts findings into words.
+/// Builds the findings for one part of a history.
 pub(super) struct Explainer<'t, M: Model> {
     pub(super) model: &'t M,
     pub(super) history: &'t History,
@@ -57,7 +57,7 @@ impl<M: Model> Explainer<'_, M> {
     }
 
     pub(super) fn unwritten_value(&self, op: u32) -> Finding {
-        let sentence = format!("{} found a value that no client wrote{HINT}", self.op(op));
+        let sentence = format!("{} read a value that no client wrote{HINT}", self.op(op));
         let call = self.part.entries[op as usize].op.call;
         self.finding("made-up", sentence, Vec::new(), vec![call])
     }
@@ -68,34 +68,31 @@ impl<M: Model> Explainer<'_, M> {
             let (from, to) = (self.op(edge.from), self.op(edge.to));
             match edge.why {
                 EdgeKind::Process => {
-                    format!("{from} comes before {to}: the same process did one and then the other")
+                    format!("{from} precedes {to} in process order")
                 }
-                EdgeKind::Reads => format!("{from} comes before {to}, which found what it left"),
+                EdgeKind::Reads => format!("{from} precedes {to}, which read its value"),
                 EdgeKind::ReadsInitial => {
-                    format!(
-                        "{from} comes before {to}: it found what was there at first, and that is gone then"
-                    )
+                    format!("{from} precedes {to}, because it read the initial value")
                 }
                 EdgeKind::Overwritten { reader } => format!(
-                    "{from} comes before {to}: it comes before {}, which found what the latter left",
+                    "{from} precedes {to}, because it precedes {}, which read the latter's value",
                     self.op(reader)
                 ),
                 EdgeKind::StillRead { written } => format!(
-                    "{from} comes before {to}: it found what {} left, which comes before {to}",
+                    "{from} precedes {to}, because it read the value of {}, which precedes the latter",
                     self.op(written)
                 ),
             }
         };
         let mut steps: Vec<String> = premises.iter().take(MAX_REPORTED).map(why).collect();
         if premises.len() > MAX_REPORTED {
-            steps.push(format!("{} more steps of this kind", premises.len() - MAX_REPORTED));
+            steps.push(format!("{} similar steps omitted", premises.len() - MAX_REPORTED));
         }
         steps.extend(cycle.iter().map(why));
-        steps.push("so each of these comes before itself, and there is no order".to_owned());
+        steps.push("these constraints form a cycle, so no order satisfies them".to_owned());
         let around: Vec<String> = cycle.iter().map(|edge| self.op(edge.from)).collect();
         let sentence = format!(
-            "no order keeps what each process did and explains what it saw: {} each come before the next, \
-                     and the last before the first",
+            "no order respects process order and explains all reads; these operations form a cycle: {}",
             around.join(", ")
         );
         let mut ops: Vec<u32> = Vec::new();
@@ -110,7 +107,7 @@ impl<M: Model> Explainer<'_, M> {
         }
         ops.sort_unstable();
         ops.dedup();
-        // What was never answered is part of the argument because somebody saw what it did.
+        // An indeterminate operation counts only because it was observed, so quote its reader too.
         let mut at = 0;
         let mut took_effect = Vec::new();
         while let Some(&op) = ops.get(at) {
@@ -120,7 +117,7 @@ impl<M: Model> Explainer<'_, M> {
                 && let Some(reader) = rows.certain().find(reads_from)
             {
                 took_effect.push(format!(
-                    "{} was not answered, and took effect: {} found what it left",
+                    "{} is indeterminate but took effect: {} read its value",
                     self.op(op),
                     self.op(reader)
                 ));
@@ -134,7 +131,7 @@ impl<M: Model> Explainer<'_, M> {
         self.finding("cycle", sentence, steps, calls)
     }
 
-    /// That a search found no order. It may be repeated to say it with fewer operations.
+    /// Builds the finding for a search that found no order. Small histories are shrunk first.
     pub(super) fn searched(&self, searched: &SearchResult, budget: &Budget<'_>) -> Finding {
         let smaller = if self.part.entries.len() <= SMALL { self.smaller(budget) } else { self.part.clone() };
         let mut processes: Vec<(u32, Vec<String>)> = Vec::new();
@@ -146,7 +143,7 @@ impl<M: Model> Explainer<'_, M> {
                 what.push_str(&format!(" of key {key}"));
             }
             if !entry.certain {
-                what.push_str(" (perhaps)");
+                what.push_str(" (optional)");
             }
             match processes.iter_mut().find(|(known, _)| *known == process) {
                 Some((_, did)) => did.push(what),
@@ -156,16 +153,17 @@ impl<M: Model> Explainer<'_, M> {
         let mut steps: Vec<String> = Vec::new();
         if smaller.entries.len() <= SMALL {
             let did = |(process, did): &(u32, Vec<String>)| {
-                format!("process {process} did: {}", did.join(", then "))
+                format!("process {process} executed: {}", did.join(", then "))
             };
             steps.extend(processes.iter().map(did));
-            steps.push("all orders of these that keep what each process did were tried".to_owned());
+            steps.push("every interleaving of these operations was tried".to_owned());
         }
         for &op in searched.blocked.iter().take(MAX_REPORTED) {
             let entry = &self.part.entries[op as usize].op;
             if let Some(needs) = self.model.requirement(&entry.input, entry.output.as_ref()) {
                 steps.push(format!(
-                    "after the longest order, of {} operations, {} is next of its process: {needs}",
+                    "the longest legal order has {} operations; after it, {} is next in its process: \
+                     {needs}",
                     searched.furthest,
                     self.op(op)
                 ));
@@ -177,16 +175,16 @@ impl<M: Model> Explainer<'_, M> {
         } else {
             format!("the {all} operations")
         };
-        let sentence = format!("no order of {which} keeps what each process did and explains what it saw");
+        let sentence = format!("no order of {which} respects process order and explains all responses");
         let calls = smaller.entries.iter().map(|entry| entry.op.call).collect();
         self.finding("no-order", sentence, steps, calls)
     }
 
-    /// As few operations as possible that still have no order. Reads may go; a change may only become
-    /// one that may not have happened.
+    /// Shrinks the history while it still has no legal order. Reads can be removed. Writes can only be
+    /// made optional.
     fn smaller(&self, budget: &Budget<'_>) -> EntriesOf<M> {
         let mut part = self.part.clone();
-        // As with every explanation, all attempts together take no more than the verdict may.
+        // All attempts together get the same step budget as the check itself.
         let mut left = budget.max_steps;
         let mut fails = |part: &EntriesOf<M>| {
             let mut meter = Meter::new(budget, left.min(SHRINK_STEPS));
@@ -204,7 +202,8 @@ impl<M: Model> Explainer<'_, M> {
             if fewer.entries[at].op.read_only {
                 fewer.entries.remove(at);
             } else if fewer.entries[at].certain {
-                // It may then have answered anything, and what its process did later has no bond to it.
+                // An optional operation has no known response and need not precede the rest of its
+                // process.
                 fewer.entries[at].certain = false;
                 fewer.entries[at].op.output = None;
             } else {
@@ -214,7 +213,6 @@ impl<M: Model> Explainer<'_, M> {
                 part = fewer;
             }
         }
-        // One that may not have happened and need not have: the search had no use for it.
         part
     }
 }

@@ -1,31 +1,31 @@
-//! Sequential consistency: there is an order of all operations that keeps the order of each process
-//! and in which every operation answers as the object should (Lamport 1979). Real time says nothing.
+//! Sequential consistency (Lamport 1979): all operations have a total order that respects process order
+//! and in which every response is legal. Real time is ignored.
 //!
-//! Unlike linearizability it is not local: each key may be sequentially consistent, and the whole
-//! not. So there are two checkers, of the whole and of each key.
+//! Unlike linearizability, the property is not local: every key can be sequentially consistent while the
+//! whole history is not. [`Scope`] selects which of the two is checked.
 //!
-//! The cheapest is tried first, and the judgement names the one that answered. Of registers whose
-//! values are written once each:
-//! 1. What is linearizable is sequentially consistent; zones say whether it is, in n log n.
-//! 2. An order that needs no guess (`witness.rs`), in n log n.
-//! 3. The orders that the reads force (`saturate.rs`), first around where it looks bad
-//!    (`windows.rs`). A cycle of them is a proof that there is no order.
-//! 4. The order of 2 once more, with what is forced; then a bounded search over what each process has
-//!    done so far, with the state (`search.rs`): the question is NP-complete (Gibbons and Korach 1997).
+//! The checker tries the cheapest algorithm first, and the result names the one that decided. For
+//! registers with unique values, the sequence is:
+//! 1. Test linearizability with zones, in O(n log n). It implies sequential consistency.
+//! 2. Build an order greedily (`witness.rs`), in O(n log n).
+//! 3. Derive the orders that reads force (`saturate.rs`), starting near suspect operations
+//!    (`windows.rs`). A cycle proves that no order exists.
+//! 4. Repeat step 2 with the forced orders, then run a bounded search (`search.rs`). The problem is
+//!    NP-complete (Gibbons and Korach 1997).
 //!
-//! Of anything else the near-linear checkers of linearizability, its search, and the search of 4, in turns.
+//! For other models, it tries the specialized linearizability checkers, then alternates between the
+//! linearizability search and the search of step 4.
 //!
-//! An operation without an answer may take effect at any time after what its process did before it,
+//! An indeterminate operation may take effect at any point after the earlier operations of its process,
 //! or never.
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
-//! | `checker.rs` | **start here**: what is tried, in which order |
-//! | `program.rs` | what each process did |
-//! | `rows.rs` | the same of registers, as numbers: who found whose value |
+//! | `checker.rs` | **start here**: the sequence of algorithms |
+//! | `program.rs` | the operations of each process |
+//! | `rows.rs` | register operations and their reads-from relation |
 //! | `witness.rs`, `saturate.rs`, `windows.rs`, `search.rs` | see above |
-//! | `meter.rs` | what is left of the budget |
-//! | `explainer.rs` | findings in words |
+//! | `explain.rs` | evidence text |
 
 mod checker;
 mod explain;

@@ -1,4 +1,4 @@
-//! What each process did, in its order.
+//! The operations of each process, in process order.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -12,59 +12,57 @@ use crate::initial::is_setup;
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::value::Value;
 
-/// An operation.
 #[derive(Clone, Debug)]
 pub(super) struct Op<I, O> {
     pub(super) call: usize,
     pub(super) ret: Option<usize>,
-    /// Which object.
+    /// The index of the object in [`Entries::keys`].
     pub(super) object: u32,
     pub(super) input: I,
     pub(super) output: Option<O>,
     pub(super) read_only: bool,
 }
 
-/// So many operations of that chain must have been placed.
+/// A prerequisite: the first `count` operations of `chain` must have been placed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct After {
     pub(super) chain: u32,
     pub(super) count: u32,
 }
 
-/// An operation that may take effect or not.
+/// An operation that may or may not take effect.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OptionalOp {
     pub(super) op: u32,
     pub(super) after: Option<After>,
-    /// An earlier one of the same process position that asks the same of the same object: it is
-    /// taken first, since nobody can tell them apart.
+    /// An earlier optional operation with the same object, input and prerequisite. The two are
+    /// interchangeable, so the search takes the earlier one first.
     pub(super) same_before: Option<u32>,
 }
 
-/// See the module.
+/// The input of the search.
 #[derive(Clone, Debug)]
 pub(super) struct Program<I, O> {
     pub(super) ops: Vec<Op<I, O>>,
     /// See [`Entries::setup`].
     pub(super) setup: Vec<Op<I, O>>,
-    /// The operations that certainly took effect, of each process in its order.
+    /// For each process, the operations that definitely took effect, in order.
     pub(super) chains: Vec<Vec<u32>>,
     pub(super) optional_ops: Vec<OptionalOp>,
-    /// How many objects there are.
+    /// The number of objects.
     pub(super) objects: usize,
-    /// Of each operation what must come before it, beside what its chain says.
+    /// For each operation, its prerequisites in other chains.
     pub(super) after: Vec<Vec<After>>,
-    /// Of each operation those that can only find what it leaves, and must be placed before the next
-    /// change of the object. Known for registers with unique values only.
+    /// For each write, the operations that read its value. They must be placed before the next write to
+    /// the object. This is known only for registers with unique values.
     pub(super) readers: Vec<Vec<u32>>,
-    /// The same, of what each object holds at first.
+    /// For each object, the operations that read its initial value.
     pub(super) initial_readers: Vec<Vec<u32>>,
 }
 
-/// The program of a model.
 pub(super) type ProgramOf<M> = Program<<M as Model>::Input, <M as Model>::Output>;
 
-/// An operation, who did it, and whether it certainly took effect.
+/// An operation with its process and whether it definitely took effect.
 #[derive(Clone, Debug)]
 pub(super) struct Entry<I, O> {
     pub(super) process: Process,
@@ -72,16 +70,15 @@ pub(super) struct Entry<I, O> {
     pub(super) op: Op<I, O>,
 }
 
-/// The operations of a history as the model sees them, and the keys of its objects.
+/// The decoded operations of a history and the keys of its objects.
 #[derive(Clone, Debug)]
 pub(super) struct Entries<I, O> {
     pub(super) entries: Vec<Entry<I, O>>,
-    /// The operations that make the initial state. They precede those of every process.
+    /// The operations that set up the initial state. They precede all others.
     pub(super) setup: Vec<Op<I, O>>,
     pub(super) keys: Vec<Option<Value>>,
 }
 
-/// The entries of a model.
 pub(super) type EntriesOf<M> = Entries<<M as Model>::Input, <M as Model>::Output>;
 
 impl<I: Clone + Eq + Hash, O: Clone> Entries<I, O> {
@@ -97,7 +94,7 @@ impl<I: Clone + Eq + Hash, O: Clone> Entries<I, O> {
             };
             let read_only = model.is_read_only(&input, output.as_ref());
             let certain = operation.status() != OpStatus::Info;
-            // What changes nothing and may not have happened says nothing.
+            // An indeterminate read-only operation constrains nothing.
             if !certain && read_only {
                 continue;
             }
@@ -115,7 +112,7 @@ impl<I: Clone + Eq + Hash, O: Clone> Entries<I, O> {
         Ok(all)
     }
 
-    /// Each object's operations alone.
+    /// Splits the entries by object.
     pub(super) fn per_object(self) -> Vec<Self> {
         let mut parts: Vec<Self> = self
             .keys
@@ -132,7 +129,7 @@ impl<I: Clone + Eq + Hash, O: Clone> Entries<I, O> {
         parts
     }
 
-    /// The calls of each object, with their times.
+    /// Returns the calls on each object, with their invocation and completion positions.
     pub(super) fn calls(&self) -> Vec<Vec<Call<I, O>>> {
         let mut calls: Vec<Vec<Call<I, O>>> = vec![Vec::new(); self.keys.len()];
         for op in self.setup.iter().chain(self.entries.iter().map(|entry| &entry.op)) {
@@ -193,8 +190,8 @@ impl<I: Clone + Eq + Hash, O: Clone> Program<I, O> {
         }
     }
 
-    /// The same where it is known who found whose value. What was not answered took effect, and is a
-    /// chain of its own, or is left out; who reads what, and what is forced, the search is told.
+    /// Builds a program with a known reads-from relation and forced orders. An indeterminate operation
+    /// becomes its own chain if it took effect, and is dropped otherwise.
     pub(super) fn of_rows(all: &Entries<I, O>, rows: &Rows, forced: &Forced) -> Self {
         let mut program = Program::new(all);
         for optional in std::mem::take(&mut program.optional_ops) {
@@ -218,7 +215,8 @@ impl<I: Clone + Eq + Hash, O: Clone> Program<I, O> {
         program
     }
 
-    /// Chain and number of each operation that certainly took effect; no chain for the others.
+    /// Returns each operation's chain and index in that chain. Optional operations have chain
+    /// `u32::MAX`.
     pub(super) fn positions(&self) -> Vec<(u32, u32)> {
         let mut positions = vec![(u32::MAX, 0); self.ops.len()];
         for (chain, ops) in self.chains.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Registers whose values are written once each, as numbers: who did what, and who found whose value.
+//! A compact form of register histories with unique values, including the reads-from relation.
 
 use std::collections::HashMap;
 
@@ -10,27 +10,25 @@ use crate::linearizability::special::{NEVER, Span};
 use crate::models::{RegisterInput, RegisterOutput};
 use crate::value::Value;
 
-/// It looks at nothing.
+/// The operation does not read.
 pub(super) const NOTHING: u32 = u32::MAX;
-/// It found the first value.
+/// The operation read the initial value.
 pub(super) const INITIAL_VALUE: u32 = u32::MAX - 1;
-/// It found what nobody wrote.
+/// The operation read a value that was never written.
 const UNWRITTEN: u32 = u32::MAX - 2;
 
-/// What an operation of a register did.
+/// The effect of a register operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
-    /// It found this.
     Read(Value),
-    /// It left this.
     Write(Value),
-    /// It found the one and left the other.
+    /// Read the first value and wrote the second.
     Swap(Value, Value),
-    /// Something of which nothing follows here: a failed cas.
+    /// An operation that rows cannot represent, such as a failed CAS.
     Other,
 }
 
-/// How to know what an operation did.
+/// Derives an operation's effect from its input and output.
 pub(super) type EffectFn<I, O> = fn(&I, Option<&O>) -> Effect;
 
 impl Effect {
@@ -60,39 +58,38 @@ impl Effect {
     }
 }
 
-/// An operation.
+/// A register operation.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Row {
     pub(super) object: u32,
-    /// A number for its process.
+    /// The process, numbered densely from 0.
     pub(super) process: u32,
-    /// The row that left what it found; or [`INITIAL_VALUE`], [`NOTHING`].
+    /// The row that wrote the value read, or [`INITIAL_VALUE`] or [`NOTHING`].
     pub(super) reads_from: u32,
-    /// Whether it leaves a value of its own.
+    /// Whether the operation writes a value.
     pub(super) is_write: bool,
-    /// Whether it was answered: what its process does next comes after it.
+    /// Whether the operation completed. If so, it precedes the next operation of its process.
     pub(super) answered: bool,
-    /// Whether it took effect: it was answered, or one that took effect found what it left. Of the
-    /// others nothing is found by anybody, so that an order with them is one without them.
+    /// Whether the operation took effect: it completed, or an operation that took effect read its value.
+    /// Other operations are unobserved, so removing them from a legal order leaves it legal.
     pub(super) certain: bool,
     pub(super) span: Span,
 }
 
-/// The operations in the order of their invocations.
+/// The operations in invocation order.
 #[derive(Clone, Debug)]
 pub(super) struct Rows {
     pub(super) all: Vec<Row>,
-    /// How many registers there are.
+    /// The number of registers.
     pub(super) objects: usize,
 }
 
-/// What keeps a history from being made of rows.
+/// The reason a history cannot be converted to rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RowsError {
-    /// Two operations leave the same value in one register, or one leaves the first value, or a failed
-    /// cas says what a register was not.
+    /// A value is written twice to one register, the initial value is written, or there is a failed CAS.
     NotUnique,
-    /// This operation, which took effect, found what nobody wrote.
+    /// This operation took effect and read a value that was never written.
     Unwritten(u32),
 }
 
@@ -146,7 +143,7 @@ impl Rows {
     fn took_effect(&mut self) {
         for at in 0..self.all.len() {
             let mut row = self.all[at];
-            // What it found was left by one that took effect, and so on.
+            // The write that it read took effect too, and so on transitively.
             while row.certain && row.reads_from < UNWRITTEN && !self.all[row.reads_from as usize].certain {
                 let source = row.reads_from as usize;
                 self.all[source].certain = true;
@@ -155,17 +152,18 @@ impl Rows {
         }
     }
 
-    /// The numbers of those that took effect.
+    /// Returns the indexes of the rows that took effect.
     pub(super) fn certain(&self) -> impl Iterator<Item = u32> {
         (0..self.all.len() as u32).filter(|&row| self.all[row as usize].certain)
     }
 
-    /// The row whose value this one found, if it is a row.
+    /// Returns the row that wrote the value that `row` read, if any.
     pub(super) fn source(&self, row: u32) -> Option<u32> {
         Some(self.all[row as usize].reads_from).filter(|&reads_from| reads_from < UNWRITTEN)
     }
 
-    /// Of each register its operations, for the test whether they are linearizable. Makers name values.
+    /// Returns each register's operations for the linearizability test. A value is identified by its
+    /// writer.
     pub(super) fn registers(&self) -> Vec<Vec<RegisterOp>> {
         let mut registers: Vec<Vec<RegisterOp>> = vec![Vec::new(); self.objects];
         let name = |writer: u32| if writer < UNWRITTEN { u64::from(writer) + 1 } else { INITIAL };

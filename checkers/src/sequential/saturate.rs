@@ -1,17 +1,16 @@
-//! Registers whose values are written once each: who reads what is known, and that forces orders.
+//! Derives the orders that reads force on registers with unique values.
 //!
-//! If a read finds what W wrote, then every other write that comes before the read comes before W,
-//! and the read comes before every write that comes after W. These are applied until nothing new
-//! follows (the saturation of Gibbons and Korach 1997, §4, and of Biswas and Enea 2019 for histories
-//! of transactions). What is forced holds in every order; so a cycle shows that there is none. The
-//! reverse does not hold: deciding it is NP-complete, and the search goes on from here.
+//! If a read returns the value of write W, then every other write that precedes the read also precedes
+//! W, and the read precedes every write that follows W. Saturation applies these rules up to a fixed
+//! point (Gibbons and Korach 1997, §4; Biswas and Enea 2019 for transactions). A forced edge holds in
+//! every legal order, so a cycle proves that none exists. The converse is false: the problem is
+//! NP-complete, and the search continues from the forced edges.
 //!
-//! It may be asked of a part of the operations, in which everybody's source is who is there: an order
-//! of all, without the others, is one of the part, since whoever is left still finds the last write
-//! before it. A change whose own source is missing counts as a write that looks at nothing.
+//! Saturation is also sound on a subset that contains the source of each read. Restricting a legal order
+//! to that subset keeps it legal, because each remaining read still returns the last write before it. A
+//! CAS whose source is missing counts as a blind write.
 //!
-//! How far an operation reaches back is kept as one number per process, so that a round costs
-//! operations times processes.
+//! Reachability is stored as one vector clock per operation, so a round costs O(operations × processes).
 
 use std::collections::HashMap;
 
@@ -20,31 +19,32 @@ use super::program::After;
 use super::rows::{INITIAL_VALUE, NOTHING, Rows};
 use crate::hash::FastHash;
 
-/// Above so many numbers the clocks are not kept, whatever the budget.
+/// The maximum number of vector clock entries, regardless of the budget.
 const MAX_CLOCKS: usize = 1 << 27;
-/// The part of the budget's bytes that they may take, each four: as much again goes with what is told of them.
+/// Clock entries (4 bytes each) may use `2 / SHARE` of the memory budget. This leaves room for the
+/// prerequisites derived from them.
 const SHARE: usize = 8;
-/// How many operations of a cycle are tried as the beginning of a shorter one.
+/// The number of operations on a cycle from which to look for a shorter cycle.
 const STARTS: usize = 16;
-/// How many edges are explained from which those of a cycle follow.
+/// The limit on the number of premises collected for a cycle.
 const PREMISES: usize = 128;
 
-/// Why one operation comes before another.
+/// The reason one operation precedes another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EdgeKind {
-    /// The same process did it before.
+    /// Process order.
     Process,
-    /// It found what that one wrote.
+    /// `to` read the value that `from` wrote.
     Reads,
-    /// It found the register as it was at first, and the other one changed it.
+    /// `from` read the initial value, and `to` overwrote it.
     ReadsInitial,
-    /// `from` comes before `reader`, which found what `to` wrote.
+    /// `from` precedes `reader`, which read the value that `to` wrote.
     Overwritten { reader: u32 },
-    /// `from` found what `written` wrote, which comes before `to`.
+    /// `from` read the value of `written`, which precedes `to`.
     StillRead { written: u32 },
 }
 
-/// `from` comes before `to`.
+/// `from` precedes `to`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Edge {
     pub(super) from: u32,
@@ -52,45 +52,44 @@ pub(super) struct Edge {
     pub(super) why: EdgeKind,
 }
 
-/// What the forced orders say; operations are rows.
+/// The result of saturation. Operations are identified by row.
 #[derive(Clone, Debug)]
 pub(super) enum Saturated {
-    /// No contradiction.
+    /// The forced edges are acyclic.
     Open(Forced),
-    /// There is one.
     Contradiction(Cycle),
 }
 
-/// A cycle, and the edges from which its own follow, each behind those that it follows from.
+/// A cycle and the edges from which it was derived, in derivation order.
 #[derive(Clone, Debug)]
 pub(super) struct Cycle {
     pub(super) edges: Vec<Edge>,
     pub(super) premises: Vec<Edge>,
 }
 
-/// What is forced.
+/// The constraints that every legal order satisfies.
 #[derive(Clone, Debug)]
 pub(super) struct Forced {
-    /// Pairs of which the one comes before the other, beside what processes say.
+    /// Forced pairs in addition to process order and reads-from.
     pub(super) pairs: Vec<(u32, u32)>,
-    /// Of each operation that was asked about, in their order: how far other processes must be.
+    /// For each member, its prerequisites in other chains.
     pub(super) after: Vec<Vec<After>>,
-    /// Of each of them where in an order it stands if it stands in the middle of where it can: between as
-    /// many as come before it and as many as come after it.
+    /// For each member, a rank for the midpoint of its feasible positions, computed from the numbers of
+    /// its predecessors and successors.
     pub(super) rank: Vec<u32>,
 }
 
-/// Whether what is forced among so many operations of so many chains can be found out.
+/// Returns whether the vector clocks fit in the memory budget.
 pub(super) fn fits(operations: usize, chains: usize, bytes: usize) -> bool {
     operations.saturating_mul(chains) <= MAX_CLOCKS.min(bytes / 4 / SHARE * 2)
 }
 
-/// What is forced among these operations, which took effect; in the order of their invocations.
+/// Saturates `members`, which must have taken effect and be in invocation order.
 pub(super) fn saturate(rows: &Rows, members: &[u32], meter: &mut Meter<'_>) -> Result<Saturated, Spent> {
     Graph::new(rows, members, meter)?.saturate(meter)
 }
 
-/// The edges by where they begin.
+/// Edge indexes grouped by source.
 #[derive(Default)]
 struct Out {
     starts: Vec<u32>,
@@ -115,29 +114,29 @@ impl Out {
         Out { starts, edges: numbers }
     }
 
-    /// In the order in which they were found.
+    /// Returns the edges out of `op` in derivation order.
     fn of(&self, op: u32) -> &[u32] {
         &self.edges[self.starts[op as usize] as usize..self.starts[op as usize + 1] as usize]
     }
 }
 
-/// Operations are their places among the members.
+/// The graph of forced edges. Operations are identified by their index in `members`.
 struct Graph<'r> {
     rows: &'r Rows,
     members: Vec<u32>,
     chains: Vec<Vec<u32>>,
-    /// Chain and number of each operation.
+    /// Each operation's chain and index in that chain.
     positions: Vec<(u32, u32)>,
-    /// In the order in which they were found: each follows from some before it.
+    /// The edges in derivation order: each depends only on earlier ones.
     edges: Vec<Edge>,
     out: Out,
-    /// Of each register the chains that change it, with the numbers of the changes, in their order.
+    /// For each register, the chains that write it and the ascending indexes of those writes.
     writes: HashMap<u32, Vec<(u32, Vec<u32>)>, FastHash>,
-    /// The reader, and the source, of each pair.
+    /// The reads-from relation as `(reader, writer)` pairs.
     reads: Vec<(u32, u32)>,
-    /// Of each operation those that found what it left, the last of each chain.
+    /// For each write, its last reader in each chain.
     last_readers: Vec<Vec<u32>>,
-    /// For each operation and chain how many of the chain come before it, or are it.
+    /// For each operation and chain, the number of operations in the chain that precede or equal it.
     clocks: Vec<u32>,
 }
 
@@ -163,7 +162,7 @@ impl<'r> Graph<'r> {
         Ok(graph)
     }
 
-    /// A chain for each process, and one for each operation that was not answered.
+    /// Creates one chain per process and one per indeterminate operation.
     fn build_chains(&mut self) {
         let mut chain_of: HashMap<u32, u32, FastHash> = HashMap::default();
         let mut alone: Vec<(u32, Option<u32>)> = Vec::new();
@@ -240,13 +239,13 @@ impl<'r> Graph<'r> {
         }
     }
 
-    /// Whoever found the first value comes before all changes. The last of each chain suffices, and
-    /// for each chain its first change.
+    /// Orders reads of the initial value before all writes. Edges from the last such read in each chain
+    /// to the first write in each chain imply the rest.
     fn order_initial_readers(&mut self, object: u32, readers: &[u32]) {
         for (chain, numbers) in self.writes.get(&object).into_iter().flatten() {
             let write = self.chains[*chain as usize][numbers[0] as usize];
             for &reader in readers {
-                // In one chain, one that comes before needs no edge.
+                // A read that is earlier in the same chain needs no edge.
                 if reader != write
                     && (self.positions[reader as usize].0 != *chain
                         || self.positions[reader as usize].1 > numbers[0])
@@ -293,7 +292,7 @@ impl<'r> Graph<'r> {
         Ok(Saturated::Open(Forced { pairs, after, rank }))
     }
 
-    /// The operations in an order that keeps all edges, as far as there is one.
+    /// Returns a topological order, which is incomplete if the graph has a cycle.
     fn order(&self) -> Vec<u32> {
         let mut incoming = vec![0_u32; self.members.len()];
         for edge in &self.edges {
@@ -351,7 +350,7 @@ impl<'r> Graph<'r> {
         one != other && self.clock(other)[chain as usize] > number
     }
 
-    /// The last change of its register in each chain that comes before `op` and is not it.
+    /// Returns, for each chain, the last write to the register of `op` that strictly precedes `op`.
     fn last_writes_before(&self, op: u32) -> impl Iterator<Item = u32> {
         let (own, number) = self.positions[op as usize];
         let clock = self.clock(op);
@@ -364,7 +363,7 @@ impl<'r> Graph<'r> {
         })
     }
 
-    /// Adds what follows from what is known.
+    /// Applies both saturation rules once.
     fn follow(&mut self, meter: &mut Meter<'_>) -> Result<(), Spent> {
         let mut new: Vec<Edge> = Vec::new();
         for &(reader, source) in &self.reads {
@@ -426,7 +425,7 @@ impl<'r> Graph<'r> {
         for (chain, ops) in self.chains.iter().enumerate() {
             for others in &self.chains {
                 meter.spend((ops.len() + others.len()) as u64)?;
-                // The first of the others that comes after the operation.
+                // The first operation in `others` that follows `op`.
                 let mut first = 0;
                 for (number, &op) in ops.iter().enumerate() {
                     while others.get(first).is_some_and(|&other| self.clock(other)[chain] as usize <= number)
@@ -440,7 +439,7 @@ impl<'r> Graph<'r> {
         Ok(ranks.into_iter().map(|rank| (rank + count as i64).clamp(0, i64::from(u32::MAX)) as u32).collect())
     }
 
-    /// A short cycle, and what its edges follow from, as far as there is time.
+    /// Returns a short cycle and as many of its premises as the budget allows.
     fn cycle(&self, order: &[u32], meter: &mut Meter<'_>) -> Cycle {
         let mut paths = PathFinder::new(self);
         let mut cycle = paths.shortest(self.on_a_cycle(order));
@@ -492,8 +491,8 @@ impl<'r> Graph<'r> {
         edges.collect()
     }
 
-    /// An operation on a cycle: whatever the order does not reach has something before it that it does
-    /// not reach either, and going back ends in a circle.
+    /// Returns an operation on a cycle. Every operation missing from the topological order has a
+    /// predecessor that is also missing, so following predecessors must reach a cycle.
     fn on_a_cycle(&self, order: &[u32]) -> u32 {
         let mut unordered = vec![true; self.members.len()];
         for &op in order {
@@ -514,10 +513,10 @@ impl<'r> Graph<'r> {
     }
 }
 
-/// Looks for ways along edges.
+/// A breadth-first search with reusable buffers.
 struct PathFinder<'g, 'r> {
     graph: &'g Graph<'r>,
-    /// By which edge each operation was reached.
+    /// The edge through which each operation was reached.
     came_by: Vec<u32>,
     reached: Vec<u32>,
 }
@@ -527,12 +526,12 @@ impl<'g, 'r> PathFinder<'g, 'r> {
         PathFinder { graph, came_by: vec![u32::MAX; graph.members.len()], reached: Vec::new() }
     }
 
-    /// The shortest way around.
+    /// Returns the shortest cycle through `op`.
     fn shortest(&mut self, op: u32) -> Vec<u32> {
         self.path(op, op, u32::MAX).unwrap_or_default()
     }
 
-    /// The shortest way from one operation to another, or around, by edges below this number.
+    /// Returns the shortest non-empty path that uses only edges with an index less than `below`.
     fn path(&mut self, from: u32, to: u32, below: u32) -> Option<Vec<u32>> {
         for op in self.reached.drain(..) {
             self.came_by[op as usize] = u32::MAX;

@@ -1,16 +1,16 @@
-//! The search: depth first over what each process has done, with a cache of what has been visited.
+//! A depth-first search over process interleavings, with a cache of visited configurations.
 //!
-//! A configuration is how far each process is, which of the optional operations were used, and the
-//! objects' states. Two rules lose no execution:
-//! - A read that is its process' next operation and possible is placed at once: whatever goes on
-//!   from here with it later can go on with it here, since it changes nothing.
-//! - Of optional operations that nobody can tell apart the earlier one is taken first.
+//! A configuration consists of each process's progress, the optional operations used, and the object
+//! states. Two pruning rules preserve completeness:
+//! - A legal read that is next in its process is placed immediately. It changes no state, so any order
+//!   that places it later also works with it here.
+//! - Among interchangeable optional operations, the earliest is taken first.
 //!
-//! Where it is known who reads what (registers of unique values), a value is not left before all who
-//! read it have: it does not come back.
+//! For registers with unique values, a value is not overwritten until all its readers are placed,
+//! because it cannot be written again.
 //!
-//! A step is a configuration. One of many processes costs more than one of few: what is looked at to
-//! find the ways on is counted as well.
+//! Each configuration costs one step, plus the work of finding its transitions, which grows with the
+//! number of processes.
 
 use std::collections::HashSet;
 use std::hash::{Hash, Hasher};
@@ -22,42 +22,41 @@ use crate::hash::FastHash;
 use crate::model::Model;
 use crate::models::Shared;
 
-/// No optional operation.
+/// Marks a transition whose operation is not optional.
 const NONE: u32 = u32::MAX;
 
-/// How a search ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum SearchOutcome {
-    /// There is an order.
+    /// A legal order exists.
     Order,
-    /// There is none.
+    /// No legal order exists.
     None,
-    /// The budget ended first.
+    /// The budget ran out.
     Spent(Spent),
 }
 
-/// What a search found.
+/// The outcome of a search and how far it got.
 #[derive(Clone, Debug)]
 pub(super) struct SearchResult {
     pub(super) found: SearchOutcome,
-    /// The most operations that could be placed, of those that certainly took effect.
+    /// The largest number of non-optional operations that were placed.
     pub(super) furthest: usize,
-    /// The next operation of each process there.
+    /// The next operation of each process at that point.
     pub(super) blocked: Vec<u32>,
 }
 
 struct Configuration<S> {
-    /// How many operations of each chain are placed.
+    /// The number of placed operations in each chain.
     done: Box<[u32]>,
-    /// A bit for each optional operation.
+    /// One bit per optional operation.
     used: Box<[u64]>,
-    /// What the objects hold that were changed.
+    /// The states of the objects that differ from the initial state.
     states: Shared<u32, S>,
-    /// The operation that left what each object holds.
+    /// The operation that wrote each object's current value.
     writers: Shared<u32, u32>,
 }
 
-/// The makers follow from the rest: they are known only where a state has one maker.
+/// Ignores `writers`. They are tracked only for unique values, where the state determines the writer.
 impl<S: Eq> PartialEq for Configuration<S> {
     fn eq(&self, other: &Self) -> bool {
         self.done == other.done && self.used == other.used && self.states == other.states
@@ -73,16 +72,16 @@ impl<S> Hash for Configuration<S> {
     }
 }
 
-/// A way on from a configuration.
+/// A move from one configuration to the next.
 struct Transition<S> {
     op: u32,
-    /// Its number among the optional operations, or [`NONE`].
+    /// The index among the optional operations, or [`NONE`].
     optional: u32,
-    /// What its object holds then.
+    /// The resulting state of the object.
     state: S,
 }
 
-/// A configuration on the way, with what is still to be tried from it, the last first.
+/// A configuration on the search stack and its untried transitions, which are popped from the end.
 struct Frame<S> {
     configuration: Rc<Configuration<S>>,
     transitions: Vec<Transition<S>>,
@@ -92,13 +91,13 @@ struct Search<'p, M: Model> {
     model: &'p M,
     program: &'p ProgramOf<M>,
     initial: M::State,
-    /// Chain and number of each operation that certainly took effect.
+    /// See [`Program::positions`](super::program::Program::positions).
     positions: Vec<(u32, u32)>,
-    /// Whether some operation must wait for those of another chain.
+    /// Whether any operation has a prerequisite in another chain.
     waits: bool,
 }
 
-/// Searches for an order of the program, with so many bytes at most.
+/// Searches for a legal order of `program`, using at most `max_bytes` of memory.
 pub(super) fn search<M: Model>(
     model: &M,
     program: &ProgramOf<M>,
@@ -129,7 +128,7 @@ impl<M: Model> Search<'_, M> {
         let each = size_of::<Configuration<M::State>>()
             + program.chains.len() * size_of::<u32>()
             + program.optional_ops.len() / 8
-            // What a change of a shared map adds.
+            // The estimated size of one update to a shared map.
             + 512;
         let mut stack: Vec<Frame<M::State>> = Vec::new();
         let mut waiting = 0;
@@ -187,7 +186,7 @@ impl<M: Model> Search<'_, M> {
         })
     }
 
-    /// The next operation of each chain that has one.
+    /// Returns the next operation of each unfinished chain.
     fn heads(&self, configuration: &Configuration<M::State>) -> impl Iterator<Item = (usize, u32)> {
         let chains = self.program.chains.iter().enumerate();
         chains.filter_map(|(at, chain)| Some((at, *chain.get(configuration.done[at] as usize)?)))
@@ -209,7 +208,7 @@ impl<M: Model> Search<'_, M> {
         self.model.accepts(state, &op.input, op.output.as_ref())
     }
 
-    /// How many operations are placed then.
+    /// Places every read that is legal now, and returns the total number of placed operations.
     fn place_reads(
         &self,
         configuration: &mut Configuration<M::State>,
@@ -228,15 +227,15 @@ impl<M: Model> Search<'_, M> {
                 }
             }
             meter.spend(self.program.chains.len() as u64 + placed)?;
-            // Only where somebody waits for another can the next round place more.
+            // Another pass can only help if there are prerequisites across chains.
             if placed == 0 || !self.waits {
                 return Ok(configuration.done.iter().map(|&n| n as usize).sum());
             }
         }
     }
 
-    /// All that may come next, the most promising last: what lets go on the process whose next
-    /// operation ended first, and else in the order of their ends.
+    /// Returns the possible transitions, most promising last. The best ones advance or unblock the
+    /// process whose next operation completed first. The rest are ordered by completion.
     fn transitions_from(&self, configuration: &Configuration<M::State>) -> Vec<Transition<M::State>> {
         let urgent = self.heads(configuration).min_by_key(|(_, op)| self.op(*op).ret.unwrap_or(usize::MAX));
         let waits =
@@ -277,7 +276,8 @@ impl<M: Model> Search<'_, M> {
         transitions.into_iter().map(|(_, _, transition)| transition).collect()
     }
 
-    /// What the object of an operation can hold after it; nothing if it cannot be next.
+    /// Returns the possible states of the object after an operation, or none if the operation cannot
+    /// come next.
     fn states_after(
         &self,
         configuration: &Configuration<M::State>,
@@ -318,12 +318,13 @@ impl<M: Model> Search<'_, M> {
         }
     }
 
-    /// Whether somebody else still has to find what the object holds, and never could afterwards.
+    /// Returns whether the operation would overwrite a value that an unplaced operation still has to
+    /// read.
     fn overwrites_needed_value(&self, configuration: &Configuration<M::State>, at: u32) -> bool {
         let object = self.op(at).object;
         let readers = match configuration.writers.get(&object) {
             Some(&writer) => &self.program.readers[writer as usize],
-            // Nobody who is waited for made it, or nobody made it yet.
+            // The object still has its initial value.
             None if configuration.states.get(&object).is_none() => {
                 &self.program.initial_readers[object as usize]
             }

@@ -1,22 +1,22 @@
-//! Parts of a long history whose operations contradict each other by themselves.
+//! Saturation on windows of a long history.
 //!
-//! What is forced among all operations takes as many numbers as there are operations times processes.
-//! A contradiction mostly takes a few operations that lie together: so those around places that are
-//! suspect are asked first, then, if all are too many, those of one stretch after the other, and what is
-//! forced in each stretch is forced in the whole. With the
-//! operations of a stretch go those whose values they found, so that a contradiction among them is one
-//! (see [`saturate`](super::saturate)).
+//! Saturating a whole history needs O(operations × processes) memory, but most contradictions involve a
+//! few nearby operations. The checker therefore tries windows around suspect operations first. If the
+//! whole history is too large, it then slides a window across it.
+//!
+//! A window includes the writes that its operations read, so every edge or cycle found in it holds for
+//! the whole history (see [`saturate`](super::saturate)).
 
 use super::meter::{Meter, Spent};
 use super::rows::Rows;
 use super::saturate::{Cycle, Forced, Saturated, fits, saturate};
 
-/// How many operations around each suspect are looked at, one size after the other.
+/// The window sizes to try around each suspect, in operations.
 const SIZES: [u32; 4] = [48, 384, 3_072, 24_576];
-/// How many operations a stretch of the whole has; the next one begins at its half.
+/// The size of the sliding window. Consecutive windows overlap by half.
 const WINDOW: u32 = 2_048;
 
-/// A contradiction among the operations around these, if there is one.
+/// Looks for a contradiction in growing windows around `suspects`.
 pub(super) fn around(rows: &Rows, suspects: &[u32], meter: &mut Meter<'_>) -> Result<Option<Cycle>, Spent> {
     let all = rows.all.len() as u32;
     for size in SIZES {
@@ -31,8 +31,7 @@ pub(super) fn around(rows: &Rows, suspects: &[u32], meter: &mut Meter<'_>) -> Re
     Ok(None)
 }
 
-/// A contradiction within a stretch of operations, wherever it is; else all pairs whose order is forced
-/// within one.
+/// Slides a window across the history. Returns the first contradiction, or else all forced pairs.
 pub(super) fn anywhere(rows: &Rows, meter: &mut Meter<'_>) -> Result<Saturated, Spent> {
     let all = rows.all.len() as u32;
     let mut pairs: Vec<(u32, u32)> = Vec::new();
@@ -58,8 +57,8 @@ fn among(rows: &Rows, ranges: &[(u32, u32)], meter: &mut Meter<'_>) -> Result<Op
     })
 }
 
-/// What is forced among the operations in these ranges and those whose values they found; `None` if they are
-/// too many.
+/// Saturates the operations in `ranges` and the writes that they read. Returns `None` if they do not fit
+/// in memory.
 fn saturated(rows: &Rows, ranges: &[(u32, u32)], meter: &mut Meter<'_>) -> Result<Option<Saturated>, Spent> {
     let mut members: Vec<u32> = Vec::new();
     for row in ranges.iter().flat_map(|&(from, to)| from..to) {
@@ -76,7 +75,7 @@ fn saturated(rows: &Rows, ranges: &[(u32, u32)], meter: &mut Meter<'_>) -> Resul
     }
 }
 
-/// How many chains these operations make.
+/// Returns the number of chains that `members` form.
 pub(super) fn chains(rows: &Rows, members: &[u32]) -> usize {
     let answered = members.iter().map(|&row| &rows.all[row as usize]).filter(|row| row.answered);
     let mut processes: Vec<u32> = answered.map(|row| row.process).collect();

@@ -1,21 +1,18 @@
-//! An order that explains everything, without ever going back: for registers whose values are written
-//! once each.
+//! Builds a legal order greedily, without backtracking, for registers with unique values.
 //!
-//! An operation may be next if what its process did before is placed, and what else must come before
-//! it. Of those
-//! - whoever finds what the register holds is placed at once: nothing is lost by it, since it changes
-//!   nothing;
-//! - a change whose value nobody finds is placed as soon as nobody is waiting for what the register
-//!   holds: what comes later needs that no more;
-//! - else the change is placed, of those whose register has nobody waiting, whose value was there
-//!   first by the clock, if the clock could be believed: by the first return of whoever left it or found
-//!   it. A history is mostly near to what is linearizable. Or by another clock, if there is one.
+//! An operation is ready once its predecessors in process order and in the forced pairs are placed.
+//! Ready operations are placed as follows:
+//! - A read of the current value is placed immediately. This is safe because it changes no state.
+//! - A write that is never read is placed as soon as the current value has no pending readers.
+//! - Otherwise, the write with the lowest rank is placed, among registers without pending readers. The
+//!   default rank is the earliest completion of the write or one of its readers, because most histories
+//!   are nearly linearizable.
 //!
-//! But first come those without which somebody cannot go on who has yet to find what a register holds: the
-//! fewer values are waited for at once, the fewer can be in each other's way.
+//! Writes that a pending reader depends on take priority over rank. Fewer values with pending readers
+//! mean fewer opportunities for deadlock.
 //!
-//! That takes operations times a logarithm. It finds no order where one would have to be guessed: then
-//! it says who was still waiting.
+//! This takes O(n log n). It can miss an order that requires a guess, and then reports the blocked
+//! operations.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -23,17 +20,16 @@ use std::collections::BinaryHeap;
 use super::meter::{Meter, Spent};
 use super::rows::{INITIAL_VALUE, NOTHING, Row, Rows};
 
-/// How it ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum GreedyOutcome {
-    /// There is an order.
+    /// A legal order exists.
     Order,
-    /// These could not be placed, the next of each process; so many were.
+    /// The blocked operations, at most one per chain, and the number of placed operations.
     Stuck(Vec<u32>, usize),
 }
 
-/// Tries. `pairs` are known to be in this order in every order; `rank` says of each row when to place it,
-/// or nothing.
+/// Tries to build a legal order. `pairs` must hold in every legal order. `rank` has an entry per row, or
+/// is empty to use real time.
 pub(super) fn try_order(
     rows: &Rows,
     pairs: &[(u32, u32)],
@@ -50,8 +46,8 @@ pub(super) fn try_order(
     Ok(GreedyOutcome::Stuck(ready.filter(|&row| !witness.placed[row as usize]).collect(), order.len()))
 }
 
-/// Whether an order of all that took effect keeps what each process did and explains what it found;
-/// said once more, and plainly.
+/// Verifies, independently of its construction, that `order` respects process order and explains all
+/// reads.
 fn explains(rows: &Rows, order: &[u32]) -> bool {
     let processes = rows.all.iter().map(|row| row.process + 1).max().unwrap_or(0);
     let mut last: Vec<Option<u32>> = vec![None; processes as usize];
@@ -70,44 +66,44 @@ fn explains(rows: &Rows, order: &[u32]) -> bool {
     })
 }
 
-/// A change that may be next as soon as its register has nobody waiting, by its turn.
+/// The priority and row of a write that can be placed once its register has no pending readers.
 type Ready = Reverse<(u64, u32)>;
 
-/// The turn of a change that nobody needs yet is behind all others.
+/// Added to the priority of a write that is not needed yet, so that it sorts last.
 const NOT_NEEDED: u64 = 1 << 32;
 
 struct Witness<'r> {
     rows: &'r Rows,
-    /// Of each operation those that wait for it, one list behind the other.
+    /// For each operation, the start of its successors in `followers`.
     starts: Vec<u32>,
     followers: Vec<u32>,
-    /// How many it waits for.
+    /// For each operation, the number of unplaced predecessors.
     waits_for: Vec<u32>,
-    /// When its value was there first, by the clock.
+    /// For each write, an estimate of when its value appeared.
     rank: Vec<u32>,
-    /// Of each value how many have yet to find it.
+    /// For each write, the number of unplaced readers.
     pending_readers: Vec<u32>,
-    /// The same, of each register's first value.
+    /// For each register, the number of unplaced readers of its initial value.
     pending_initial_readers: Vec<u32>,
-    /// Of each register who left what it holds.
+    /// For each register, the writer of its current value.
     writers: Vec<u32>,
-    /// Of each value those that may be next as soon as it is there, a list by links.
+    /// For each write, the head of a linked list of ready operations that wait for its value.
     waiting: Vec<u32>,
     next_waiting: Vec<u32>,
     first_waiting: Vec<u32>,
-    /// Changes that look at nothing, by register.
+    /// The ready blind writes of each register.
     ready: Vec<BinaryHeap<Ready>>,
-    /// Of registers that may have nobody waiting the first change that is ready.
+    /// The first ready write of each register that may have no pending readers.
     registers: BinaryHeap<Reverse<(u64, u32, u32)>>,
-    /// Of each operation the one that its process did before it.
+    /// Each operation's predecessor in process order.
     before: Vec<u32>,
-    /// Of each value those that find it, one list behind the other.
+    /// For each write, the start of its readers in `readers`.
     reader_starts: Vec<u32>,
     readers: Vec<u32>,
-    /// Whether somebody who waits needs it.
+    /// Whether a pending reader depends on the operation.
     needed: Vec<bool>,
     placed: Vec<bool>,
-    /// To be placed now.
+    /// The operations to place immediately.
     now: Vec<u32>,
 }
 
@@ -220,7 +216,7 @@ impl<'r> Witness<'r> {
         &self.rows.all[row as usize]
     }
 
-    /// All that must come before it is placed.
+    /// Queues an operation whose predecessors are all placed.
     fn mark_ready(&mut self, row: u32) {
         let Row { object, reads_from, .. } = *self.row(row);
         if reads_from == NOTHING {
@@ -242,7 +238,7 @@ impl<'r> Witness<'r> {
         }
     }
 
-    /// How many have yet to find what the register holds.
+    /// Returns the number of unplaced readers of the register's current value.
     fn pending_readers(&self, object: u32) -> u32 {
         match self.writers[object as usize] {
             INITIAL_VALUE => self.pending_initial_readers[object as usize],
@@ -250,7 +246,8 @@ impl<'r> Witness<'r> {
         }
     }
 
-    /// The change of a register whose turn it is; some stand there twice, since they became needed.
+    /// Returns the register's next ready write. Skips the stale heap entries of writes that were queued
+    /// again when they became needed.
     fn first_ready(&mut self, object: u32) -> Option<(u64, u32)> {
         let ready = &mut self.ready[object as usize];
         while let Some(&Reverse((priority, row))) = ready.peek() {
@@ -271,7 +268,7 @@ impl<'r> Witness<'r> {
         }
     }
 
-    /// Those that find this value wait from now on: what they need is needed.
+    /// Marks the readers of `writer`, and everything they depend on, as needed.
     fn mark_needed(&mut self, writer: u32, meter: &mut Meter<'_>) -> Result<(), Spent> {
         let range =
             self.reader_starts[writer as usize] as usize..self.reader_starts[writer as usize + 1] as usize;
@@ -293,8 +290,8 @@ impl<'r> Witness<'r> {
         Ok(())
     }
 
-    /// Says what can be next of a register, if nobody has yet to find what it holds; or only the one that
-    /// changes what it finds.
+    /// Schedules the register's next write if its value has no pending readers, or if the only one is a
+    /// ready CAS.
     fn schedule(&mut self, object: u32) {
         match self.pending_readers(object) {
             0 => {
@@ -338,7 +335,7 @@ impl<'r> Witness<'r> {
         }
     }
 
-    /// Whoever was waiting for this value and changes nothing is next; the others go on waiting.
+    /// Schedules the reads that wait for this write. CAS operations keep waiting.
     fn wake_readers(&mut self, writer: u32) {
         let mut row = std::mem::replace(&mut self.waiting[writer as usize], NOTHING);
         while row != NOTHING {
@@ -354,7 +351,7 @@ impl<'r> Witness<'r> {
     }
 }
 
-/// Of each operation that took effect the one that its process did before it, or [`NOTHING`].
+/// Returns the predecessor in process order of each operation that took effect, or [`NOTHING`].
 fn process_predecessors(rows: &Rows) -> Vec<u32> {
     let processes = rows.all.iter().map(|row| row.process + 1).max().unwrap_or(0);
     let mut last = vec![NOTHING; processes as usize];
@@ -384,19 +381,19 @@ mod tests {
     }
 
     #[test]
-    fn a_late_read_of_an_old_value_is_placed_where_it_was_there() {
+    fn stale_read_is_placed_before_the_overwrite() {
         let late = vec![row(0, NOTHING, true, 0), row(0, NOTHING, true, 1), row(1, 0, false, 2)];
         assert_eq!(tried(late), GreedyOutcome::Order);
     }
 
     #[test]
-    fn two_changes_of_one_value_find_no_order() {
+    fn two_swaps_of_one_value_have_no_order() {
         let twice = vec![row(0, NOTHING, true, 0), row(1, 0, true, 1), row(2, 0, true, 2)];
         assert_eq!(tried(twice), GreedyOutcome::Stuck(vec![1, 2], 1));
     }
 
     #[test]
-    fn what_went_back_is_no_order() {
+    fn verification_rejects_illegal_orders() {
         let rows = |all| Rows { all, objects: 1 };
         let back = rows(vec![row(0, NOTHING, true, 0), row(0, 0, false, 1), row(1, INITIAL_VALUE, false, 2)]);
         assert!(explains(&back, &[2, 0, 1]));

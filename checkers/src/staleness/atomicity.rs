@@ -1,33 +1,34 @@
-//! The smallest k for which a register is k-atomic.
+//! Finds the smallest k for which a register is k-atomic.
 //!
-//! The order is built from its end (LBT: Golab, Hurwitz and Li, "On the k-atomicity-verification
-//! problem", ICDCS 2013, §3). A write may be the last of those that are left if it does not precede
-//! another one. Reads that begin after it ended come behind it; of those, each that found an older
-//! write demands that one within the next k − 1. When no demand is left, an *epoch* is complete: what
-//! remains lacks some writes together with all their reads, and is k-atomic if the whole is, so the
-//! epoch need never be undone. For k up to 2 a demand leaves no choice, so that only the first write
-//! of an epoch must be guessed: of several, all are tried so many steps, then twice as many, until
-//! one succeeds or all have failed. The cost is then that of the shortest, times how many writes are
-//! in flight. Beyond 2 the choices within an epoch are searched, within a budget.
+//! The order is built backwards (LBT: Golab, Hurwitz and Li, "On the k-atomicity-verification problem",
+//! ICDCS 2013, §3). A remaining write can be last if it precedes no other remaining write. Reads invoked
+//! after it completed must follow it. Each such read of an older write *demands* that write within the
+//! next k − 1 placements.
 //!
-//! Before that, bounds: of two orders, by invocation and by return, the better one; and how many
-//! writes lie between a read and what it found for certain.
+//! An *epoch* is complete when no demand is left. It removes some writes along with all their reads, so
+//! the remainder is k-atomic if the whole history is, and the epoch never has to be undone.
+//!
+//! For k ≤ 2, a demand leaves no choice, so only the first write of an epoch is guessed. All candidates
+//! are tried with a step limit that doubles until one succeeds or all fail. The cost is that of the
+//! shortest epoch times the number of concurrent writes. For k > 2, the choices within an epoch are
+//! searched under a budget.
+//!
+//! Two bounds narrow the search. The upper bound comes from ordering the writes by invocation or by
+//! completion. The lower bound comes from the writes that definitely lie between a read and its source.
 
 use super::register::Register;
 
-/// How many steps an epoch may take at first.
+/// The initial step limit for an epoch.
 const FIRST_TRY: u64 = 64;
 
-/// The smallest k, or what is known of it.
+/// Inclusive bounds on the smallest k.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Atomicity {
-    /// It is at least this.
     pub(super) at_least: usize,
-    /// It is at most this.
     pub(super) at_most: usize,
 }
 
-/// Measures a register. `steps` is what is left of the budget and is reduced by what it took.
+/// Computes bounds on the register's smallest k and subtracts the steps used from `steps`.
 pub(super) fn atomicity(register: &Register, between: &[usize], steps: &mut u64) -> Atomicity {
     let at_most = by_order(register, |at| register.writes[at].ret);
     let at_most = at_most.min(by_order(register, |at| register.writes[at].call));
@@ -43,9 +44,9 @@ pub(super) fn atomicity(register: &Register, between: &[usize], steps: &mut u64)
     known
 }
 
-/// The k of the order of writes by `key`, with every read as early as may be: behind what it found,
-/// and behind all writes that ended before it began. What a read between them would demand, they
-/// demand already, since a write ends before its reads do.
+/// Returns k for the writes sorted by `key`. Each read is placed as early as possible: after its source,
+/// and after all writes that completed before its invocation. Earlier reads add no constraint, because a
+/// write completes no later than its reads.
 fn by_order(register: &Register, key: impl Fn(usize) -> usize) -> usize {
     let mut order: Vec<usize> = (0..register.writes.len()).collect();
     order.sort_by_key(|&at| key(at));
@@ -55,7 +56,7 @@ fn by_order(register: &Register, key: impl Fn(usize) -> usize) -> usize {
     }
     let mut by_ret: Vec<usize> = (0..order.len()).collect();
     by_ret.sort_by_key(|&at| register.writes[at].ret);
-    // The last of the writes that returned first, for each number of them.
+    // For each prefix of `by_ret`, the latest position of its writes in the order.
     let mut last = Vec::with_capacity(by_ret.len());
     for &at in &by_ret {
         last.push(number[at].max(last.last().copied().unwrap_or(0)));
@@ -69,14 +70,14 @@ fn by_order(register: &Register, key: impl Fn(usize) -> usize) -> usize {
     k.max().unwrap_or(1)
 }
 
-/// Numbers in an order, of which some are left. Taken out and put back in the reverse order.
+/// A doubly linked list of indexes. Removed entries must be restored in reverse order.
 struct LinkedOrder {
     before: Vec<u32>,
     after: Vec<u32>,
 }
 
 impl LinkedOrder {
-    /// `order` holds each number below its length once. The end is that length.
+    /// `order` must be a permutation of `0..order.len()`. The index `order.len()` is the sentinel.
     fn new(order: &[u32]) -> Self {
         let end = order.len();
         let mut left = LinkedOrder { before: vec![0; end + 1], after: vec![0; end + 1] };
@@ -113,26 +114,26 @@ impl LinkedOrder {
     }
 }
 
-/// What was taken out.
+/// An entry in the undo log.
 #[derive(Clone, Copy)]
 enum Removed {
     Write(u32),
     Read(u32),
 }
 
-/// A write that must be among the next so many.
+/// A write that must be among the next `within` placements.
 #[derive(Clone, Copy)]
 struct Demand {
     write: u32,
     within: usize,
 }
 
-/// A place in an epoch.
+/// A choice point within an epoch.
 struct Frame {
-    /// What may come next, the last first.
+    /// The untried writes, which are popped from the end.
     choices: Vec<u32>,
     demands: Vec<Demand>,
-    /// How much had been taken out.
+    /// The length of the undo log at this point.
     removed: usize,
 }
 
@@ -145,11 +146,11 @@ enum Epoch {
 struct Search<'r> {
     register: &'r Register,
     k: usize,
-    /// By invocation.
+    /// The remaining reads, by invocation.
     reads: LinkedOrder,
-    /// By invocation.
+    /// The remaining writes, by invocation.
     writes: LinkedOrder,
-    /// By return.
+    /// The remaining writes, by completion.
     returns: LinkedOrder,
     read_removed: Vec<bool>,
     removed: Vec<Removed>,
@@ -171,7 +172,7 @@ impl<'r> Search<'r> {
         }
     }
 
-    /// Whether the register is k-atomic; `None` if the steps did not suffice.
+    /// Returns whether the register is k-atomic, or `None` if the steps run out.
     fn run(&mut self, steps: &mut u64) -> Option<bool> {
         while self.writes.last().is_some() {
             let mut open = self.candidates();
@@ -199,12 +200,12 @@ impl<'r> Search<'r> {
         Some(true)
     }
 
-    /// The writes that do not precede another one that is left, those that returned last first.
+    /// Returns the remaining writes that precede no other remaining write, latest completion first.
     fn candidates(&self) -> Vec<u32> {
         let Some(newest) = self.writes.last() else { return Vec::new() };
         let begun = self.register.writes[newest as usize].call;
         let all = std::iter::successors(self.returns.last(), |&at| self.returns.before(at));
-        // The newest itself may, since it returned after it was invoked; the first value likewise.
+        // The newest write always qualifies, even the initial value, whose interval is empty.
         let may = |at: &u32| *at == newest || self.register.writes[*at as usize].ret > begun;
         all.take_while(may).collect()
     }
@@ -238,9 +239,9 @@ impl<'r> Search<'r> {
         Epoch::Impossible
     }
 
-    /// What may be placed next, the best last.
+    /// Returns the writes that can be placed next, best last.
     fn choices(&self, demands: &[Demand]) -> Vec<u32> {
-        // Demands are sorted by urgency. If so many are due as there is room for, nothing else fits.
+        // Demands are sorted by deadline. If n demands are due within n placements, no other write fits.
         let full = demands.iter().enumerate().find(|(at, demand)| demand.within == at + 1);
         let candidates = self.candidates();
         let urgent = &demands[..full.map_or(demands.len(), |(at, _)| at + 1)];
@@ -253,8 +254,8 @@ impl<'r> Search<'r> {
         choices
     }
 
-    /// Places a write before all that were placed so far; the demands then, or `None` if one cannot
-    /// be met.
+    /// Places a write before all placed writes. Returns the updated demands, or `None` if they cannot be
+    /// met.
     fn place(&mut self, at: u32, mut demands: Vec<Demand>) -> Option<Vec<Demand>> {
         self.writes.remove(at);
         self.returns.remove(at);
@@ -275,7 +276,7 @@ impl<'r> Search<'r> {
             let write = register.reads[read as usize].write;
             if !demands.iter().any(|demand| demand.write == write) {
                 demands.push(Demand { write, within: self.k - 1 });
-                // More than there is room for: no need to look on.
+                // The next k − 1 placements cannot satisfy k demands.
                 if demands.len() >= self.k {
                     return None;
                 }

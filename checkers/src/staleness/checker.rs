@@ -1,4 +1,4 @@
-//! The checker that measures.
+//! The staleness checker.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -20,35 +20,35 @@ use crate::value::Value;
 use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "k-atomicity from the end (LBT), with bounds";
-/// The share of the budget that one key may take to find its k.
+/// The step limit for one key. Keys with many operations get more.
 const STEPS_PER_KEY: u64 = 2_000_000;
-/// How many findings a judgement carries.
+/// The maximum number of findings in a result.
 const MAX_REPORTED: usize = 8;
 const NS_PER_MS: f64 = 1e6;
 
-/// Measures how stale the reads of registers are, and judges that only against limits.
+/// Measures how stale register reads are, and checks the measurements against optional limits.
 ///
-/// Without limits the verdict is `valid` and the figures are in the details; it is `invalid` all the
-/// same if a read found what nobody had written, since that is no staleness.
+/// The measurements are in the result's details. Without limits, stale reads are `valid`. A read of a
+/// value that had not been written is always `invalid`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Staleness {
-    /// Every key must be k-atomic for this k: 1 is linearizable.
+    /// Requires every key to be k-atomic for this k. A value of 1 means linearizable.
     pub max_k: Option<usize>,
-    /// No read may find what had been overwritten for longer than so many ns when it began.
+    /// The maximum time, in nanoseconds, between a value being overwritten and the invocation of a read
+    /// that returns it.
     pub max_stale_ns: Option<u64>,
 }
 
-/// One key, measured.
+/// The measurements for one key.
 struct Measured {
     key: Option<Value>,
     k: Atomicity,
-    /// Of the reads how many writes behind they are for certain, and for how many ns; each with the
-    /// positions of the read, of the write that it found, and of one that overwrote it.
+    /// The read that is the most writes behind.
     worst_by_writes: Option<Stale>,
     worst_by_time: Option<Stale>,
 }
 
-/// A stale read.
+/// A stale read, with the positions of the read, its source, and a write that overwrote the source.
 #[derive(Clone, Debug)]
 struct Stale {
     writes: usize,
@@ -84,14 +84,14 @@ impl Checker for Staleness {
             Err(error) => return CheckResult::unknown(ALGORITHM, error.to_string()),
         };
         if history.completions_only() {
-            let reason = "the history has no invocations, so it does not say what came before what";
+            let reason = "the history has no invocations, so the real-time order is unknown";
             return CheckResult::unknown(ALGORITHM, reason);
         }
         let answered = keys.iter().flat_map(|(_, calls)| calls).any(|call| call.ret.is_some());
         if !answered || !history.operations().any(|operation| operation.status() == OpStatus::Ok) {
             return CheckResult::unknown(
                 ALGORITHM,
-                "no read and no write was answered; there is nothing to measure",
+                "no read or write completed; there is nothing to measure",
             );
         }
         let mut measured = Vec::new();
@@ -115,7 +115,7 @@ impl Checker for Staleness {
                 Err(Unmeasured::Unwritten(read)) => unwritten.push((key, read)),
                 Err(Unmeasured::DuplicateValue(write, other)) => {
                     let (write, other) = (history.origin(write), other.map(|at| history.origin(at)));
-                    let other = other.map_or("what there is at first".to_owned(), |at| format!("event {at}"));
+                    let other = other.map_or("the initial state".to_owned(), |at| format!("event {at}"));
                     unmeasured.push((
                         key,
                         format!(
@@ -132,7 +132,7 @@ impl Checker for Staleness {
     }
 }
 
-/// The calls on each key: of a register, or of one per key if every value is [key, value].
+/// Groups the calls by key if every value is `[key, value]`. Otherwise, all calls are on one register.
 fn registers(history: &History) -> Result<CallsOf<RegisterModel>, DecodeError> {
     let mut clients = history.operations().map(|operation| operation.invocation.value);
     let decoded = if clients.all(|value| value.as_pair().is_some()) {
@@ -140,7 +140,7 @@ fn registers(history: &History) -> Result<CallsOf<RegisterModel>, DecodeError> {
     } else {
         decoded(&RegisterModel, history)
     };
-    // In a part of a history an event is known by its place in the whole.
+    // Errors refer to positions in the original history.
     decoded.map_err(|error| DecodeError { position: history.origin(error.position), ..error })
 }
 
@@ -225,7 +225,7 @@ impl Staleness {
         let mut evidence: Vec<Evidence> = Vec::new();
         for (key, read) in unwritten {
             let sentence = format!(
-                "{} found what no client had begun to write{HINT}",
+                "{} returned a value that no client had begun to write{HINT}",
                 describe(history, *read, keyed, key)
             );
             evidence.push(finding("made-up", key, sentence, &[*read]));
@@ -238,8 +238,8 @@ impl Staleness {
                 let key =
                     one.key.as_ref().map(|key| format!("key {key}")).unwrap_or("the register".to_owned());
                 let sentence = format!(
-                    "{key} is not {limit}-atomic: in every order some read finds a value older than the last \
-                     {limit}{}",
+                    "{key} is not {limit}-atomic: in every order, some read returns a value older than \
+                     the last {limit} writes{}",
                     worst
                         .map(|worst| format!(". {}", worst.sentence(history, keyed, &one.key)))
                         .unwrap_or_default()
@@ -279,13 +279,13 @@ impl Staleness {
         if let Some(one) = undecided {
             let key = one.key.as_ref().map(|key| format!("key {key}: ")).unwrap_or_default();
             let reason = format!(
-                "{key}the budget ended before the smallest k was known; it is from {} to {}",
+                "{key}the step budget ran out; the smallest k is between {} and {}",
                 one.k.at_least, one.k.at_most
             );
             return CheckResult::unknown(ALGORITHM, reason);
         }
         if measured.iter().all(|one| one.worst_by_time.is_none()) && self.observed(history) == 0 {
-            return CheckResult::unknown(ALGORITHM, "no read was answered; there is nothing to measure");
+            return CheckResult::unknown(ALGORITHM, "no read completed; there is nothing to measure");
         }
         CheckResult::valid(ALGORITHM)
     }
@@ -307,7 +307,7 @@ impl Stale {
         let read = describe(history, self.read, keyed, key);
         let by = self.overwritten_by.map(|by| format!(" by {}", describe(history, by, keyed, key)));
         format!(
-            "{read} found what had been overwritten{} for {} ms, with {} writes between for certain",
+            "{read} returned a value overwritten{} {} ms earlier, and is at least {} writes behind",
             by.unwrap_or_default(),
             milliseconds(self.ns),
             self.writes
@@ -321,12 +321,12 @@ fn describe(history: &History, call: usize, keyed: bool, key: &Option<Value>) ->
     format!("{}{key} (event {})", quoted.text, history.origin(call))
 }
 
-/// To the microsecond.
+/// Converts to milliseconds, rounded to the microsecond.
 fn milliseconds(ns: u64) -> f64 {
     (ns as f64 / NS_PER_MS * 1e3).round() / 1e3
 }
 
-/// The stalest read, as the details have it.
+/// The stalest read, as stored in the result's details.
 #[derive(Serialize)]
 struct Worst {
     key: Option<Value>,
@@ -340,7 +340,7 @@ struct Worst {
 
 struct Figures<'f> {
     measured: &'f [Measured],
-    /// Of all reads, sorted.
+    /// The staleness of every read, sorted.
     all_ns: &'f [u64],
 }
 

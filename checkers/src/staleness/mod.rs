@@ -1,15 +1,15 @@
-//! How stale: for a register that is not linearizable, by how many writes and by how many
-//! milliseconds its reads are behind.
+//! Measures how far register reads lag, in writes and in milliseconds.
 //!
-//! A history is *k-atomic* if its operations can be put in an order that keeps real time and in which
-//! every read finds one of the last `k` writes before it; 1-atomic is linearizable (Aiyer, Alvisi and
-//! Bazzi 2005). The smallest `k` of each key is found exactly for 1 and 2 and, within a budget,
-//! beyond; else as a lower and an upper bound (`atomicity.rs`).
+//! A history is *k-atomic* if it has an order that respects real time and in which every read returns
+//! one of the last `k` writes. 1-atomic means linearizable (Aiyer, Alvisi and Bazzi 2005). The checker
+//! finds each key's smallest `k` exactly if it is 1 or 2. For larger values it searches within a budget,
+//! and reports bounds if the budget runs out (`atomicity.rs`).
 //!
-//! A read is stale by the time from when what it found had certainly been overwritten to when it was
-//! invoked (`register.rs`).
+//! A read's staleness is the time from when its value was definitely overwritten until its invocation
+//! (`register.rs`).
 //!
-//! Needs `read` and `write` of values that are written once per key, alone or as [key, value].
+//! The history must consist of `read` and `write` operations on plain values or `[key, value]` pairs.
+//! Written values must be unique per key.
 
 mod atomicity;
 mod checker;

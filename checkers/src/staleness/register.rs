@@ -1,4 +1,4 @@
-//! One key: its writes, who read them, and by how much each read is stale.
+//! The writes and reads of one key, and the staleness of each read.
 
 use std::collections::HashMap;
 
@@ -12,46 +12,44 @@ use crate::value::Value;
 /// A write that took effect.
 #[derive(Clone, Debug)]
 pub(super) struct Write {
-    /// Positions of invocation and of where it had certainly taken effect: its completion, or that of
-    /// the first read that found it. Counted from 1; 0 is the first value.
+    /// The ticks of the invocation and of the point by which the write had taken effect: its completion
+    /// or that of its first reader, whichever is earlier.
     pub(super) call: usize,
     pub(super) ret: usize,
-    /// Its reads, numbers into [`Register::reads`].
+    /// The reads of this value, as indexes into [`Register::reads`].
     pub(super) reads: Vec<u32>,
 }
 
-/// An answered read.
+/// A completed read.
 #[derive(Clone, Debug)]
 pub(super) struct Read {
     pub(super) call: usize,
-    /// The write that it found, a number into [`Register::writes`].
+    /// The source of the value, as an index into [`Register::writes`].
     pub(super) write: u32,
 }
 
-/// The operations on one key. Write 0 is the first value, which nobody wrote.
+/// The operations on one key, in invocation order. Write 0 represents the initial value.
 #[derive(Clone, Debug)]
 pub(super) struct Register {
-    /// In the order of invocation.
     pub(super) writes: Vec<Write>,
-    /// In the order of invocation.
     pub(super) reads: Vec<Read>,
 }
 
 /// Why a key cannot be measured.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Unmeasured {
-    /// These two write the same value, or the first one writes the first value.
+    /// A write repeats the value of another write, or the initial value if the second field is `None`.
     DuplicateValue(usize, Option<usize>),
-    /// This read found what nobody had begun to write when it ended.
+    /// This read completed before any write of its value was invoked.
     Unwritten(usize),
 }
 
-/// The position of an event as this module counts.
+/// Converts a history position to a tick. Tick 0 is reserved for the initial value.
 fn tick(position: usize) -> usize {
     position + 1
 }
 
-/// Back to a position of the history.
+/// Converts a tick to a history position.
 pub(super) fn position(tick: usize) -> usize {
     tick.saturating_sub(1)
 }
@@ -91,7 +89,7 @@ impl Register {
             found.ret = found.ret.min(tick(ret));
             reads.push(Read { call: tick(call.call), write });
         }
-        // A write that may not have happened, and that nobody found, may be left out of any order.
+        // An indeterminate write that was never read can be omitted from any order.
         let mut number = vec![0; writes.len()];
         let mut kept = Vec::with_capacity(writes.len());
         for (at, write) in writes.into_iter().enumerate() {
@@ -106,10 +104,10 @@ impl Register {
         Ok(Register { writes: kept, reads })
     }
 
-    /// For each read the write that first had certainly overwritten what it found, if that was before
-    /// the read began.
+    /// Returns, for each read, the first write that definitely overwrote its value before the read was
+    /// invoked.
     pub(super) fn overwritten_by(&self) -> Vec<Option<u32>> {
-        // Of the writes from each on, in the order of invocation, the one that returned first.
+        // For each suffix of the writes, the one that completed first.
         let mut earliest: Vec<u32> = (0..self.writes.len() as u32).collect();
         for at in (0..self.writes.len().saturating_sub(1)).rev() {
             let later = earliest[at + 1];
@@ -126,9 +124,10 @@ impl Register {
         self.reads.iter().map(by).collect()
     }
 
-    /// How many writes lie, for certain, between each read and the one that it found.
+    /// Returns, for each read, the number of writes that definitely lie between its source and the read.
     pub(super) fn writes_between(&self) -> Vec<usize> {
-        // Writes by when they returned; from the last one found back, those invoked later are counted.
+        // Visit the reads from the latest source to the earliest. A Fenwick tree, indexed by completion,
+        // counts the writes invoked after the source completed.
         let mut by_ret: Vec<u32> = (0..self.writes.len() as u32).collect();
         by_ret.sort_unstable_by_key(|&at| self.writes[at as usize].ret);
         let mut rank = vec![0; self.writes.len()];
@@ -161,7 +160,7 @@ impl Register {
     }
 }
 
-/// By how many ns the value that a read found had been overwritten when it began.
+/// Returns the nanoseconds between the overwrite and the invocation of `read`.
 pub(super) fn stale_for(history: &History, read: &Read, overwritten: &Write) -> u64 {
     let time = |tick: usize| history.get(position(tick)).map_or(0, |event| event.time);
     time(read.call).saturating_sub(time(overwritten.ret))

@@ -1,4 +1,4 @@
-//! Anomalies as they are found, with the transactions that show them.
+//! Collects anomalies and their evidence.
 
 use super::consistency::{Anomaly, AnomalySet};
 use crate::encoding::ValueRef;
@@ -6,9 +6,9 @@ use crate::evidence::Finding;
 use crate::history::History;
 use crate::value::Value;
 
-/// How many of one kind have evidence; the others are counted.
+/// The maximum number of findings per kind of anomaly. Further occurrences are only counted.
 const MAX_REPORTED: usize = 16;
-/// How many characters of a value a sentence quotes.
+/// The maximum number of characters quoted from a value.
 const MAX_QUOTED: usize = 120;
 
 /// Collects anomalies that are not cycles.
@@ -24,8 +24,8 @@ impl<'h> AnomalyLog<'h> {
         AnomalyLog { history, found: AnomalySet::default(), counts: Vec::new(), findings: Vec::new() }
     }
 
-    /// An anomaly about `key`, shown by the transactions invoked at `calls`. The sentence is given their
-    /// names, in that order: `T1` is the first of them in the history.
+    /// Records an anomaly that involves the transactions invoked at `calls`. `sentence` receives their
+    /// names in the order of `calls`. The earliest transaction in the history is named `T1`.
     pub(super) fn record(
         &mut self,
         anomaly: Anomaly,
@@ -58,18 +58,18 @@ impl<'h> AnomalyLog<'h> {
         self.findings.push((anomaly, finding));
     }
 
-    /// An anomaly that no transaction shows.
+    /// Records an anomaly without evidence.
     pub(super) fn mark(&mut self, anomaly: Anomaly) {
         self.found.insert(anomaly);
     }
 
-    /// How often each was found.
+    /// Returns the number of occurrences of each anomaly.
     pub(super) fn counts(&self) -> &[(Anomaly, usize)] {
         &self.counts
     }
 }
 
-/// A value in a sentence, which may be a list of a million elements: its end is what matters.
+/// Formats a value for evidence. A long list is shortened to its end, which is the relevant part.
 pub(super) fn quoted(value: ValueRef<'_>) -> String {
     match value.as_list() {
         Some(list) if list.len() > 16 => {
@@ -80,7 +80,7 @@ pub(super) fn quoted(value: ValueRef<'_>) -> String {
     }
 }
 
-/// The same of a value that stands on its own.
+/// Formats an owned value for evidence, truncating it if it is long.
 pub(super) fn quoted_value(value: &Value) -> String {
     shortened(value.to_string())
 }

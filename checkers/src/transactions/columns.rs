@@ -1,6 +1,6 @@
-//! Columns of small numbers, grouped without a hash map.
+//! Groups rows by small integer keys without a hash map.
 
-/// Numbers of the rows of each group, in order.
+/// The row indexes of each group, in ascending order.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Grouped {
     heads: Vec<u32>,
@@ -8,13 +8,14 @@ pub(super) struct Grouped {
 }
 
 impl Grouped {
-    /// The rows of a group.
+    /// Returns the rows of a group.
     pub(super) fn of(&self, group: u32) -> &[u32] {
         &self.rows[self.heads[group as usize] as usize..self.heads[group as usize + 1] as usize]
     }
 }
 
-/// Row i belongs to the i-th of `groups`, each below `count`; counting sort.
+/// Groups rows with a counting sort. `groups` yields the group of each row, which must be less than
+/// `count`.
 pub(super) fn group(count: usize, groups: impl Iterator<Item = u32> + Clone) -> Grouped {
     let mut heads = vec![0u32; count + 1];
     for group in groups.clone() {

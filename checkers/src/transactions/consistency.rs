@@ -1,22 +1,23 @@
-//! Consistency models, anomalies, and what follows from finding one.
+//! Consistency models, anomalies, and the models that each anomaly rules out.
 //!
-//! The models form a lattice: *serializable* implies *snapshot isolation* implies *read committed*. Each
-//! proscribes anomalies, and anomalies are cases of one another: a `G-single-item` is also a
-//! `G-single` and a `G2`. A history that shows an anomaly rules out every model that proscribes it or a
-//! more general one, and every model that implies such a model. [`boundary`] says which: the weakest
-//! models ruled out (`not`), and those that fall with them (`also-not`).
+//! The models form a lattice: *serializable* implies *snapshot isolation*, which implies *read
+//! committed*. Each model proscribes certain anomalies. Anomalies imply each other too: a
+//! `G-single-item` is also a `G-single` and a `G2`. An anomaly rules out every model that proscribes it
+//! or a more general anomaly, and all stronger models. [`boundary`] returns the weakest models ruled out
+//! (`not`) and the stronger ones (`also-not`).
 //!
-//! The tables are in `lattice.rs`. Three of the anomalies are not Elle's:
+//! The tables are in `lattice.rs`. These anomalies are additions to Elle's:
 //!
-//! - `garbage-read`: somebody read what nobody ever wrote. No execution at any level explains it, as
-//!   every version that Adya's histories read is one that the history wrote; so it rules out
-//!   `read-uncommitted` and all that is stronger, as `duplicate-elements` does.
-//! - `lost-append`: no read has an acknowledged append, although the longest has one that began later, or
-//!   two transactions that began later read it. Readers who may see the past are allowed that, so it is a case of
-//!   `G-single-item-realtime` and rules out `strong-snapshot-isolation`.
-//! - `duplicate-appends`, `duplicate-writes`: clients wrote one value twice. That is a mistake of the
-//!   workload and no fault of the database; it rules out nothing, but what cannot be told apart is
-//!   not judged, so alone it makes a verdict `unknown`.
+//! - `garbage-read`: a transaction read a value that was never written. In Adya's histories every
+//!   version read is also written, so no isolation level allows this. Like `duplicate-elements`, it
+//!   rules out `read-uncommitted` and all stronger models.
+//! - `lost-append`: an acknowledged append appears in no read, although the longest read contains an
+//!   append that began later, or two later transactions returned the longest read. Models with stale
+//!   reads allow this, so it is a case of `G-single-item-realtime` and rules out
+//!   `strong-snapshot-isolation`.
+//! - `duplicate-appends`, `duplicate-writes`: clients wrote the same value twice. This is an error in
+//!   the workload and rules out no model. Reads of such a value cannot be checked, so the verdict is
+//!   `unknown` unless there is a violation elsewhere.
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -38,44 +39,44 @@ pub struct Anomaly(u8);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ModelSet(u64);
 
-/// A set of kinds of anomalies.
+/// A set of anomaly kinds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AnomalySet(u128);
 
 impl ConsistencyModel {
-    /// The model of this name, canonical (`PL-SI`) or not (`snapshot-isolation`).
+    /// Looks up a model by its canonical name (`PL-SI`) or an alias (`snapshot-isolation`).
     pub fn by_name(name: &str) -> Option<Self> {
         let canonical = ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |(_, to)| to);
         MODELS.iter().position(|row| row.name == canonical).map(|at| ConsistencyModel(at as u8))
     }
 
-    /// Every model, by canonical name.
+    /// Returns all models, sorted by canonical name.
     pub fn all() -> impl Iterator<Item = ConsistencyModel> {
         (0..MODELS.len()).map(|at| ConsistencyModel(at as u8))
     }
 
-    /// Every name that [`by_name`](Self::by_name) knows.
+    /// Returns every name that [`by_name`](Self::by_name) accepts.
     pub fn names() -> impl Iterator<Item = &'static str> {
         MODELS.iter().map(|row| row.name).chain(ALIASES.iter().map(|(alias, _)| *alias))
     }
 
-    /// The name of theory: `PL-SI`.
+    /// Returns the name used in the literature, such as `PL-SI`.
     pub fn canonical_name(self) -> &'static str {
         MODELS[usize::from(self.0)].name
     }
 
-    /// The name that people use: `snapshot-isolation`.
+    /// Returns the common name, such as `snapshot-isolation`.
     pub fn name(self) -> &'static str {
         let canonical = self.canonical_name();
         FRIENDLY.iter().find(|(from, _)| *from == canonical).map_or(canonical, |(_, friendly)| friendly)
     }
 
-    /// All models that hold wherever this one does, but for itself.
+    /// Returns all models that this one implies, excluding itself.
     pub fn implies(self) -> ModelSet {
         ModelSet(lattice().model_implies[usize::from(self.0)] & !(1 << self.0))
     }
 
-    /// All anomalies that cannot occur where this model holds.
+    /// Returns all anomalies that this model forbids.
     pub fn proscribes(self) -> AnomalySet {
         AnomalySet(lattice().proscribes[usize::from(self.0)])
     }
@@ -93,33 +94,33 @@ impl fmt::Debug for ConsistencyModel {
 }
 
 impl Anomaly {
-    /// The anomaly of this name: `G-single-item-process`.
+    /// Looks up an anomaly by name, such as `G-single-item-process`.
     pub fn by_name(name: &str) -> Option<Self> {
         ANOMALIES.iter().position(|(known, _)| *known == name).map(|at| Anomaly(at as u8))
     }
 
-    /// Every anomaly that has a name; not all can be detected.
+    /// Returns all named anomalies, including those that no checker detects.
     pub fn all() -> impl Iterator<Item = Anomaly> {
         (0..ANOMALIES.len()).map(|at| Anomaly(at as u8))
     }
 
-    /// Its name.
+    /// Returns the name used in results, such as `G1c`.
     pub fn name(self) -> &'static str {
         ANOMALIES[usize::from(self.0)].0
     }
 
-    /// All anomalies that occur wherever this one does, but for itself.
+    /// Returns all anomalies that this one implies, excluding itself.
     pub fn implies(self) -> AnomalySet {
         AnomalySet(lattice().anomaly_implies[usize::from(self.0)] & !(1 << self.0))
     }
 
-    /// Whether it says that too little could be established, and nothing of the database.
+    /// Returns whether this indicates an incomplete check rather than a database bug.
     pub fn is_inconclusive(self) -> bool {
         ["empty-transaction-graph", "cycle-search-incomplete", "duplicate-appends", "duplicate-writes"]
             .contains(&self.name())
     }
 
-    /// The anomaly of this name, which must exist; for constants.
+    /// Looks up an anomaly at compile time. Panics if the name is unknown.
     pub(super) const fn known(name: &str) -> Self {
         let mut at = 0;
         while at < ANOMALIES.len() {
@@ -128,7 +129,7 @@ impl Anomaly {
             }
             at += 1;
         }
-        panic!("no anomaly of this name")
+        panic!("unknown anomaly")
     }
 }
 
@@ -144,24 +145,24 @@ impl fmt::Debug for Anomaly {
 }
 
 impl ModelSet {
-    /// Whether the model is one of them.
+    /// Returns whether the set contains `model`.
     pub fn contains(self, model: ConsistencyModel) -> bool {
         self.0 >> model.0 & 1 == 1
     }
-    /// Whether there is none.
+    /// Returns whether the set has no models.
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
-    /// Every model that is in one of the two.
+    /// Returns the models that are in either set.
     #[must_use]
     pub fn union(self, other: Self) -> Self {
         ModelSet(self.0 | other.0)
     }
-    /// The models.
+    /// Iterates over the models, sorted by canonical name.
     pub fn iter(self) -> impl Iterator<Item = ConsistencyModel> {
         ConsistencyModel::all().filter(move |model| self.contains(*model))
     }
-    /// Their names as people use them, sorted.
+    /// Returns the common names of the models, sorted.
     pub fn names(self) -> Vec<&'static str> {
         let mut names: Vec<&str> = self.iter().map(ConsistencyModel::name).collect();
         names.sort_unstable();
@@ -176,33 +177,33 @@ impl FromIterator<ConsistencyModel> for ModelSet {
 }
 
 impl AnomalySet {
-    /// Whether the anomaly is one of them.
+    /// Returns whether the set contains `anomaly`.
     pub fn contains(self, anomaly: Anomaly) -> bool {
         self.0 >> anomaly.0 & 1 == 1
     }
-    /// Whether there is none.
+    /// Returns whether the set has no anomalies.
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
-    /// Adds one.
+    /// Adds `anomaly` to the set.
     pub fn insert(&mut self, anomaly: Anomaly) {
         self.0 |= 1 << anomaly.0;
     }
-    /// Every anomaly that is in one of the two.
+    /// Returns the anomalies that are in either set.
     #[must_use]
     pub fn union(self, other: Self) -> Self {
         AnomalySet(self.0 | other.0)
     }
-    /// Every anomaly that is in both.
+    /// Returns the anomalies that are in both sets.
     #[must_use]
     pub fn intersection(self, other: Self) -> Self {
         AnomalySet(self.0 & other.0)
     }
-    /// The anomalies.
+    /// Iterates over the anomalies in the set.
     pub fn iter(self) -> impl Iterator<Item = Anomaly> {
         Anomaly::all().filter(move |anomaly| self.contains(*anomaly))
     }
-    /// With all that they imply.
+    /// Returns the set extended with every anomaly that its members imply.
     #[must_use]
     pub fn closed(self) -> Self {
         self.iter().fold(self, |set, anomaly| set.union(anomaly.implies()))
@@ -215,22 +216,22 @@ impl FromIterator<Anomaly> for AnomalySet {
     }
 }
 
-/// What anomalies rule out.
+/// The models that a set of anomalies rules out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Boundary {
     /// The weakest models that do not hold.
     pub not: ModelSet,
-    /// The stronger ones, which therefore do not hold either.
+    /// The stronger models, which therefore do not hold either.
     pub also_not: ModelSet,
 }
 
-/// All models that these anomalies rule out.
+/// Returns all models that these anomalies rule out.
 pub fn ruled_out(anomalies: AnomalySet) -> ModelSet {
     let present = anomalies.closed();
     ConsistencyModel::all().filter(|model| !model.proscribes().intersection(present).is_empty()).collect()
 }
 
-/// The models that these anomalies rule out, weakest and stronger apart.
+/// Returns the models that these anomalies rule out, split into the weakest and the rest.
 pub fn boundary(anomalies: AnomalySet) -> Boundary {
     let out = ruled_out(anomalies);
     let (also_not, not): (Vec<ConsistencyModel>, Vec<ConsistencyModel>) =
@@ -238,7 +239,7 @@ pub fn boundary(anomalies: AnomalySet) -> Boundary {
     Boundary { not: not.into_iter().collect(), also_not: also_not.into_iter().collect() }
 }
 
-/// All anomalies that are a case of one of these, or one of these.
+/// Returns these anomalies and all their special cases.
 pub fn all_that_imply(anomalies: AnomalySet) -> AnomalySet {
     Anomaly::all()
         .filter(|anomaly| {
@@ -247,7 +248,7 @@ pub fn all_that_imply(anomalies: AnomalySet) -> AnomalySet {
         .collect()
 }
 
-/// Equality of texts where the compiler computes.
+/// Compares byte strings in a const context.
 const fn same(one: &[u8], other: &[u8]) -> bool {
     if one.len() != other.len() {
         return false;
@@ -262,9 +263,9 @@ const fn same(one: &[u8], other: &[u8]) -> bool {
     true
 }
 
-/// What follows from the tables, once.
+/// The transitive closure of the tables, computed once.
 struct Lattice {
-    /// For each model the bits of all that it implies, itself among them.
+    /// For each model, a bit set of the models that it implies, including itself.
     model_implies: Vec<u64>,
     anomaly_implies: Vec<u128>,
     proscribes: Vec<u128>,
@@ -281,7 +282,7 @@ fn lattice() -> &'static Lattice {
             .iter()
             .map(|row| row.implies.iter().map(model_bit).fold(model_bit(&row.name), |set, bit| set | bit))
             .collect();
-        // As often as the longest chain could need.
+        // No chain of implications is longer than the number of models.
         for _ in 0..MODELS.len() {
             for at in 0..MODELS.len() {
                 model_implies[at] = (0..MODELS.len())
@@ -324,7 +325,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_name_in_the_tables_is_in_the_tables() {
+    fn tables_refer_only_to_known_names() {
         for row in MODELS {
             assert!(row.implies.iter().all(|name| ConsistencyModel::by_name(name).is_some()), "{}", row.name);
             assert!(row.proscribes.iter().all(|name| Anomaly::by_name(name).is_some()), "{}", row.name);
@@ -337,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn the_boundary_of_a_write_skew() {
+    fn write_skew_rules_out_repeatable_read() {
         let skew = Anomaly::by_name("G2-item").into_iter().collect();
         let Boundary { not, also_not } = boundary(skew);
         assert_eq!(not.names(), ["repeatable-read"]);
@@ -345,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_of_the_workload_rules_out_nothing() {
+    fn workload_errors_rule_out_nothing() {
         for name in ["duplicate-appends", "duplicate-writes", "empty-transaction-graph"] {
             let anomaly = Anomaly::by_name(name).unwrap();
             assert!(

@@ -1,8 +1,8 @@
-//! All cycles worth telling of a graph of transactions.
+//! Finds the cycles to report in a transaction graph.
 //!
-//! For each strongly connected component one cycle of each of the severest kinds, as Elle does: a kind that
-//! follows from one that was found is not sought. Both session and real-time order take part, and a cycle
-//! is named by the weaker of the two that it needs.
+//! Like Elle, it finds one cycle of each of the most severe kinds in each strongly connected component,
+//! and skips kinds that an earlier cycle implies. The graph can have both process and real-time edges. A
+//! cycle is named after the weaker of the two orders that suffices to close it.
 
 use super::consistency::{Anomaly, AnomalySet, ruled_out};
 use super::graph::{Component, Digraph, Graph, NONE, PASS, PROCESS, REALTIME};
@@ -11,33 +11,33 @@ use super::scc::components;
 use super::search::{Effort, Search, Step, has_cycle, simple_cycles};
 use crate::checker::Budget;
 
-/// A cycle.
+/// A cycle and the anomaly that it shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Cycle {
     pub(super) anomaly: Anomaly,
-    /// Each from a transaction to that of the next step, the last to the first.
+    /// Each step leads to the transaction of the next step. The last leads to the first.
     pub(super) steps: Vec<Step>,
-    /// Whether some step of the session or of time joins two transactions that data orders as well. Elle
-    /// names such a cycle by the data alone, which makes it one of another kind.
+    /// Whether a process or real-time step connects two transactions that also have a data dependency.
+    /// Elle uses only the data dependency, so it classifies such a cycle differently.
     pub(super) doubly_ordered: bool,
 }
 
-/// What was found in a graph.
+/// The result of the cycle search.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Found {
     pub(super) cycles: Vec<Cycle>,
-    /// Parts of the graph that should be acyclic and are not, where no cycle could be shown within the
-    /// budget.
+    /// The `*-cycle-exists` anomalies: subgraphs known to be cyclic, in which the search found no cycle
+    /// within the budget.
     pub(super) without_witness: AnomalySet,
-    /// How many strongly connected components there are, and how many transactions the largest has.
+    /// The number of strongly connected components, and the number of transactions in the largest.
     pub(super) components: usize,
     pub(super) largest: usize,
 }
 
-/// How many cycles of one kind are kept, the shortest of those that come first.
+/// The maximum number of cycles kept per kind. The earliest components take precedence.
 const MAX_PER_KIND: usize = 16;
 
-/// The cycles of `graph`.
+/// Finds the cycles to report in `graph`.
 pub(super) fn find(graph: &Graph, budget: &Budget<'_>) -> Found {
     let mut parts: Vec<Vec<u32>> = Vec::new();
     components(graph, |members| {
@@ -48,7 +48,7 @@ pub(super) fn find(graph: &Graph, budget: &Budget<'_>) -> Found {
     if parts.is_empty() {
         return Found::default();
     }
-    // In the order of the history.
+    // Search the components in history order.
     parts.sort_unstable_by_key(|members| members.iter().copied().min());
     let stop = || budget.stop.is_some_and(|stop| stop().is_some());
     let mut effort = Effort::new(budget.max_steps, &stop);
@@ -74,7 +74,7 @@ fn in_component(component: &Component, effort: &mut Effort<'_>, found: &mut Foun
                 .into_iter()
                 .filter_map(|steps| classify_cycle(component, steps))
                 .filter(|cycle| cycle.anomaly == kind.anomaly)
-                // One that Elle would name differently only if there is no other.
+                // Prefer a cycle that Elle would classify the same way.
                 .map(|cycle| {
                     (cycle.steps.len() + if cycle.doubly_ordered { DOUBLY_ORDERED_PENALTY } else { 0 }, cycle)
                 })
@@ -100,11 +100,11 @@ fn in_component(component: &Component, effort: &mut Effort<'_>, found: &mut Foun
     }
 }
 
-/// What a cycle weighs more that is doubly ordered.
+/// Added to the length of a doubly ordered cycle, so that any other cycle is preferred.
 const DOUBLY_ORDERED_PENALTY: usize = 1 << 20;
 
-/// The cycle with its name; `None` if a milder relation hides a severer one of the same two transactions,
-/// for then it is another cycle, that is found by its own name.
+/// Classifies a cycle. Returns `None` if a more severe dependency between the same transactions changes
+/// its kind, because the search for that kind finds it.
 fn classify_cycle(component: &Component, steps: Vec<Step>) -> Option<Cycle> {
     let labels: Vec<u8> = steps.iter().map(|step| step.label).collect();
     let anomaly = classify(&labels)?;
@@ -124,13 +124,14 @@ fn classify_cycle(component: &Component, steps: Vec<Step>) -> Option<Cycle> {
     needs_more.then_some(Cycle { anomaly, steps, doubly_ordered: true })
 }
 
-/// The order in which Elle explains why one transaction precedes another.
+/// Ranks labels in the order in which Elle prefers them as explanations.
 fn severity(label: u8) -> u8 {
     use super::graph::{RW, RWP, WR, WRP, WW, WWP};
     [WW, WWP, WR, WRP, RW, RWP, PROCESS, REALTIME].iter().position(|known| *known == label).unwrap_or(8) as u8
 }
 
-/// The cycle with numbers of the whole graph, beginning with its first transaction.
+/// Converts a cycle to the numbering of the whole graph and rotates it to start at its earliest
+/// transaction.
 fn to_graph_numbering(component: &Component, mut cycle: Cycle) -> Cycle {
     for step in &mut cycle.steps {
         step.from = component.txns[step.from as usize];

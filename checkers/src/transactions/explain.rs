@@ -1,4 +1,4 @@
-//! Cycles as evidence: every step with its reason, as Elle tells them.
+//! Converts cycles to evidence with an explanation for each step, in Elle's style.
 
 use super::cycles::Cycle;
 use super::graph::{PROCESS, REALTIME, RW, RWP, WR, WRP, WW, WWP};
@@ -31,13 +31,12 @@ impl Reason {
     }
 }
 
-/// Whoever inferred the edges can say why.
+/// Explains the edges that a checker inferred.
 pub(super) trait Explain {
-    /// Why there is an edge with this label, in a sentence in which the transactions are called `a` and `b`.
+    /// Explains the edge with this label, calling the two transactions `a` and `b`.
     fn explain(&self, from: u32, to: u32, label: u8, a: &str, b: &str) -> Option<Reason>;
 }
 
-/// The name of a relation.
 fn relation(label: u8) -> &'static str {
     match label {
         WW => "ww",
@@ -51,7 +50,7 @@ fn relation(label: u8) -> &'static str {
     }
 }
 
-/// The cycle as evidence.
+/// Builds the evidence for a cycle. Transactions are named `T1`, `T2`, … in cycle order.
 pub(super) fn cycle_evidence(
     history: &History,
     txns: &[Txn],
@@ -95,7 +94,7 @@ pub(super) fn cycle_evidence(
         .collect();
     let relations: Vec<&str> = steps.iter().map(|step| &*step.relation).collect();
     let sentence = format!(
-        "{}: {count} transactions in a cycle ({}), so there is no order in which they could have happened. {}",
+        "{}: {count} transactions in a cycle ({}), so they have no valid order. {}",
         cycle.anomaly,
         relations.join(", "),
         steps.iter().map(|step| &*step.sentence).collect::<Vec<_>>().join(" ")

@@ -1,51 +1,51 @@
-//! The graph of transactions: who must come before whom, and why.
+//! The dependency graph of transactions.
 //!
-//! Vertices are dense numbers: first the transactions, then *hubs*, then one *barrier* for each
-//! transaction. An edge has one label; between hubs and barriers it is [`PASS`], which is no step.
+//! Vertices are numbered densely: transactions first, then *hubs*, then one *barrier* per transaction.
+//! Each edge has one label. Edges out of hubs and barriers are labeled [`PASS`] and do not count as
+//! steps of a cycle.
 //!
-//! **Real time.** A transaction precedes every one that was invoked after it had completed. Written out,
-//! these are as many edges as transactions times clients. As transactions are numbered in the order of
-//! invocation, those that come after a completion are a suffix of them; so barrier *j* stands for "all
-//! from *j* on", has an edge to transaction *j* and one to barrier *j* + 1, and a transaction has one
-//! edge to the barrier of the first that was invoked after it completed. That is three edges for each
-//! transaction, whatever the concurrency, and none of them is stored.
+//! **Real time.** A transaction precedes all transactions invoked after it completed. Explicit edges
+//! would need O(transactions × clients) space. Transactions are numbered in invocation order, so those
+//! invoked after a completion form a suffix. Barrier *j* represents the suffix starting at *j*, with
+//! edges to transaction *j* and barrier *j* + 1. Each transaction has one edge to the barrier of the
+//! suffix that follows it. This makes three implicit edges per transaction, regardless of concurrency.
 //!
-//! **Hubs** do the same where many readers of one version precede many writers of the next:
-//! see [`GraphBuilder::all_to_all`].
+//! **Hubs** similarly compress the edges from many readers of one version to many writers of the next.
+//! See [`GraphBuilder::all_to_all`].
 
 use std::ops::Range;
 
 /// No vertex.
 pub(super) const NONE: u32 = u32::MAX;
 
-/// Not a step: from a hub or a barrier on.
+/// An edge out of a hub or barrier.
 pub(super) const PASS: u8 = 0;
-/// The second overwrote what the first wrote.
+/// The target overwrote the source's write.
 pub(super) const WW: u8 = 1;
-/// The second read what the first wrote.
+/// The target read the source's write.
 pub(super) const WR: u8 = 2;
-/// The second overwrote what the first read.
+/// The target overwrote a value that the source read.
 pub(super) const RW: u8 = 4;
-/// As [`WW`], through a predicate.
+/// The predicate form of [`WW`].
 pub(super) const WWP: u8 = 8;
-/// The first wrote what the second's predicate saw.
+/// The target's predicate read observed the source's write.
 pub(super) const WRP: u8 = 16;
-/// The second changed what the first's predicate saw.
+/// The target changed the result of the source's predicate read.
 pub(super) const RWP: u8 = 32;
-/// The same process, one after the other.
+/// One process executed the source and then the target.
 pub(super) const PROCESS: u8 = 64;
-/// The first had completed when the second was invoked.
+/// The source completed before the target was invoked.
 pub(super) const REALTIME: u8 = 128;
 
-/// Something that strongly connected components can be sought in.
+/// A directed graph, as needed to find strongly connected components.
 pub(super) trait Digraph {
-    /// How many vertices, numbered from 0.
+    /// Returns the number of vertices, which are numbered from 0.
     fn vertices(&self) -> usize;
-    /// The successor of `vertex` at or after `cursor`, which is moved behind it.
+    /// Returns the next successor of `vertex` and advances `cursor`, which starts at 0.
     fn next(&self, vertex: u32, cursor: &mut u32) -> Option<u32>;
 }
 
-/// Edges out of each vertex, one after the other.
+/// Outgoing edges in compressed sparse row form.
 #[derive(Debug, Default)]
 pub(super) struct Adjacency {
     heads: Vec<u32>,
@@ -54,7 +54,7 @@ pub(super) struct Adjacency {
 }
 
 impl Adjacency {
-    /// From unordered edges; counting sort by source.
+    /// Groups edges by source with a counting sort.
     pub(super) fn new(vertices: usize, edges: &Edges) -> Self {
         let mut heads = vec![0u32; vertices + 1];
         for from in &edges.from {
@@ -75,7 +75,7 @@ impl Adjacency {
         Adjacency { heads, targets, labels }
     }
 
-    /// How many vertices edges may leave.
+    /// Returns the number of source vertices.
     pub(super) fn sources(&self) -> usize {
         self.heads.len() - 1
     }
@@ -85,7 +85,7 @@ impl Adjacency {
         self.heads[vertex as usize] as usize..self.heads[vertex as usize + 1] as usize
     }
 
-    /// Targets and labels of the edges out of a vertex.
+    /// Returns the target and label of each edge out of `vertex`.
     pub(super) fn out(&self, vertex: u32) -> impl Iterator<Item = (u32, u8)> {
         let range = self.range(vertex);
         self.targets[range.clone()].iter().copied().zip(self.labels[range].iter().copied())
@@ -97,7 +97,7 @@ impl Adjacency {
     }
 }
 
-/// Edges in no order.
+/// An unordered list of edges.
 #[derive(Debug, Default)]
 pub(super) struct Edges {
     pub(super) from: Vec<u32>,
@@ -128,7 +128,7 @@ pub(super) struct GraphBuilder {
     edges: Edges,
 }
 
-/// Below this many edges, all pairs are written out.
+/// Up to this many pairs always get explicit edges instead of hubs.
 const MAX_EXPLICIT_PAIRS: usize = 64;
 
 impl GraphBuilder {
@@ -136,7 +136,7 @@ impl GraphBuilder {
         GraphBuilder { txns: txns as u32, hubs: 0, edges: Edges::default() }
     }
 
-    /// An edge, but for one from a transaction to itself.
+    /// Adds an edge, unless it is a self-loop.
     #[inline]
     pub(super) fn edge(&mut self, from: u32, to: u32, label: u8) {
         if from != to {
@@ -144,16 +144,15 @@ impl GraphBuilder {
         }
     }
 
-    /// Whether there is no edge.
     pub(super) fn is_empty(&self) -> bool {
         self.edges.from.is_empty()
     }
 
-    /// An edge from each of `sources` to each of `targets` but itself; neither has a transaction twice.
+    /// Connects every source to every target except itself. Neither slice may contain duplicates.
     ///
-    /// When the pairs are many, two chains of hubs stand for "all targets from the i-th on" and "all up to
-    /// the i-th". A source that is itself the i-th target goes to those before and those after it, so that
-    /// nothing gets a way to itself: it would look like a cycle.
+    /// If there are many pairs, two chains of hubs represent the suffixes and prefixes of `targets`. A
+    /// source that is also a target links to the prefix before it and the suffix after it. This avoids a
+    /// path to itself, which would look like a cycle.
     pub(super) fn all_to_all(&mut self, sources: &[u32], targets: &[u32], label: u8) {
         let pairs = sources.len().saturating_mul(targets.len());
         if pairs <= MAX_EXPLICIT_PAIRS.max(4 * (sources.len() + targets.len())) {
@@ -195,8 +194,8 @@ impl GraphBuilder {
         }
     }
 
-    /// The graph. `process_next` has for each transaction the next of its process, `after` the first that
-    /// was invoked after it had completed, or [`NONE`]; either may be empty.
+    /// Builds the graph. For each transaction, `process_next` gives the next one in its process, and
+    /// `after` the first one invoked after its completion, or [`NONE`]. Either vector may be empty.
     pub(super) fn finish(self, process_next: Vec<u32>, after: Vec<u32>) -> Graph {
         let stored = (self.txns + self.hubs) as usize;
         let data = Adjacency::new(stored, &self.edges);
@@ -219,12 +218,11 @@ impl Graph {
         self.txns + self.hubs
     }
 
-    /// Whether the vertex is a transaction.
     pub(super) fn is_txn(&self, vertex: u32) -> bool {
         vertex < self.txns
     }
 
-    /// Calls `each` with every edge out of `vertex`, those of processes too.
+    /// Calls `each` with every edge out of `vertex`, including process edges.
     fn each_edge(&self, vertex: u32, mut each: impl FnMut(u32, u8)) {
         let first_barrier = self.first_barrier();
         if vertex >= first_barrier {
@@ -255,7 +253,7 @@ impl Digraph for Graph {
         (self.first_barrier() + barriers) as usize
     }
 
-    /// Edges of a process are left out where real time says the same.
+    /// Omits process edges if the graph has real-time edges, which imply them.
     #[inline]
     fn next(&self, vertex: u32, cursor: &mut u32) -> Option<u32> {
         let first_barrier = self.first_barrier();
@@ -283,21 +281,20 @@ impl Digraph for Graph {
     }
 }
 
-/// The part of a graph that lies within one strongly connected component, with numbers of its own:
-/// first the transactions, then the rest.
+/// A strongly connected component, renumbered from 0 with the transactions first.
 #[derive(Debug)]
 pub(super) struct Component {
-    /// The transactions, in order.
+    /// The original numbers of the transactions, in ascending order.
     pub(super) txns: Vec<u32>,
     pub(super) vertices: usize,
     pub(super) edges: Adjacency,
-    /// All labels that occur.
+    /// The union of all edge labels.
     pub(super) labels: u8,
 }
 
 impl Component {
-    /// `members` of `graph`; `numbers` is as long as the graph has vertices, all [`NONE`], and is so
-    /// again afterwards.
+    /// Extracts the subgraph of `members`. `numbers` is scratch space with one entry per vertex of
+    /// `graph`. Its entries must be [`NONE`], and are reset before returning.
     pub(super) fn new(graph: &Graph, members: &[u32], numbers: &mut [u32]) -> Self {
         let mut members = members.to_vec();
         members.sort_unstable();

@@ -1,4 +1,4 @@
-//! From anomalies to a judgement.
+//! Turns the anomalies of a history into a verdict on a [`Guarantee`].
 
 use super::anomaly_log::AnomalyLog;
 use super::consistency::{
@@ -18,17 +18,17 @@ use crate::verdict::{CheckResult, Verdict};
 const EMPTY: Anomaly = Anomaly::known("empty-transaction-graph");
 const INCOMPLETE: Anomaly = Anomaly::known("cycle-search-incomplete");
 
-/// What a database promised: models, or single anomalies that must not occur.
+/// The consistency models that a database must satisfy and the anomalies that it must not exhibit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Guarantee {
-    /// Models that should hold.
+    /// The models that must hold.
     pub models: Vec<ConsistencyModel>,
-    /// Anomalies that should not occur, nor any that is a case of one, whatever the models say.
+    /// Additional anomalies to forbid, including their special cases.
     pub anomalies: Vec<Anomaly>,
 }
 
 impl Default for Guarantee {
-    /// Strict serializability.
+    /// Returns strict serializability.
     fn default() -> Self {
         Guarantee {
             models: ConsistencyModel::by_name("strict-serializable").into_iter().collect(),
@@ -38,27 +38,27 @@ impl Default for Guarantee {
 }
 
 impl Guarantee {
-    /// These models, by any of their names.
+    /// Creates a guarantee from model names or aliases.
     ///
     /// # Errors
-    /// The first name that is none.
+    /// Returns a message with the first unknown name and the valid names.
     pub fn models(names: &[&str]) -> Result<Self, String> {
         let named = |name: &&str| ConsistencyModel::by_name(name).ok_or_else(|| (*name).to_owned());
         Ok(Guarantee { models: names.iter().map(named).collect::<Result<_, _>>()?, anomalies: Vec::new() })
     }
 
-    /// Everything that would break it.
+    /// Returns all anomalies that violate the guarantee.
     pub fn proscribes(&self) -> AnomalySet {
         let named = all_that_imply(self.anomalies.iter().copied().collect());
         self.models.iter().fold(named, |set, model| set.union(model.proscribes()))
     }
 
-    /// Its models of which no anomaly is known: nothing that a checker finds can show that they do not hold.
+    /// Returns the models that forbid no known anomaly, and that these checkers therefore cannot refute.
     pub fn uncheckable_models(&self) -> Vec<ConsistencyModel> {
         self.models.iter().copied().filter(|model| model.proscribes().is_empty()).collect()
     }
 
-    /// Whether some model or anomaly of it is about the order of time.
+    /// Returns whether the guarantee depends on real-time order.
     pub(super) fn uses_real_time(&self) -> bool {
         self.needs("-realtime")
     }
@@ -68,13 +68,13 @@ impl Guarantee {
     }
 }
 
-/// The orders that the promise is about.
+/// Computes the process and real-time orders that the guarantee needs.
 pub(super) fn orders(guarantee: &Guarantee, txns: &[Txn], history: &History) -> Orders {
     let (sessions, realtime) = (guarantee.needs("-process"), guarantee.uses_real_time());
     Orders::new(txns, history.len(), history.completions_only(), sessions || realtime, realtime)
 }
 
-/// Everything that a checker has inferred.
+/// The anomalies and dependency graph that a checker inferred.
 pub(super) struct Inferred<'s, 'h> {
     pub(super) algorithm: &'static str,
     pub(super) history: &'h History,
@@ -84,7 +84,7 @@ pub(super) struct Inferred<'s, 'h> {
     pub(super) explain: &'s dyn Explain,
 }
 
-/// Searches the graph for cycles and says what the history shows of the promise.
+/// Searches the graph for cycles and checks all anomalies against the guarantee.
 pub(super) fn check_guarantee(
     inferred: Inferred<'_, '_>,
     guarantee: &Guarantee,
@@ -93,7 +93,7 @@ pub(super) fn check_guarantee(
     let Inferred { algorithm, history, txns, mut log, graph, explain } = inferred;
     let uncheckable = uncheckable(guarantee);
     if guarantee.proscribes().is_empty() {
-        let nothing = "no model and no anomaly was asked for, so there is no promise to judge";
+        let nothing = "no consistency model or anomaly was specified, so there is nothing to check";
         return CheckResult::unknown(algorithm, uncheckable.unwrap_or_else(|| nothing.to_owned()));
     }
     let orders = orders(guarantee, txns, history);
@@ -135,7 +135,10 @@ pub(super) fn check_guarantee(
     let mut result = if !bad.is_empty() {
         let mut result = CheckResult::invalid(algorithm, evidence);
         if result.evidence.is_empty() {
-            result.reason = format!("a cycle exists that breaks the promise: {}", names(bad).join(", "));
+            result.reason = format!(
+                "the dependency graph has a cycle that violates the guarantee: {}",
+                names(bad).join(", ")
+            );
         }
         result
     } else if let Some(anomaly) = inconclusive.first() {
@@ -148,7 +151,7 @@ pub(super) fn check_guarantee(
         CheckResult { evidence, ..CheckResult::valid(algorithm) }
     };
     if result.verdict == Verdict::Valid && !all.is_empty() {
-        result.reason = format!("found {}, which this promise allows", names(all).join(", "));
+        result.reason = format!("found {}, which this guarantee allows", names(all).join(", "));
     }
     let Boundary { not, also_not } = boundary(all);
     result = result
@@ -171,23 +174,23 @@ pub(super) fn check_guarantee(
     result
 }
 
-/// What can be said of models that no anomaly rules out.
+/// Returns the reason for an `unknown` verdict if the guarantee has uncheckable models.
 fn uncheckable(guarantee: &Guarantee) -> Option<String> {
     let models: Vec<&str> = guarantee.uncheckable_models().into_iter().map(ConsistencyModel::name).collect();
     (!models.is_empty()).then(|| {
         format!(
-            "no anomaly is known that rules out {}, so this checker cannot tell whether it holds; the levels of \
-             `transactions::isolation` and the checkers of single objects may",
+            "this checker cannot check {}, because no known anomaly rules it out; use a level of \
+             `transactions::isolation` or a single-object checker",
             models.join(", ")
         )
     })
 }
 
-/// What can be said where nobody looked.
+/// The reason for an `unknown` verdict on a history without reads.
 pub(super) const NOTHING_READ: &str =
-    "no transaction that was answered read anything; any order explains that";
+    "no successful transaction read anything, so any order explains the history";
 
-/// Whether an answered transaction read something: without one, nothing was observed of the database.
+/// Returns whether any `ok` transaction has a read. Without one, the database was never observed.
 pub(super) fn has_ok_read(history: &History) -> bool {
     let reads = |mop: ValueRef<'_>| parts(mop).is_some_and(|(f, ..)| f == "r" || f == "rp");
     let ok = |operation: &Operation<'_>| operation.status() == OpStatus::Ok;
@@ -203,17 +206,17 @@ fn names(anomalies: AnomalySet) -> Vec<&'static str> {
 
 fn inconclusive_reason(anomaly: Anomaly) -> &'static str {
     match anomaly.name() {
-        "empty-transaction-graph" => "no transaction depends on another, so the history shows nothing",
-        "cycle-search-incomplete" => "the budget ended before every kind of cycle had been sought",
+        "empty-transaction-graph" => "no transaction depends on another, so there is nothing to check",
+        "cycle-search-incomplete" => "the budget ran out before the cycle search finished",
         _ => {
-            "values were written more than once, so who read from whom cannot be told; write each value once"
+            "some values were written more than once, so their writers are ambiguous; write each value \
+             once"
         }
     }
 }
 
-/// A cycle with a step that both data and time or session demand has a severer name through the latter
-/// only if that rules out more than everything else that was found; and what is known to be cyclic needs
-/// no mention if a cycle shows it.
+/// Drops doubly ordered cycles and `*-cycle-exists` anomalies that rule out no model beyond the other
+/// findings.
 fn drop_redundant(found: &mut Found, others: AnomalySet) {
     let unambiguous =
         found.cycles.iter().filter(|cycle| !cycle.doubly_ordered).fold(others, |mut set, cycle| {

@@ -1,8 +1,8 @@
-//! A history of transactions in columns of small numbers, which every transaction checker reads.
+//! A compact, columnar form of transaction histories.
 //!
-//! A transaction is an operation whose value is a list of micro-operations, as in Elle:
-//! `["r", key, nil]` (answered with a value or a list), `["append", key, element]`, `["w", key, value]`.
-//! Keys, and distinct values of a key, are numbered; a value in a list costs four bytes.
+//! As in Elle, a transaction is an operation whose value is a list of micro-operations:
+//! `["r", key, nil]` (completed with a value or list), `["append", key, element]` or
+//! `["w", key, value]`. Keys and their distinct values are numbered, so a list element takes four bytes.
 
 use std::ops::Range;
 
@@ -14,44 +14,43 @@ use crate::history::{History, OpStatus};
 use crate::model::DecodeError;
 use crate::value::Value;
 
-/// No transaction, no position, no version.
+/// The sentinel for a missing transaction, position or version.
 pub const NONE: u32 = u32::MAX;
 
-/// Transactions in the order of their invocations.
+/// The decoded transactions of a history.
 #[derive(Clone, Debug, Default)]
 pub struct TxnHistory {
-    /// All of them, whatever became of them.
+    /// All transactions in invocation order, regardless of status.
     pub txns: Vec<Txn>,
     /// The micro-operations of all transactions; see [`Txn::mops`].
     pub mops: Vec<Mop>,
     /// The contents of all lists that were read; see [`Mop::ReadList`].
     pub elements: Vec<u32>,
-    /// The keys, by number.
+    /// The keys, indexed by key number.
     pub keys: Vec<Value>,
-    /// Every distinct pair of key and value that somebody wrote or read, by number.
+    /// Every distinct key-value pair that was written or read, indexed by version number.
     pub versions: Vec<Version>,
-    /// Versions that more than one micro-operation wrote (each once), with the transactions of
-    /// the later writes.
+    /// A `(version, transaction)` pair for each write of a version after the first.
     pub doubled: Vec<(u32, u32)>,
-    /// The history says nothing of when: see [`History::completions_only`].
+    /// Whether the history lacks real-time information. See [`History::completions_only`].
     pub completions_only: bool,
-    /// The values of versions that are no small integers.
+    /// The version values that are not small integers.
     values: Vec<Value>,
 }
 
-/// A transaction.
+/// A decoded transaction.
 #[derive(Clone, Debug)]
 pub struct Txn {
-    /// Position of the invocation.
+    /// The position of the invocation.
     pub call: u32,
-    /// Position of the completion, of whatever kind; [`NONE`] without one.
+    /// The position of the completion of any type, or [`NONE`] if there is none.
     pub ret: u32,
-    /// Who.
+    /// The process that executed the transaction.
     pub process: Process,
-    /// What became of it.
+    /// The status: ok, fail or info.
     pub fate: OpStatus,
-    /// Its micro-operations: as completed if it is `ok`, as invoked otherwise (an `info` that was
-    /// recorded with results says what it read, and keeps it).
+    /// The transaction's range in [`TxnHistory::mops`]. The micro-operations come from the completion if
+    /// it is an `ok`, or an `info` that repeats the request. Otherwise they come from the invocation.
     pub mops: Range<u32>,
 }
 
@@ -60,47 +59,48 @@ pub struct Txn {
 pub enum Mop {
     /// An append to a list, or a write of a register.
     Write {
-        /// Number of the key.
+        /// An index into [`TxnHistory::keys`].
         key: u32,
-        /// What was written: a number of a [`Version`].
+        /// The value written, as an index into [`TxnHistory::versions`].
         version: u32,
     },
     /// A read of a register.
     ReadValue {
-        /// Number of the key.
+        /// An index into [`TxnHistory::keys`].
         key: u32,
-        /// What it held; [`NONE`] for nil, the initial state.
+        /// The version read, or [`NONE`] for nil, the initial state.
         version: u32,
     },
     /// A read of a list.
     ReadList {
-        /// Number of the key.
+        /// An index into [`TxnHistory::keys`].
         key: u32,
-        /// Which of [`TxnHistory::elements`]. Empty for nil and for the empty list.
+        /// The list's range in [`TxnHistory::elements`]. It is empty for both nil and the empty list.
         elements: Range<u32>,
     },
-    /// A read whose answer nobody saw.
+    /// A read whose result is unknown.
     ReadUnknown {
-        /// Number of the key.
+        /// An index into [`TxnHistory::keys`].
         key: u32,
     },
 }
 
-/// A value of a key; [`TxnHistory::value`] says which.
+/// A distinct value of a key. [`TxnHistory::value`] returns the value itself.
 #[derive(Clone, Debug)]
 pub struct Version {
-    /// Number of the key.
+    /// An index into [`TxnHistory::keys`].
     pub key: u32,
-    /// The first transaction that writes it, of whatever fate; [`NONE`] if nobody does.
+    /// The first transaction of any status that writes this version, or [`NONE`].
     pub writer: u32,
-    /// An integer below [`FIRST_OTHER`], or what number among the other values it has.
+    /// Either an integer less than [`FIRST_OTHER`], or that constant plus an index into
+    /// `TxnHistory::values`.
     value: u32,
 }
 
-/// Where the numbers of values begin that are no small integers.
+/// The first code for values that are not small integers.
 const FIRST_OTHER: u32 = 1 << 31;
 
-/// What the keys hold.
+/// The data type stored under each key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Holds {
     /// Lists: `r` and `append`.
@@ -110,7 +110,8 @@ pub enum Holds {
 }
 
 impl Holds {
-    /// Whether `answer` has the steps of `request`, and its reads return what such keys hold.
+    /// Checks that `answer` has the same micro-operations as `request`, and that its reads return this
+    /// data type.
     pub(super) fn compare_answer(
         self,
         f: &str,
@@ -129,10 +130,10 @@ impl Holds {
 }
 
 impl TxnHistory {
-    /// The transactions of a history.
+    /// Decodes the transactions of a history.
     ///
     /// # Errors
-    /// The first event whose value is not a transaction on such keys.
+    /// Returns an error for the first event that is not a transaction on this data type.
     pub fn new(history: &History, holds: Holds) -> Result<Self, DecodeError> {
         let mut builder = Builder::default();
         builder.out.completions_only = history.completions_only();
@@ -142,15 +143,15 @@ impl TxnHistory {
         Ok(builder.out)
     }
 
-    /// Whether [`new`](Self::new) takes a history; that costs less than to build it.
+    /// Checks whether [`new`](Self::new) would accept the history, without the cost of building it.
     ///
     /// # Errors
-    /// As [`new`](Self::new).
+    /// Returns the same errors as [`new`](Self::new).
     pub fn validate(history: &History, holds: Holds) -> Result<(), DecodeError> {
         walk(history, holds, &mut Validator)
     }
 
-    /// The value of a version; `None` if there is none of this number, as for [`NONE`].
+    /// Returns the value of a version, or `None` if the number is [`NONE`] or out of range.
     pub fn value(&self, version: u32) -> Option<Value> {
         let Version { value, .. } = self.versions.get(version as usize)?;
         match value.checked_sub(FIRST_OTHER) {
@@ -159,7 +160,7 @@ impl TxnHistory {
         }
     }
 
-    /// The micro-operations of a transaction.
+    /// Returns the micro-operations of a transaction.
     pub fn mops_of(&self, txn: u32) -> &[Mop] {
         let Range { start, end } = self.txns[txn as usize].mops;
         &self.mops[start as usize..end as usize]
@@ -167,7 +168,7 @@ impl TxnHistory {
 }
 
 impl Mop {
-    /// The number of the key.
+    /// Returns the index of the key in [`TxnHistory::keys`].
     pub fn key(&self) -> u32 {
         match self {
             Mop::Write { key, .. }
@@ -178,7 +179,7 @@ impl Mop {
     }
 }
 
-/// A value may be a list of a million elements.
+/// Formats a value for an error message, truncating it if it is long.
 fn shown(value: ValueRef<'_>) -> String {
     let text = value.to_string();
     match text.char_indices().nth(80) {
@@ -191,17 +192,15 @@ fn bad(position: usize, problem: String) -> DecodeError {
     DecodeError { position, problem }
 }
 
-/// The value of the event at `position` is no transaction.
 pub(super) fn not_a_txn(position: usize, value: ValueRef<'_>) -> DecodeError {
-    bad(position, format!("a transaction is a list of micro-operations, not {}", shown(value)))
+    bad(position, format!("a transaction must be a list of micro-operations, not {}", shown(value)))
 }
 
-/// Something in the transaction at `position` is no micro-operation.
 pub(super) fn not_a_mop(position: usize, mop: ValueRef<'_>) -> DecodeError {
-    bad(position, format!("a micro-operation is [function, key, value], not {}", shown(mop)))
+    bad(position, format!("a micro-operation must be [function, key, value], not {}", shown(mop)))
 }
 
-/// Function, key and value of a micro-operation; a read may leave the value out.
+/// Splits a micro-operation into function, key and value. A read may omit the value.
 pub(super) fn parts(mop: ValueRef<'_>) -> Option<(&str, ValueRef<'_>, ValueRef<'_>)> {
     if let Some((f, key, value)) = mop.as_triple() {
         // Comparing bytes is cheaper than validating them as text.
@@ -217,7 +216,7 @@ pub(super) fn parts(mop: ValueRef<'_>) -> Option<(&str, ValueRef<'_>, ValueRef<'
     (f.as_str()? == "r").then_some(("r", key, ValueRef::NIL))
 }
 
-/// A micro-operation as the history has it.
+/// A micro-operation that borrows its value from the history.
 enum Step<'h> {
     Write(ValueRef<'h>),
     ReadValue(ValueRef<'h>),
@@ -225,14 +224,14 @@ enum Step<'h> {
     ReadUnknown,
 }
 
-/// Takes a history transaction by transaction.
+/// Receives the micro-operations of each transaction in turn.
 trait Visitor<'h> {
     fn step(&mut self, key: ValueRef<'h>, step: Step<'h>);
-    /// All steps of the transaction were told.
+    /// Called after the last micro-operation of a transaction.
     fn end(&mut self, call: u32, ret: u32, process: Process, status: OpStatus);
 }
 
-/// Takes it and forgets it.
+/// Discards its input, so that [`walk`] only validates.
 struct Validator;
 
 impl<'h> Visitor<'h> for Validator {
@@ -260,7 +259,8 @@ fn walk<'h>(history: &'h History, holds: Holds, visitor: &mut impl Visitor<'h>) 
         };
         let (position, value) = match completion {
             Some((at, event)) if status == OpStatus::Ok => (at, event.value),
-            // An `info` that does not repeat the request may still have done what was asked.
+            // If an `info` does not repeat the request, use the invocation, which may still have taken
+            // effect.
             Some((at, event))
                 if status == OpStatus::Info && answers::same_steps(invocation.value, event.value) =>
             {
@@ -301,30 +301,33 @@ fn step<'h>(
         ("r", Holds::Registers) => Ok(Step::ReadValue(value)),
         ("r", Holds::Lists) => match value.as_list() {
             None if !value.is_nil() => {
-                Err(bad(position, format!("a read of a list answers with a list, not {}", shown(value))))
+                Err(bad(position, format!("a read of a list must return a list, not {}", shown(value))))
             }
             list => Ok(Step::ReadList(list)),
         },
         ("append", Holds::Lists) | ("w", Holds::Registers) if value.is_nil() => Err(bad(
             position,
-            format!("{} writes nil, which is what nobody wrote; write a value", shown(mop)),
+            format!(
+                "{} writes nil, which is reserved for the initial state; write another value",
+                shown(mop)
+            ),
         )),
         ("append", Holds::Lists) | ("w", Holds::Registers) => Ok(Step::Write(value)),
         _ => {
             let functions = match holds {
-                Holds::Lists => "`r` and `append`: list-append",
-                Holds::Registers => "`r` and `w`: rw-register",
+                Holds::Lists => "`r` and `append` (list-append)",
+                Holds::Registers => "`r` and `w` (rw-register)",
             };
             Err(bad(position, format!("the micro-operation {} is not one of {functions}", shown(mop))))
         }
     }
 }
 
-/// Takes it into columns.
+/// Builds a [`TxnHistory`].
 #[derive(Default)]
 struct Builder<'h> {
     out: TxnHistory,
-    /// Where the micro-operations of the transaction begin.
+    /// The index of the current transaction's first micro-operation.
     first: u32,
     keys: Numbering<'h>,
     versions: Numbering<'h>,

@@ -1,10 +1,12 @@
-//! Kinds of cycles: which steps each may take, and what a cycle that was found is called.
+//! The kinds of cycles: which edges each may use, and how a cycle is classified.
 //!
-//! After Adya ("Weak Consistency", 1999): G0 has only write dependencies, G1c some read dependency, G-single
-//! exactly one anti-dependency, G2 any number. G-nonadjacent has two or more, no two of them in a row:
-//! precisely these and the milder ones do not exist under snapshot isolation (Cerone and Gotsman,
-//! "Analysing Snapshot Isolation", PODC 2016). `-item` is without predicates; `-process` and `-realtime`
-//! need the order of a session or of time as well.
+//! The names follow Adya ("Weak Consistency", 1999). G0 has only write dependencies, G1c at least one
+//! read dependency, G-single exactly one anti-dependency, and G2 any number. G-nonadjacent has two or
+//! more, none of them adjacent. Snapshot isolation forbids exactly the cycles without adjacent
+//! anti-dependencies (Cerone and Gotsman, "Analysing Snapshot Isolation", PODC 2016).
+//!
+//! The suffix `-item` excludes predicates. `-process` and `-realtime` mean that the cycle also needs an
+//! edge of that order.
 
 use super::consistency::{Anomaly, ConsistencyModel};
 use super::graph::{PROCESS, REALTIME, RW, RWP, WR, WRP, WW, WWP};
@@ -13,18 +15,18 @@ const WRITES: u8 = WW | WWP;
 const READS: u8 = WR | WRP;
 const ANTI: u8 = RW | RWP;
 
-/// How many anti-dependencies a cycle must have, or what else.
+/// The dependencies that a cycle must contain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mode {
-    /// None, and nothing else is demanded.
+    /// No anti-dependency.
     Plain,
-    /// None, and at least one read dependency.
+    /// No anti-dependency, and at least one read dependency.
     Read,
-    /// Exactly one.
+    /// Exactly one anti-dependency.
     Single,
-    /// At least one, no two in a row.
+    /// At least one anti-dependency, and no two adjacent.
     Nonadjacent,
-    /// At least one.
+    /// At least one anti-dependency.
     Any,
 }
 
@@ -33,11 +35,11 @@ pub(super) enum Mode {
 pub(super) struct Kind {
     pub(super) anomaly: Anomaly,
     pub(super) mode: Mode,
-    /// Steps that may be taken at any time.
+    /// The labels that are always allowed.
     pub(super) base: u8,
-    /// Anti-dependencies that count.
+    /// The allowed anti-dependency labels.
     pub(super) anti: u8,
-    /// [`PROCESS`] or [`REALTIME`], of which there must be one; 0 for none.
+    /// [`PROCESS`] or [`REALTIME`] if the cycle must contain such an edge, or 0.
     pub(super) extra: u8,
 }
 
@@ -50,7 +52,7 @@ impl Kind {
         Kind { anomaly: Anomaly::known(name), mode, base, anti, extra }
     }
 
-    /// A step of which the cycle must have one; the search begins there.
+    /// Returns the labels at which the search starts. Every cycle of this kind has one of them.
     pub(super) fn first(&self) -> u8 {
         match self.mode {
             Mode::Plain if self.extra != 0 => self.extra,
@@ -60,15 +62,16 @@ impl Kind {
         }
     }
 
-    /// Whether a graph with only these labels could have such a cycle that is of no milder kind.
+    /// Returns whether a graph with these labels could have a cycle of this kind that no more specific
+    /// kind covers.
     pub(super) fn possible(&self, labels: u8) -> bool {
-        // With predicates or without is the same where there are none.
+        // Without predicate edges, the `-item` kind finds the same cycles.
         let distinct = self.anti != ANTI || labels & RWP != 0;
         distinct && labels & self.first() != 0 && (self.extra == 0 || labels & self.extra != 0)
     }
 }
 
-/// All kinds, in the order in which Elle looks for them: those that imply others come first.
+/// All kinds in Elle's search order. A kind comes before those that it implies.
 pub(super) const KINDS: [Kind; 24] = [
     Kind::new("G-single-item", Mode::Single, RW, 0),
     Kind::new("G0", Mode::Plain, 0, 0),
@@ -96,8 +99,8 @@ pub(super) const KINDS: [Kind; 24] = [
     Kind::new("G2-realtime", Mode::Any, ANTI, REALTIME),
 ];
 
-/// What a cycle with these steps is called; `None` if it has no step that depends on data, which cannot
-/// be in a history.
+/// Classifies a cycle by its labels. Returns `None` if it has no data dependency, which is impossible in
+/// a real history.
 pub(super) fn classify(labels: &[u8]) -> Option<Anomaly> {
     let count = |mask: u8| labels.iter().filter(|label| **label & mask != 0).count();
     let anti = |at: usize| labels[at % labels.len()] & ANTI != 0;
@@ -119,13 +122,13 @@ pub(super) fn classify(labels: &[u8]) -> Option<Anomaly> {
     KINDS.iter().find(|k| (k.mode, k.anti, k.extra) == (mode, anti, extra)).map(|kind| kind.anomaly)
 }
 
-/// A model, and the part of a graph that has no cycle where it holds.
+/// A model and the subgraph that it requires to be acyclic.
 pub(super) struct Acyclic {
     pub(super) model: &'static str,
     pub(super) anomaly: Anomaly,
     pub(super) base: u8,
     pub(super) anti: u8,
-    /// Whether two anti-dependencies in a row are allowed.
+    /// Whether cycles with adjacent anti-dependencies count.
     pub(super) adjacent: bool,
 }
 
@@ -134,13 +137,12 @@ impl Acyclic {
         Acyclic { model, anomaly: Anomaly::known(anomaly), base, anti, adjacent }
     }
 
-    /// The model.
     pub(super) fn model(&self) -> Option<ConsistencyModel> {
         ConsistencyModel::by_name(self.model)
     }
 }
 
-/// What must be acyclic, from the weakest model on.
+/// The acyclicity conditions, weakest model first.
 pub(super) const ACYCLIC: [Acyclic; 13] = {
     const ALL: u8 = WRITES | READS;
     [
@@ -183,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cycle_is_called_by_its_steps() {
+    fn classifies_cycles_by_their_labels() {
         for (labels, name) in [
             (&[WW, WW][..], "G0"),
             (&[WW, WR], "G1c"),
@@ -202,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn no_kind_comes_before_one_that_implies_it() {
+    fn kinds_precede_the_kinds_they_imply() {
         for (at, kind) in KINDS.iter().enumerate() {
             for later in &KINDS[at..] {
                 assert!(!later.anomaly.implies().contains(kind.anomaly), "{:?} {:?}", kind.anomaly, later);

@@ -1,10 +1,9 @@
-//! The lattice as data: which consistency model implies which, what each proscribes, which anomaly is a
-//! case of which.
+//! The tables of consistency models, anomalies and their implications.
 //!
-//! The relations are those that Elle uses, gathered from Adya's thesis ("Weak Consistency", 1999),
-//! Cerone, Bernardi and Gotsman (CONCUR 2015), Daudjee and Salem (VLDB 2006) and Terry et al. (1994);
-//! the anomalies at the end of [`ANOMALIES`] are ours. `tests/suite/transactions_oracle.rs` holds
-//! everything that follows from these tables against Elle's own answers.
+//! The relations match Elle's, which come from Adya's thesis ("Weak Consistency", 1999), Cerone,
+//! Bernardi and Gotsman (CONCUR 2015), Daudjee and Salem (VLDB 2006) and Terry et al. (1994). The last
+//! entries of [`ANOMALIES`] are additions. `tests/suite/transactions_oracle.rs` compares the closure of
+//! these tables with Elle's output.
 
 /// A consistency model: its canonical name, the models that it directly implies, and the anomalies
 /// that it directly proscribes.
@@ -131,7 +130,7 @@ pub(super) const MODELS: &[ModelRow] = &[
     ModelRow { name: "writes-follow-reads", implies: &[], proscribes: &[] },
 ];
 
-/// Other names that people use, and the canonical one.
+/// Maps aliases to canonical names.
 pub(super) const ALIASES: &[(&str, &str)] = &[
     ("conflict-serializable", "PL-3"),
     ("consistent-view", "PL-2+"),
@@ -153,7 +152,7 @@ pub(super) const ALIASES: &[(&str, &str)] = &[
     ("update-serializable", "PL-3U"),
 ];
 
-/// Canonical names and what they are called in answers, where that differs.
+/// Maps canonical names to the names used in results, where they differ.
 pub(super) const FRIENDLY: &[(&str, &str)] = &[
     ("PL-1", "read-uncommitted"),
     ("PL-2", "read-committed"),
@@ -173,7 +172,7 @@ pub(super) const FRIENDLY: &[(&str, &str)] = &[
     ("strong-session-PL-2", "strong-session-read-committed"),
 ];
 
-/// Every anomaly, and those that it is a case of: where it occurs, they do.
+/// Every anomaly and the anomalies that it directly implies.
 pub(super) const ANOMALIES: &[(&str, &[&str])] = &[
     ("G-MSR", &[]),
     ("G-SI", &[]),
@@ -238,7 +237,7 @@ pub(super) const ANOMALIES: &[(&str, &[&str])] = &[
     ("strong-session-snapshot-isolation-cycle-exists", &[]),
     ("strong-snapshot-isolation-cycle-exists", &[]),
     ("write-skew", &["G2"]),
-    // Ours. What each rules out is said in `consistency.rs`.
+    // Additions to Elle's lattice. See `consistency.rs`.
     ("cycle-search-incomplete", &[]),
     ("duplicate-appends", &[]),
     ("duplicate-writes", &[]),

@@ -1,16 +1,18 @@
-//! Histories of transactions, and the checkers of isolation.
+//! Checkers for transaction isolation.
 //!
-//! | module | what lives there |
+//! | module | contents |
 //! |---|---|
-//! | [`history`] | transactions in columns |
-//! | [`consistency`] | models, anomalies, and what rules out what |
+//! | [`history`] | decoded transactions |
+//! | [`consistency`] | consistency models and the anomalies that rule them out |
 //! | [`list_append`] | lists that transactions read and append to |
 //! | [`rw_register`] | registers that transactions read and write |
-//! | [`closed_predicate`] | reads by predicate in a known universe |
-//! | [`isolation`] | levels decided completely, where every value is written once |
+//! | [`closed_predicate`] | predicate reads over a known set of keys |
+//! | [`isolation`] | complete decision procedures for histories with unique values |
 //!
-//! A checker infers which transactions depend on which, in a graph with session and real-time order; a cycle
-//! is an anomaly, named by its steps; an anomaly rules out models. After Adya's thesis and Elle.
+//! [`ListAppend`], [`RwRegister`] and [`ClosedPredicate`] follow Adya's thesis and Elle. They infer a
+//! dependency graph and add process and real-time order. Each cycle is an anomaly, classified by its
+//! edges, that rules out certain models. In their evidence, `T1` is the first quoted transaction, `T2`
+//! the second, and so on.
 
 mod anomaly_log;
 pub mod closed_predicate;

@@ -1,8 +1,7 @@
-//! Values get numbers, in the order in which they are met, group by group.
+//! Assigns dense numbers to `(group, value)` pairs in order of first appearance.
 //!
-//! Tests write 1, 2, 3 … to a key, so small integers of a group are looked up in an array of the
-//! group, which is where the processor's cache has it; only what is rare among its own kind goes
-//! into a hash table.
+//! Workloads usually write 1, 2, 3, … to each key, so each group has a cache-friendly array for small
+//! integers. Only sparse integers and other values use a hash map.
 
 use std::collections::HashMap;
 
@@ -11,18 +10,17 @@ use crate::hash::FastHash;
 
 use super::history::NONE;
 
-/// An array has at most so many places for each value that its group has.
+/// The maximum number of array slots per value in the group.
 const SLOTS_PER_VALUE: usize = 8;
-/// And so many besides.
+/// The number of slots allowed in addition.
 const MIN_SLOTS: usize = 16;
 
-/// The numbers of some groups of values.
 #[derive(Debug, Default)]
 pub(super) struct Numbering<'h> {
     groups: Vec<Group>,
-    /// Integers below 2^32 that the array of their group has no place for, or had not when they came.
+    /// The `u32` values that were too large for their group's array when they first appeared.
     integers: HashMap<(u32, u32), u32, FastHash>,
-    /// All else, by its bytes: equal values have equal bytes.
+    /// All other values, keyed by their canonical encoding.
     others: HashMap<(u32, &'h [u8]), u32, FastHash>,
     count: u32,
 }
@@ -31,15 +29,15 @@ pub(super) struct Numbering<'h> {
 struct Group {
     /// The number of each small integer, or [`NONE`].
     direct: Vec<u32>,
-    /// How many values the group has.
+    /// The number of values in the group.
     count: u32,
-    /// Whether some of its integers are in the hash table.
+    /// Whether any of the group's integers are in the hash map.
     hashed: bool,
 }
 
 impl<'h> Numbering<'h> {
-    /// The number of a value in a group, and whether it is new. Numbers count from 0 through all groups;
-    /// groups should be small numbers.
+    /// Returns the number of a value in a group, and whether the value is new. All groups share one
+    /// sequence that starts at 0. `group` indexes an array, so it should be small.
     #[inline]
     pub(super) fn of(&mut self, group: u32, value: ValueRef<'h>) -> (u32, bool) {
         if self.groups.len() <= group as usize {
@@ -96,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_values_of_a_group_have_one_number_whenever_they_come() {
+    fn equal_values_in_a_group_get_the_same_number() {
         let mut values: Vec<Value> = (0..400).map(|n| Value::from(n * 7919 % 400)).collect();
         values.extend((0..400).map(|n| Value::from(n * 104_729 % 50_021 - 1_000)));
         values.extend([Value::from("a"), Value::from(i64::MAX), Value::from(i64::MIN), Value::from(true)]);

@@ -1,4 +1,4 @@
-//! The order of sessions and of time.
+//! Process order and real-time order.
 
 use std::collections::HashMap;
 
@@ -8,8 +8,9 @@ use crate::event::Process;
 use crate::hash::FastHash;
 use crate::history::OpStatus;
 
-/// For each transaction the first that was invoked after it had completed, or [`NONE`]; nothing follows
-/// one that was not answered, nor matters what follows one that failed. Positions are below `events`.
+/// Returns, for each `ok` transaction, the first transaction invoked after its completion, or [`NONE`].
+/// Indeterminate transactions precede nothing, and failed ones are irrelevant. `events` is the length of
+/// the history.
 pub(super) fn invoked_after(txns: &[Txn], events: usize) -> Vec<u32> {
     // For each position, how many transactions were invoked before it.
     let mut before = vec![0u32; events + 1];
@@ -31,8 +32,8 @@ pub(super) fn invoked_after(txns: &[Txn], events: usize) -> Vec<u32> {
         .collect()
 }
 
-/// For each answered transaction the next answered one of its process, or if there is none the first that
-/// was never answered, since that took effect after it if it did; or [`NONE`].
+/// Returns, for each `ok` transaction, the next `ok` transaction of its process. If there is none,
+/// returns the next indeterminate one, which can only have taken effect later, or [`NONE`].
 pub(super) fn next_of_process(txns: &[Txn]) -> Vec<u32> {
     let mut next = vec![NONE; txns.len()];
     let mut last: HashMap<Process, u32, FastHash> = HashMap::default();
@@ -56,16 +57,16 @@ pub(super) fn next_of_process(txns: &[Txn]) -> Vec<u32> {
     next
 }
 
-/// The orders that a check needs: of processes, and of time. Either may be empty.
+/// The process and real-time orders. An order that the check does not need is empty.
 pub(super) struct Orders {
     pub(super) process_next: Vec<u32>,
     pub(super) after: Vec<u32>,
 }
 
 impl Orders {
-    /// Those of transactions in a history of so many events. One of completions alone says nothing of
-    /// time, and its processes count only where nothing but sessions was asked for: excerpts are often
-    /// written with one process for all.
+    /// Computes the requested orders. A history without invocations has no real-time order. Its process
+    /// order is used only if real time was not requested, because excerpts often use one process for all
+    /// transactions.
     pub(super) fn new(
         txns: &[Txn],
         events: usize,
@@ -78,7 +79,7 @@ impl Orders {
         Orders { process_next: if process { next_of_process(txns) } else { Vec::new() }, after }
     }
 
-    /// Whether no transaction precedes another.
+    /// Returns whether neither order has an edge.
     pub(super) fn is_empty(&self) -> bool {
         self.process_next.iter().chain(&self.after).all(|next| *next == NONE)
     }

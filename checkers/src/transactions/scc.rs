@@ -11,12 +11,12 @@ struct Frame {
     root: bool,
 }
 
-/// Calls `each` with the vertices of every component, those that nothing leads out of first. The answer
-/// has a number for each vertex: the same for those of one component, and never smaller along an edge.
+/// Calls `each` with the vertices of every component, in reverse topological order. Returns each
+/// vertex's component number, which never decreases along an edge.
 pub(super) fn components(graph: &impl Digraph, mut each: impl FnMut(&[u32])) -> Vec<u32> {
     let count = graph.vertices();
-    // 0: not seen. While open, when it was seen or the earliest open one it reaches; afterwards the
-    // number of its component, which is larger than any of an open one.
+    // 0 for an unvisited vertex, the low link for an open one, and the component number for a finished
+    // one. Component numbers are larger than all low links.
     let mut number = vec![0u32; count];
     let mut open: Vec<u32> = Vec::new();
     let mut frames: Vec<Frame> = Vec::new();
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn two_are_together_when_each_reaches_the_other() {
+    fn components_match_mutual_reachability() {
         let mut state = 7u64;
         let mut random = move || {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);

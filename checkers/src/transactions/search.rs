@@ -1,31 +1,31 @@
-//! The shortest closed walk of a kind within a strongly connected component.
+//! Finds the shortest closed walk of a given kind in a strongly connected component.
 //!
-//! Breadth first over (vertex, state of an automaton) with a visited set: polynomial, the same on every
-//! machine. The automaton knows whether the extra relation that the kind needs has been used, and whether
-//! the last step was an anti-dependency. Hubs and barriers are passed at no cost.
+//! The search is breadth-first over pairs of a vertex and an automaton state, so it is polynomial and
+//! deterministic. The automaton tracks whether the required process or real-time edge has been used, and
+//! whether the last step was an anti-dependency. Hubs and barriers add no length.
 //!
-//! Whether there is such a walk at all follows from strongly connected components of the part of the graph
-//! (for [`Mode::Nonadjacent`]: of its product with the automaton) that the kind may use; only for
-//! [`Mode::Single`] every anti-dependency must be tried, bounded by the topological order of the rest.
+//! The strongly connected components of the allowed subgraph determine whether such a walk exists.
+//! [`Mode::Nonadjacent`] uses the product of that subgraph with the automaton. Only [`Mode::Single`] has
+//! to try every anti-dependency, and the topological order of the other edges bounds each attempt.
 
 use super::graph::{Component, Digraph, NONE, PASS};
 use super::kinds::{Acyclic, Kind, Mode};
 use super::scc::components;
 
-/// A step of a cycle: from a transaction to the next, for the reason that the label names.
+/// A transaction on a cycle and the label of its outgoing edge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Step {
     pub(super) from: u32,
     pub(super) label: u8,
 }
 
-/// The extra relation was used, or none is needed.
+/// The required process or real-time edge has been used, or none is required.
 const SATISFIED: u8 = 1;
 /// The last step was an anti-dependency, and the next must not be one.
 const AFTER_ANTI: u8 = 2;
 const STATES: u32 = 4;
 
-/// After a cycle was found, how many edges may be looked at to find a shorter one.
+/// The number of edge visits allowed for finding a shorter cycle after the first.
 const SHORTENING_EDGES: u64 = 1 << 22;
 
 /// What bounds the search over all components.
@@ -60,7 +60,8 @@ impl<'s> Effort<'s> {
     }
 }
 
-/// A component with only some labels; vertices doubled where anti-dependencies must not be adjacent.
+/// A component restricted to certain labels. If anti-dependencies must not be adjacent, each vertex has
+/// two copies that track the last edge.
 struct Subgraph<'c> {
     of: &'c Component,
     base: u8,
@@ -91,7 +92,7 @@ impl Digraph for Subgraph<'_> {
     }
 }
 
-/// Whether the part of the component that a model wants acyclic is not.
+/// Returns whether the component violates an acyclicity condition.
 pub(super) fn has_cycle(component: &Component, acyclic: &Acyclic) -> bool {
     let Acyclic { base, anti, adjacent, .. } = *acyclic;
     let part = Subgraph { of: component, base, anti, adjacent };
@@ -100,19 +101,19 @@ pub(super) fn has_cycle(component: &Component, acyclic: &Acyclic) -> bool {
     found
 }
 
-/// Searches one component; its tables serve for all kinds.
+/// Searches one component, reusing its buffers for all kinds.
 pub(super) struct Search<'c> {
     of: &'c Component,
-    /// For each vertex and state the round in which it was reached.
+    /// The round in which each vertex and state was last reached.
     reached: Vec<u32>,
-    /// From which vertex and state, by which label.
+    /// The predecessor and edge label through which each was reached.
     parent: Vec<(u32, u8)>,
     round: u32,
-    /// Whether the effort ended before every question was answered.
+    /// Whether the budget ran out before some kind was decided.
     pub(super) incomplete: bool,
 }
 
-/// An edge to begin with.
+/// The first edge of a walk.
 struct Start {
     from: u32,
     to: u32,
@@ -124,8 +125,8 @@ impl<'c> Search<'c> {
         Search { of, reached: Vec::new(), parent: Vec::new(), round: 0, incomplete: false }
     }
 
-    /// Calls `accept` with closed walks of this kind, shorter ones later, until it is content or there is
-    /// none; answers the last with which it was.
+    /// Passes closed walks of this kind to `accept`, which returns a length and a value for each walk
+    /// that it accepts. Returns the value with the smallest length found.
     pub(super) fn shortest<T>(
         &mut self,
         kind: &Kind,
@@ -136,7 +137,8 @@ impl<'c> Search<'c> {
         if starts.is_empty() {
             return None;
         }
-        // Where the anti-dependency is followed by none, the way back follows the topological order.
+        // The rest of a G-single cycle has no anti-dependency, so it follows the topological order of
+        // the other edges.
         let order = (kind.mode == Mode::Single).then(|| {
             let part = Subgraph { of: self.of, base: kind.base | kind.extra, anti: 0, adjacent: true };
             components(&part, |_| {})
@@ -167,13 +169,13 @@ impl<'c> Search<'c> {
         best.map(|(_, cycle)| cycle)
     }
 
-    /// The edges with which a closed walk of this kind may begin.
+    /// Returns the edges at which a closed walk of this kind can start.
     fn starts(&self, kind: &Kind) -> Vec<Start> {
         let adjacent = !matches!(kind.mode, Mode::Single | Mode::Nonadjacent);
         let part = Subgraph { of: self.of, base: kind.base | kind.extra, anti: kind.anti, adjacent };
         let number = components(&part, |_| {});
         let mut starts = Vec::new();
-        // Components with a step of the extra relation in them.
+        // The components that contain the required process or real-time edge.
         let mut with_extra = Vec::new();
         let states = if adjacent { 1 } else { 2 };
         for vertex in 0..part.vertices() as u32 {
@@ -207,7 +209,8 @@ impl<'c> Search<'c> {
         starts
     }
 
-    /// The shortest closed walk of this kind that begins with `start` and has fewer than `limit` steps.
+    /// Returns the shortest closed walk of this kind that begins with `start` and has fewer than `limit`
+    /// steps. Gives up after `bound` edge visits.
     fn walk(
         &mut self,
         kind: &Kind,
@@ -276,7 +279,7 @@ impl<'c> Search<'c> {
         None
     }
 
-    /// The steps from `origin` to the vertex and state `last`, without hubs and barriers.
+    /// Returns the steps from `origin` to the search node `last`, without hubs and barriers.
     fn path(&self, origin: u32, last: u32) -> Vec<Step> {
         let mut steps = Vec::new();
         let mut node = last;
@@ -296,7 +299,7 @@ impl<'c> Search<'c> {
     }
 }
 
-/// The simple cycles that a closed walk consists of.
+/// Splits a closed walk into simple cycles.
 pub(super) fn simple_cycles(walk: &[Step]) -> Vec<Vec<Step>> {
     let mut cycles = Vec::new();
     let mut path: Vec<Step> = Vec::new();
@@ -315,7 +318,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_walk_is_cut_where_it_meets_itself() {
+    fn walk_is_split_at_repeated_vertices() {
         let walk: Vec<Step> = [1, 2, 3, 2, 4].map(|from| Step { from, label: from as u8 }).into();
         let cycles: Vec<Vec<u32>> =
             simple_cycles(&walk).iter().map(|cycle| cycle.iter().map(|step| step.from).collect()).collect();

@@ -1,4 +1,4 @@
-//! Levels of isolation: against brute force, on the known anomalies, on AWDIT's histories.
+//! Tests the isolation levels against brute force and on AWDIT's histories.
 
 use checkers::formats;
 use checkers::transactions::history::Holds;
@@ -24,7 +24,7 @@ fn against_brute_force(holds: Holds, levels: &[Level], shapes: &[Shape]) {
     for seed in 0..cases() {
         let shape = shapes[seed as usize % shapes.len()];
         let txns = random(&mut Random(seed), shape);
-        // Nothing was observed: every level is `unknown`.
+        // Without a successful read, no level may be reported valid.
         let reads = |txn: &Txn| txn.ops.iter().any(|op| matches!(op, Op::R(..)));
         if !txns.iter().any(|txn| txn.status == checkers::OpStatus::Ok && reads(txn)) {
             let unknown = |level: &Level| check(&txns, holds, *level).verdict != Verdict::Valid;
@@ -52,7 +52,7 @@ fn against_brute_force(holds: Holds, levels: &[Level], shapes: &[Shape]) {
     }
     for (level, [broken, kept]) in levels.iter().zip(&seen) {
         let few = cases() / 100;
-        assert!(*broken > few && *kept > few, "{level:?}: {broken} broken, {kept} kept");
+        assert!(*broken > few && *kept > few, "{level:?}: {broken} invalid, {kept} valid");
     }
 }
 
@@ -114,7 +114,7 @@ fn session_guarantees_agree_with_brute_force_on_lists() {
 }
 
 #[test]
-fn a_level_that_holds_implies_the_weaker_ones() {
+fn valid_level_implies_weaker_levels() {
     for holds in [Holds::Registers, Holds::Lists] {
         for seed in 0..cases() / 5 {
             let shape = Shape { sessions: 3, txns: 8, ops: 3, keys: 3, holds };
@@ -123,7 +123,7 @@ fn a_level_that_holds_implies_the_weaker_ones() {
                 continue;
             }
             for level in Level::all() {
-                // Where nothing was read all of them are unknown.
+                // This also skips histories without reads, which are unknown at every level.
                 if check(&txns, holds, level).verdict != Verdict::Valid {
                     continue;
                 }
@@ -137,8 +137,8 @@ fn a_level_that_holds_implies_the_weaker_ones() {
 }
 
 #[test]
-fn awdit_histories_have_their_verdicts() {
-    let Some(corpus) = corpus() else { return eprintln!("no corpus here") };
+fn awdit_histories_have_expected_verdicts() {
+    let Some(corpus) = corpus() else { return eprintln!("skipped: no corpus") };
     for (dir, levels) in [("read-committed", 1), ("read-atomic", 2), ("causal", 3)] {
         let dir = corpus.join("transactions/awdit").join(dir);
         for place in [dir.clone(), dir.join("generated")] {
@@ -161,6 +161,6 @@ fn awdit_histories_have_their_verdicts() {
 }
 
 #[test]
-fn by_hand_is_read() {
+fn session_notation_parses() {
     assert_eq!(parse_sessions("w x 1 | r x 1\nr y -").len(), 3);
 }

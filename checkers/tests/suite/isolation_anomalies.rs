@@ -1,4 +1,4 @@
-//! The anomalies of the literature, each with exactly the levels that it breaks.
+//! Tests that each anomaly from the literature violates exactly the expected levels.
 
 use checkers::transactions::history::Holds;
 use checkers::transactions::isolation::{Isolation, Level};
@@ -7,16 +7,20 @@ use checkers::{Budget, Checker, Evidence, Verdict};
 use crate::isolation_oracle;
 use crate::isolation_text::{history, parse_sessions};
 
-/// The names of the levels that a history breaks; evidence quotes operations and, where it argues,
-/// says something in each step.
-fn broken(sessions: &str, holds: Holds) -> String {
-    let txns = parse_sessions(sessions);
+/// Returns the names of the levels that a history violates. Asserts that each finding quotes operations
+/// and has no empty steps.
+fn broken(session_anomalies_violate_expected_levels: &str, holds: Holds) -> String {
+    let txns = parse_sessions(session_anomalies_violate_expected_levels);
     let history = history(&txns, holds);
     let mut names = Vec::new();
     for level in Level::all() {
         let result = Isolation::new(level, holds).check(&history, &Budget::default());
         let expected = isolation_oracle::holds(&txns, holds, level);
-        assert_eq!(result.verdict == Verdict::Valid, expected, "{level:?}: {result:#?}\n{sessions}");
+        assert_eq!(
+            result.verdict == Verdict::Valid,
+            expected,
+            "{level:?}: {result:#?}\n{session_anomalies_violate_expected_levels}"
+        );
         if result.verdict == Verdict::Invalid {
             names.push(level.name());
             let Some(Evidence::Finding(finding)) = result.evidence.first() else { panic!("no finding") };
@@ -36,12 +40,14 @@ fn everything() -> String {
 }
 
 #[test]
-fn registers() {
-    let broken = |sessions| broken(sessions, Holds::Registers);
-    // Nothing wrong.
+fn register_anomalies_violate_expected_levels() {
+    let broken = |session_anomalies_violate_expected_levels| {
+        broken(session_anomalies_violate_expected_levels, Holds::Registers)
+    };
+    // No anomaly.
     assert_eq!(broken("w x 1, w y 1\n | r x 1, r y 1"), "");
     assert_eq!(broken("?w x 1\n r x - | r x 1"), "");
-    // G1a, G1b, garbage, and the like: no level.
+    // Aborted, intermediate, garbage, internal and future reads violate every level.
     assert_eq!(broken("!w x 1\n | r x 1"), everything());
     assert_eq!(broken("w x 1, w x 2\n | r x 1"), everything());
     assert_eq!(broken("r x 7"), everything());
@@ -49,18 +55,18 @@ fn registers() {
     assert_eq!(broken("r x 1, w x 1"), everything());
     // Lost update: both read the initial state and write.
     assert_eq!(broken("r x -, w x 1\nr x -, w x 2"), SNAPSHOT);
-    // Write skew: two read both keys, each writes one.
+    // Write skew: both transactions read both keys, and each writes one.
     assert_eq!(broken("r x -, r y -, w x 1\nr x -, r y -, w y 1"), SERIAL);
     // Long fork: two readers see two writes in different orders.
     assert_eq!(broken("w x 1\nw y 1\n | r x 1, r y -\n | r x -, r y 1"), SNAPSHOT);
-    // Fractured read: half of a transaction.
+    // Fractured read: the reader sees half of a transaction.
     assert_eq!(
         broken("w x 1, w y 1\n | r x 1, r y -"),
         format!(
             "monotonic-reads pram read-committed read-atomic weak-causal causal-memory causal {SNAPSHOT}"
         )
     );
-    // The same, the other key first: read committed does not forbid that.
+    // Read committed allows the same reads in the opposite order.
     assert_eq!(
         broken("w x 1, w y 1\n | r y -, r x 1"),
         format!("pram read-atomic weak-causal causal-memory causal {SNAPSHOT}")
@@ -70,13 +76,15 @@ fn registers() {
         broken("w x 1 | w x 2\n | r x 1, r x 2"),
         format!("pram read-atomic weak-causal causal-memory causal {SNAPSHOT}")
     );
-    // A stale read of another session is a matter of time alone.
+    // A stale read in another session violates only the real-time levels.
     assert_eq!(broken("w x 1\n | r x -"), "strong-snapshot-isolation strict-serializable");
 }
 
 #[test]
-fn sessions() {
-    let broken = |sessions| broken(sessions, Holds::Registers);
+fn session_anomalies_violate_expected_levels() {
+    let broken = |session_anomalies_violate_expected_levels| {
+        broken(session_anomalies_violate_expected_levels, Holds::Registers)
+    };
     let sessions_and_more = "strong-session-snapshot-isolation strong-snapshot-isolation \
                              strong-session-serializable strict-serializable";
     // A session misses its own write.
@@ -84,7 +92,7 @@ fn sessions() {
         broken("w x 1 | r x -"),
         format!("read-your-writes pram read-atomic weak-causal causal-memory causal {sessions_and_more}")
     );
-    // A session goes back.
+    // A session reads an older version after a newer one.
     assert_eq!(
         broken("w x 1\n | r x 1 | r x -"),
         format!("monotonic-reads pram weak-causal causal-memory causal {sessions_and_more}")
@@ -93,17 +101,17 @@ fn sessions() {
         broken("w x 1\nw x 2\n | r x 1 | r x 2 | r x 1"),
         format!("monotonic-reads pram causal-memory causal {sessions_and_more}")
     );
-    // Somebody sees the later of two writes of a session without the earlier.
+    // A reader sees a session's second write but not its first.
     assert_eq!(
         broken("w x 1 | w y 1\n | | r y 1, r x -"),
         format!("monotonic-writes pram weak-causal causal-memory causal {sessions_and_more}")
     );
-    // Causality violation: an answer without its question.
+    // Causality violation: a reader sees an effect but not its cause.
     assert_eq!(
         broken("w x 1\n | r x 1 | w y 1\n | | | r y 1, r x -"),
         format!("writes-follow-reads weak-causal causal-memory causal {sessions_and_more}")
     );
-    // Two sessions see two writes in different orders.
+    // Two session_anomalies_violate_expected_levels see two writes in different orders.
     assert_eq!(broken("w x 1 | r x 2\nw x 2 | r x 1"), format!("read-atomic causal {sessions_and_more}"));
     // Causal convergence without causal memory (Bouajjani et al., figure 3).
     assert_eq!(
@@ -113,8 +121,10 @@ fn sessions() {
 }
 
 #[test]
-fn lists() {
-    let broken = |sessions| broken(sessions, Holds::Lists);
+fn list_anomalies_violate_expected_levels() {
+    let broken = |session_anomalies_violate_expected_levels| {
+        broken(session_anomalies_violate_expected_levels, Holds::Lists)
+    };
     assert_eq!(broken("w x 1 | w x 2\n | | r x 1 2"), "");
     assert_eq!(broken("w x 1\nw x 2\n | r x 1 | r x 2 1"), everything());
     assert_eq!(broken("w x 1, w x 2\nw x 3\n | r x 1 3 2"), everything());
@@ -129,7 +139,7 @@ fn lists() {
         "monotonic-reads pram weak-causal causal-memory causal strong-session-snapshot-isolation \
          strong-snapshot-isolation strong-session-serializable strict-serializable"
     );
-    // The appends of a session the wrong way round.
+    // A session's appends appear in reverse order.
     assert_eq!(
         broken("w x 1 | w x 2\n | | r x 2 1"),
         "monotonic-writes pram read-committed read-atomic weak-causal causal-memory causal \
@@ -144,20 +154,20 @@ fn lists() {
 }
 
 #[test]
-fn doubled_values_are_a_doubt_and_not_an_excuse() {
-    let check = |sessions, level| {
-        let history = history(&parse_sessions(sessions), Holds::Registers);
+fn duplicate_values_are_unknown_but_hide_no_violation() {
+    let check = |session_anomalies_violate_expected_levels, level| {
+        let history = history(&parse_sessions(session_anomalies_violate_expected_levels), Holds::Registers);
         Isolation::new(level, Holds::Registers).check(&history, &Budget::default())
     };
     let ambiguous = check("w x 1\nw x 1\n | r x 1", Level::ReadCommitted);
     assert_eq!(ambiguous.verdict, Verdict::Unknown);
     assert!(ambiguous.reason.contains("120 = 1"), "{}", ambiguous.reason);
-    // Nobody read it; or only one of them can have written it.
+    // A duplicate is harmless if it is never read or only one writer committed.
     assert_eq!(check("w x 1\nw x 1\n | r y -", Level::Serializable).verdict, Verdict::Valid);
     assert_eq!(check("!w x 1\nw x 1\n | r x 1", Level::Serializable).verdict, Verdict::Valid);
-    // What is wrong without it stays wrong.
+    // An unrelated violation is still found.
     let wrong = check("w x 1, w y 1\nw x 1\n | r x 1 | r y 1, r z 9", Level::ReadCommitted);
     assert_eq!(wrong.verdict, Verdict::Invalid);
-    // Nothing happened: nothing is proved.
+    // A history without committed transactions proves nothing.
     assert_eq!(check("!w x 1", Level::ReadCommitted).verdict, Verdict::Unknown);
 }

@@ -1,5 +1,5 @@
-//! Histories of a simulated database, of the shape of Elle's generator: clients run transactions of
-//! one to four micro-operations on ten keys, chosen exponentially, each retired after 32 writes.
+//! A simulated database with a workload like Elle's generator. Transactions have one to four
+//! micro-operations on ten exponentially distributed keys, each retired after 32 writes.
 
 use checkers::history::{EventHead, HistoryBuilder, Rules};
 use checkers::transactions::history::Holds;
@@ -7,27 +7,27 @@ use checkers::{EventType, History, Process};
 
 use crate::simulate::Random;
 
-/// What the database promises.
+/// The isolation level of the database.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// Each transaction acts at one instant between its invocation and its completion.
+    /// Each transaction executes atomically between its invocation and completion.
     Serial,
-    /// Each reads at one instant and commits at a later one, unless somebody else did.
+    /// Each transaction reads a snapshot and commits later. The first committer wins.
     Snapshot,
 }
 
-/// What to simulate.
+/// The parameters of a simulation.
 #[derive(Clone, Copy)]
 pub struct Load {
     pub txns: usize,
     pub clients: usize,
     pub holds: Holds,
     pub mode: Mode,
-    /// Percent that are never answered; all of them take effect.
+    /// The percentage of indeterminate transactions. All of them take effect.
     pub info: u64,
-    /// Transactions of a process before its client goes on as another; 0: for ever.
+    /// The number of transactions after which a client becomes a new process, or 0 for no limit.
     pub per_process: u64,
-    /// Writes of a key before another takes its place.
+    /// The number of writes after which a key is retired.
     pub writes_per_key: u64,
     pub seed: u64,
 }
@@ -121,7 +121,7 @@ impl Database {
     }
 }
 
-/// Runs it.
+/// Runs the simulation and returns its history.
 pub fn run(load: Load) -> History {
     let mut random = Random(load.seed);
     let mut builder = HistoryBuilder::new(Rules::STRICT);

@@ -1,4 +1,4 @@
-//! Histories of a simulated database: what it promises is proved, what is spoiled is found.
+//! Tests the isolation checker on large histories from a simulated database.
 
 use checkers::history::Rules;
 use checkers::transactions::history::Holds;
@@ -13,7 +13,7 @@ fn check(history: &History, holds: Holds, level: Level) -> CheckResult {
 }
 
 #[test]
-fn a_serial_database_keeps_every_level() {
+fn serial_database_satisfies_every_level() {
     for holds in [Holds::Registers, Holds::Lists] {
         for info in [0, 5] {
             let history = run(Load { holds, info, ..Load::registers(1_500) });
@@ -26,7 +26,7 @@ fn a_serial_database_keeps_every_level() {
 }
 
 #[test]
-fn a_database_of_snapshots_is_not_serializable() {
+fn snapshot_database_is_not_serializable() {
     for holds in [Holds::Registers, Holds::Lists] {
         let history = run(Load { holds, mode: Mode::Snapshot, ..Load::registers(1_500) });
         for level in Level::all() {
@@ -44,7 +44,7 @@ fn a_database_of_snapshots_is_not_serializable() {
     }
 }
 
-/// The history with one answer changed: of the micro-operation `mop` of the event at `position`.
+/// Returns the history with a different result for micro-operation `mop` of the event at `position`.
 fn with_answer(history: &History, position: usize, mop: usize, answer: &Value) -> History {
     let events = history.events().enumerate().map(|(at, event)| {
         let mut event: Event = event.to_event();
@@ -60,10 +60,9 @@ fn with_answer(history: &History, position: usize, mop: usize, answer: &Value) -
     History::new(events).unwrap()
 }
 
-/// One read of a key, well into the history, is given the value that the session itself had read
-/// there several versions ago.
+/// Changes one read late in the history to a value that its own session had overwritten.
 #[test]
-fn one_read_that_goes_back_is_found_and_named() {
+fn stale_read_is_invalid_and_quoted() {
     let history = run(Load::registers(20_000));
     let mut random = Random(3);
     let mut done = 0;
@@ -86,8 +85,8 @@ fn one_read_that_goes_back_is_found_and_named() {
     }
 }
 
-/// What the process of a completed transaction had itself written to a key before it, and before a
-/// later write of its own to the key, where the transaction reads that key first.
+/// Finds an external read in the completion at `position`. Returns its index and the second-to-last
+/// value that the same process had written to that key.
 fn older_answer(history: &History, position: usize) -> Option<(usize, Value)> {
     let event = history.event(position);
     let Value::List(mops) = event.value.to_value() else { return None };
@@ -117,7 +116,7 @@ fn older_answer(history: &History, position: usize) -> Option<(usize, Value)> {
 }
 
 #[test]
-fn a_budget_ends_in_unknown_with_what_was_established() {
+fn exhausted_budget_is_unknown_with_reason() {
     let history = run(Load::registers(3_000));
     let budget = Budget { max_steps: 2_000, ..Budget::default() };
     for level in [Level::Causal, Level::CausalMemory, Level::Serializable, Level::SnapshotIsolation] {
@@ -133,7 +132,7 @@ fn a_budget_ends_in_unknown_with_what_was_established() {
 }
 
 #[test]
-fn an_excerpt_without_time_is_never_proved_strict() {
+fn history_without_invocations_is_unknown_at_real_time_levels() {
     let completions = |text: &str| {
         let mut builder = checkers::history::HistoryBuilder::new(Rules::LENIENT);
         for (at, line) in text.lines().enumerate() {

@@ -1,5 +1,5 @@
-//! Many sessions of a few transactions each, against the definitions in the plainest form that still ends:
-//! relations as tables of bits, saturated until nothing is added.
+//! Tests histories with many short sessions against a direct implementation of the definitions, which
+//! saturates bit matrices.
 
 use checkers::transactions::history::Holds;
 use checkers::transactions::isolation::{Isolation, Level};
@@ -8,7 +8,7 @@ use checkers::{Budget, Checker, OpStatus, Verdict};
 use crate::isolation_text::{Op, Txn, history};
 use crate::simulate::Random;
 
-/// For each transaction a bit for each that is before it.
+/// For each transaction, a bit set of its predecessors.
 type Table = Vec<Vec<u64>>;
 
 fn bit(table: &Table, before: usize, after: usize) -> bool {
@@ -37,7 +37,8 @@ fn acyclic(closed: &Table) -> bool {
     (0..closed.len()).all(|at| !bit(closed, at, at))
 }
 
-/// What took part: sessions and who read from whom. The initial state is `None`.
+/// The committed transactions with their sessions and reads. A read from `None` returned the initial
+/// state.
 struct Execution {
     count: usize,
     session: Vec<usize>,
@@ -60,7 +61,7 @@ impl Execution {
             txn.status == OpStatus::Ok
                 && txn.ops.iter().any(|op| matches!(op, Op::R(_, seen) if seen.contains(&value)))
         };
-        // Nobody knows what an unanswered one read, so it matters only to those who read from it.
+        // The reads of an indeterminate transaction are unknown, so it matters only if it was read from.
         let happened = |txn: &&Txn| match txn.status {
             OpStatus::Ok => true,
             OpStatus::Info => {
@@ -110,8 +111,8 @@ impl Execution {
         }
     }
 
-    /// Each pair that a read demands: of the writers of its key those that are before the reader are before the
-    /// one that it read from. `None` if that is the initial state.
+    /// Returns the forced pairs: every writer of a key that precedes a reader also precedes the writer
+    /// that was read. Returns `None` if a writer would have to precede the initial state.
     fn forced(&self, before: &Table, readers: &[usize]) -> Option<Vec<(usize, usize)>> {
         let mut pairs = Vec::new();
         for t3 in readers {
@@ -155,7 +156,8 @@ impl Execution {
         }
     }
 
-    /// Whether a session has an order of its own: hb of Bouajjani et al., and for PRAM the same from less.
+    /// Returns whether the session's `hb` relation (Bouajjani et al.) is acyclic. PRAM starts from fewer
+    /// edges.
     fn session_holds(&self, level: Level, own: &[usize]) -> bool {
         let mut before = match level {
             Level::CausalMemory => self.causes.clone(),
@@ -188,11 +190,11 @@ impl Execution {
     }
 }
 
-/// Transactions of so many sessions at a time on a few replicas, which get each other's transactions whole and
-/// in any order that keeps causes before effects, or now and then does not.
+/// Simulates concurrent sessions on a few replicas that exchange whole transactions in causal order.
+/// `wrong` is the rate of injected bugs per thousand.
 fn replicas(random: &mut Random, sessions: usize, txns: usize, keys: u64, wrong: u64) -> Vec<Txn> {
     let count = 1 + random.below(3) as usize;
-    // For each replica what it holds, and which transactions it has.
+    // The values and applied transactions of each replica.
     let mut held: Vec<std::collections::BTreeMap<u64, (i64, usize)>> = vec![Default::default(); count];
     let mut has: Vec<Vec<usize>> = vec![Vec::new(); count];
     let mut all: Vec<(Txn, Vec<(u64, i64)>)> = Vec::new();
@@ -202,7 +204,7 @@ fn replicas(random: &mut Random, sessions: usize, txns: usize, keys: u64, wrong:
     let mut value = 0;
     while all.len() < txns {
         if random.below(3) == 0 {
-            // One replica learns what another has, in the order of commits, which all agree on.
+            // One replica pulls from another. The global commit order resolves conflicts.
             let (to, from) = (random.below(count as u64) as usize, random.below(count as u64) as usize);
             let mut news: Vec<usize> = has[from].iter().copied().filter(|at| !has[to].contains(at)).collect();
             if random.below(1000) < wrong {
@@ -272,7 +274,7 @@ fn cases() -> u64 {
 const LEVELS: [Level; 4] = [Level::Pram, Level::WeakCausal, Level::CausalMemory, Level::Causal];
 
 #[test]
-fn many_sessions_agree_with_relations_as_tables() {
+fn many_sessions_agree_with_bit_matrix_oracle() {
     let mut seen = [[0u64; 2]; LEVELS.len()];
     for seed in 0..cases() {
         let mut random = Random(seed);
@@ -296,14 +298,14 @@ fn many_sessions_agree_with_relations_as_tables() {
     }
     for (level, [broken, kept]) in LEVELS.iter().zip(&seen) {
         let few = cases() / 20;
-        assert!(*broken > few && *kept > few, "{level:?}: {broken} broken, {kept} kept");
+        assert!(*broken > few && *kept > few, "{level:?}: {broken} invalid, {kept} valid");
     }
 }
 
-/// Each of 30,000 sessions appends once, at the same time as all others; and 100,000 sessions of two transactions
-/// each. What a checker holds is bounded by a tenth of what it may hold by default.
+/// Checks 30,000 sessions with one concurrent append each, and 100,000 sessions with two transactions
+/// each, in a tenth of the default memory budget.
 #[test]
-fn a_crowd_costs_no_more_than_a_few() {
+fn many_sessions_fit_in_a_small_budget() {
     let budget = Budget { max_bytes: 200 << 20, max_steps: 100_000_000, ..Budget::default() };
     let mut txns: Vec<Txn> = (0..30_000)
         .map(|at| Txn {
@@ -328,7 +330,8 @@ fn a_crowd_costs_no_more_than_a_few() {
             0 => vec![Op::W(key, session as i64 + 1)],
             _ => vec![Op::R(key, vec![(session / 8 * 8) as i64 + 1])],
         };
-        // All write at once; then all read the last write of the key, which is the first of eight sessions.
+        // All sessions write concurrently. Then each reads its key's last write, made by the first of
+        // the eight sessions that share the key.
         let call = 2 * sessions * second + if second == 0 { sessions - 1 - session } else { session };
         Txn { session, status: OpStatus::Ok, ops, call, ret: call + sessions }
     });

@@ -1,5 +1,5 @@
-//! One known violation in a large history that is otherwise right: exactly the levels that it breaks are
-//! broken, and the evidence is about it and about nothing else.
+//! Injects one known violation into a large valid history. Exactly the same levels must fail as for the
+//! violation alone, and the evidence must quote only injected transactions.
 
 use checkers::transactions::history::Holds;
 use checkers::transactions::isolation::{Isolation, Level};
@@ -9,7 +9,7 @@ use crate::isolation_database::{Load, run};
 use crate::isolation_text::{history, parse_sessions};
 use crate::simulate::Random;
 
-/// Keys and processes of what is injected are nobody else's.
+/// These offsets keep the injected keys and processes separate from the others.
 const KEY_OFFSET: i64 = 1 << 40;
 const PROCESS_OFFSET: u64 = 1 << 20;
 
@@ -21,7 +21,7 @@ fn moved(value: &Value) -> Value {
     }))
 }
 
-/// The events of `large` with those of `small` spread among them, and where the latter are.
+/// Interleaves `small` with `large`. Returns the result and the positions of the injected events.
 fn injected(large: &History, small: &History, random: &mut Random) -> (History, Vec<usize>) {
     let begin = large.len() / 4 + random.below(large.len() as u64 / 4) as usize;
     let mut at = begin;
@@ -48,7 +48,7 @@ fn injected(large: &History, small: &History, random: &mut Random) -> (History, 
     (History::new(events).unwrap(), positions)
 }
 
-/// A violation, and the weakest level whose promise it breaks.
+/// Violations, each with the weakest level that it violates.
 const REGISTERS: [(Level, &str); 18] = [
     (Level::ReadYourWrites, "w x 1 | r x -"),
     (Level::ReadYourWrites, "w x 1 | w x 2 | r x 1"),
@@ -83,7 +83,7 @@ const LISTS: [(Level, &str); 9] = [
 ];
 
 #[test]
-fn a_violation_in_a_large_history_is_found_and_named() {
+fn injected_violation_is_invalid_and_quoted() {
     for (holds, violations) in [(Holds::Registers, &REGISTERS[..]), (Holds::Lists, &LISTS[..])] {
         let large = run(Load { holds, info: 1, ..Load::registers(4_000) });
         let check =
@@ -115,9 +115,10 @@ fn a_violation_in_a_large_history_is_found_and_named() {
     }
 }
 
-/// Of either pair of writes each order is possible, as long as nobody asks for the other pair: two cases.
+/// Each pair of writes can have either order on its own, but no combination works, so the proof needs
+/// two cases.
 #[test]
-fn a_refutation_that_needs_cases_tells_them() {
+fn refutation_lists_its_cases() {
     let text = "w x 1, w u 1\nw x 2, w v 2\nw y 1, w p 1\nw y 2, w q 2\n\
                 | r x 1, r p 1, r q 2\n | r x 2, r p 1, r q 2\n | r u 1, r v 2, r y 1\n | r u 1, r v 2, r y 2";
     let small = history(&parse_sessions(text), Holds::Registers);
@@ -129,7 +130,7 @@ fn a_refutation_that_needs_cases_tells_them() {
         let Evidence::Finding(finding) = &result.evidence[0] else { panic!("no finding") };
         assert!(finding.operations.iter().all(|op| positions.contains(&op.call)), "{finding:#?}");
         assert_eq!(finding.operations.len(), 8, "{finding:#?}");
-        for case in ["case 1: if ", "case 2: if ", "case 1: but just as well ", "case 2: but just as well "] {
+        for case in ["case 1: if ", "case 2: if ", "case 1: but also ", "case 2: but also "] {
             assert!(finding.steps.iter().any(|step| step.starts_with(case)), "{finding:#?}");
         }
         assert!(finding.sentence.ends_with("neither can be first, as 2 cases show"), "{}", finding.sentence);
@@ -139,7 +140,7 @@ fn a_refutation_that_needs_cases_tells_them() {
 
 /// Blind writes leave the order of versions to the search; writes after reads fix it.
 #[test]
-fn a_refutation_by_search_shows_the_write_skew() {
+fn refutation_names_write_skew() {
     for text in
         ["w x 1, w y 1\nr x 1, w y 2\nr y 1, w x 2", "w x 1, w y 1\nr x 1, r y 1, w y 2\nr x 1, r y 1, w x 2"]
     {

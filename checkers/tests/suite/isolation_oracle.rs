@@ -1,6 +1,7 @@
-//! Levels of isolation by brute force: every subset of the unanswered transactions, every order.
+//! A brute-force oracle for isolation levels. It tries every subset of the indeterminate transactions in
+//! every order.
 //!
-//! Written from the definitions, without any of the shortcuts of the checkers.
+//! It follows the definitions directly and shares no optimizations with the checkers.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +11,8 @@ use checkers::transactions::isolation::Level;
 
 use crate::isolation_text::{Op, Txn};
 
-/// A read from other transactions: at which micro-operation, of which key, whose writes were seen,
-/// and whose was the last of them.
+/// An external read. `at` is its micro-operation, `seen` a bit set of the observed writers, and `from`
+/// the last writer.
 struct Read {
     at: usize,
     key: u64,
@@ -20,22 +21,22 @@ struct Read {
     list: Vec<i64>,
 }
 
-/// For each key the order of its versions, by who wrote them.
+/// The writers of each key, in version order.
 type Versions = BTreeMap<u64, Vec<usize>>;
 
 struct Execution<'a> {
     txns: Vec<&'a Txn>,
     holds: Holds,
     reads: Vec<Vec<Read>>,
-    /// For each transaction those before it in its session.
+    /// For each transaction, a bit set of its predecessors in session order.
     session: Vec<u32>,
-    /// For each transaction those that had been answered before it began.
+    /// For each transaction, a bit set of its predecessors in real time.
     answered: Vec<u32>,
-    /// For each transaction those it saw.
+    /// For each transaction, a bit set of the writers that it observed.
     saw: Vec<u32>,
 }
 
-/// Whether a level holds.
+/// Returns whether the transactions satisfy `level`.
 pub fn holds(txns: &[Txn], holds: Holds, level: Level) -> bool {
     let unanswered: Vec<usize> = (0..txns.len()).filter(|at| txns[*at].status == OpStatus::Info).collect();
     (0..1u32 << unanswered.len()).any(|chosen| {
@@ -49,7 +50,7 @@ pub fn holds(txns: &[Txn], holds: Holds, level: Level) -> bool {
 }
 
 impl<'a> Execution<'a> {
-    /// `None` if a read cannot be explained by whole transactions that happened.
+    /// Returns `None` if the final writes of `txns` cannot explain some read.
     fn new(txns: Vec<&'a Txn>, holds: Holds) -> Option<Self> {
         let before = |test: &dyn Fn(&Txn, &Txn) -> bool| -> Vec<u32> {
             let all = |at: usize| {
@@ -173,7 +174,7 @@ impl<'a> Execution<'a> {
         }
     }
 
-    /// Whether every list that was read is the appends in this order, up to a transaction's last.
+    /// Returns whether every list read consists of all appends by a prefix of `order`.
     fn lists_agree(&self, order: &[usize]) -> bool {
         self.holds == Holds::Registers
             || self.reads.iter().flatten().all(|read| {
@@ -231,8 +232,8 @@ impl<'a> Execution<'a> {
         })
     }
 
-    /// Every transaction's reads are of the state after some prefix of the commits before its own,
-    /// and nobody who committed since wrote what it writes.
+    /// Returns whether each transaction reads the state after some prefix of the earlier commits, and
+    /// has no write conflict with the commits after that prefix.
     fn snapshots(&self, order: &[usize], level: Level) -> bool {
         let place = places(order);
         let mut states = vec![BTreeMap::new()];
@@ -267,7 +268,8 @@ impl<'a> Execution<'a> {
         })
     }
 
-    /// Lists have one order of versions per key, which some assignment must provide; registers none.
+    /// Returns whether `test` passes for some version order of every list. Registers need no shared
+    /// version order.
     fn some_versions(&self, test: &mut dyn FnMut(&Versions) -> bool) -> bool {
         let mut chosen = BTreeMap::new();
         if self.holds == Holds::Registers {
@@ -312,7 +314,7 @@ impl<'a> Execution<'a> {
         })
     }
 
-    /// What reads prove of the versions: those that somebody saw come in their order, the others after.
+    /// Adds the order that list reads prove: observed versions in sequence, then the unobserved ones.
     fn add_versions(&self, before: &mut [u32], versions: &Versions) {
         for (key, order) in versions {
             let reads = || self.reads.iter().flatten().filter(|read| read.key == *key);
@@ -341,12 +343,12 @@ impl<'a> Execution<'a> {
         })
     }
 
-    /// Whether a session may have one order of the versions of a key under a session guarantee.
+    /// Returns whether some version order of `key` satisfies the session guarantee for `session`.
     fn guaranteed(&self, level: Level, session: usize, key: u64, versions: &Versions) -> bool {
         let count = self.txns.len();
         let bit = |set: u32, at: usize| set >> at & 1 == 1;
         let writers: Vec<usize> = (0..count).filter(|at| self.writes_key(*at, key)).collect();
-        // For each transaction what it or its session had read when it wrote.
+        // For each transaction, the writers that it or its session had read from.
         let had_read: Vec<u32> = (0..count)
             .map(|at| {
                 (0..count).filter(|o| *o == at || bit(self.session[at], *o)).fold(0, |s, o| s | self.saw[o])
@@ -379,7 +381,8 @@ impl<'a> Execution<'a> {
                     }
                     _ => (0..count).filter(|o| bit(self.saw[t3], *o)).fold(0, |s, o| s | had_read[o]),
                 };
-                // A session that had seen its own future is not excused from seeing it again.
+                // Under monotonic reads, a session that has seen its own future write must keep seeing
+                // it.
                 let counts = |t2: usize| t2 != t3 || level == Level::MonotonicReads;
                 for t2 in writers.iter().filter(|t2| bit(visible, **t2) && counts(**t2)) {
                     match read.from {
@@ -438,7 +441,7 @@ fn respects(order: &[usize], before: &[u32]) -> bool {
     })
 }
 
-/// Whether some order of `items` passes.
+/// Returns whether `test` passes for some permutation of `items`.
 fn some_order(items: &[usize], test: &mut dyn FnMut(&[usize]) -> bool) -> bool {
     fn go(items: &mut Vec<usize>, from: usize, test: &mut dyn FnMut(&[usize]) -> bool) -> bool {
         if from == items.len() {

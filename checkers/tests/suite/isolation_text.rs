@@ -1,11 +1,11 @@
-//! Small histories of transactions: written by hand, made at random.
+//! Small transaction histories, parsed from text or generated at random.
 
 use checkers::transactions::history::Holds;
 use checkers::{Event, EventType, History, OpStatus, Process, Value};
 
 use crate::simulate::Random;
 
-/// A micro-operation. What was read: nothing, or for a register one value, or a list.
+/// A micro-operation. A register read returns zero or one values, and a list read any number.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Op {
     R(u64, Vec<i64>),
@@ -22,7 +22,7 @@ pub struct Txn {
     pub ret: usize,
 }
 
-/// The same as a history that checkers read.
+/// Converts the transactions to a history.
 pub fn history(txns: &[Txn], holds: Holds) -> History {
     let length = txns.iter().map(|txn| txn.ret + 1).max().unwrap_or(0);
     let mut events: Vec<Option<Event>> = vec![None; length];
@@ -57,9 +57,10 @@ fn value(op: &Op, holds: Holds, answered: bool) -> Value {
     Value::List(vec![Value::from(f), Value::Int(*key as i64), value].into())
 }
 
-/// One line per session, `|` between transactions and `,` between micro-operations: `w x 1, r y -`;
-/// lists are read as `r x 1 2`. `!` before a transaction says that it failed, `?` that it was never
-/// answered. The transactions of a column run at the same time, after those of the column before.
+/// Parses one line per session, with `|` between transactions and `,` between micro-operations:
+/// `w x 1, r y -`. A list read is `r x 1 2`. The prefix `!` marks a failed transaction and `?` an
+/// indeterminate one. Transactions in the same column are concurrent and follow those in the previous
+/// column.
 pub fn parse_sessions(sessions: &str) -> Vec<Txn> {
     let rows: Vec<Vec<&str>> = sessions
         .lines()
@@ -102,7 +103,7 @@ fn op(text: &str) -> Op {
     }
 }
 
-/// What random histories are made of.
+/// The parameters of a random history.
 #[derive(Clone, Copy)]
 pub struct Shape {
     pub sessions: usize,
@@ -112,7 +113,7 @@ pub struct Shape {
     pub holds: Holds,
 }
 
-/// A random history: a few sessions, unique values, reads that are often plausible and sometimes not.
+/// Generates a history with unique values and mostly plausible reads.
 pub fn random(random: &mut Random, shape: Shape) -> Vec<Txn> {
     let mut txns: Vec<Txn> = Vec::new();
     let mut next_value = 1;
@@ -198,7 +199,7 @@ fn answer_registers(random: &mut Random, txns: &mut [Txn]) {
 }
 
 fn answer_lists(random: &mut Random, txns: &mut [Txn]) {
-    // The order in which appends land, near the order of time; reads see some length of it.
+    // Appends commit in roughly invocation order, and each read sees a random prefix.
     let mut order: Vec<usize> = (0..txns.len()).filter(|at| txns[*at].status != OpStatus::Fail).collect();
     for at in 1..order.len() {
         if random.below(3) == 0 {

@@ -1,10 +1,13 @@
-//! Reads by predicate against brute force: every order of all that happened, every subset of what may have.
+//! Tests predicate reads against brute force over all orders and all subsets of indeterminate
+//! transactions.
 //!
-//! From the definitions alone. Serial: one transaction after the other on a map. Snapshots: each reads the state
-//! after some prefix of the commits before its own, and of what it writes nobody wrote since. Read
-//! committed and uncommitted after Adya (thesis, 4.2.1 and 4.4): some order of the versions of each key, and
-//! for each predicate read some version of each key that explains what it found, so that write dependencies,
-//! with those of reads for the former, have no cycle.
+//! The oracles follow the definitions. Serializability executes the transactions one at a time on a map.
+//! Under snapshot isolation, each reads the state after a prefix of the earlier commits and has no write
+//! conflict with the rest.
+//!
+//! Read uncommitted and read committed follow Adya (thesis, 4.2.1 and 4.4). They need a version order
+//! for each key, and a version set for each predicate read, such that the write dependencies are
+//! acyclic. Read committed includes the read dependencies.
 
 use std::collections::BTreeMap;
 
@@ -64,7 +67,7 @@ impl Txn {
         self.left(key).is_some()
     }
 
-    /// What it leaves the key at, if it writes it.
+    /// Returns the transaction's final write to `key`, if any.
     fn left(&self, key: i64) -> Option<Option<i64>> {
         let set = |mop: &Mop| match mop {
             Mop::Set(k, state) if *k == key => Some(*state),
@@ -73,7 +76,8 @@ impl Txn {
         self.mops.iter().rev().find_map(set)
     }
 
-    /// Executes it; whether what it answered is what it would have seen. Of what was not answered nobody knows.
+    /// Executes the transaction and returns whether its reads match. Only the reads of an `ok`
+    /// transaction are compared.
     fn execute(&self, state: &mut State) -> bool {
         let known = self.status == OpStatus::Ok;
         self.mops.iter().all(|mop| match mop {
@@ -94,7 +98,7 @@ impl Txn {
     }
 }
 
-/// The transactions of a database that is sometimes wrong, and what it held at first.
+/// Simulates a database with occasional bugs. Returns its initial state, transactions and history.
 fn simulate(random: &mut Random) -> (State, Vec<Txn>, History) {
     let keys = 1 + random.below(3) as i64;
     let initial: State =
@@ -218,7 +222,7 @@ fn record(initial: &State, txns: &[Txn], events: &[(usize, u64, bool)]) -> Histo
     History::new(begin.into_iter().chain(events)).unwrap()
 }
 
-/// Whether some order of `items` passes.
+/// Returns whether `test` passes for some permutation of `items`.
 fn some_order(items: &[usize], test: &mut dyn FnMut(&[usize]) -> bool) -> bool {
     fn go(items: &mut Vec<usize>, from: usize, test: &mut dyn FnMut(&[usize]) -> bool) -> bool {
         if from == items.len() {
@@ -290,13 +294,13 @@ fn snapshots(initial: &State, txns: &[Txn]) -> bool {
     })
 }
 
-/// A version of a key: who left it there (`None`: it was there at first), and what it is.
+/// A version's writer (`None` for the initial version) and value.
 type Version = (Option<usize>, Option<i64>);
 
 /// The versions of each key in order.
 type Versions = BTreeMap<i64, Vec<Version>>;
 
-/// Adya's PL-1 or PL-2: dependencies by versions, under some order of them.
+/// Returns whether some version order satisfies Adya's PL-1, or PL-2 if `reads_count` is set.
 fn adya(initial: &State, txns: &[Txn], reads_count: bool) -> bool {
     some_subset(txns, &mut |happened| {
         let mut chosen: Versions = BTreeMap::new();
@@ -339,8 +343,9 @@ fn adya(initial: &State, txns: &[Txn], reads_count: bool) -> bool {
     })
 }
 
-/// For each version that a predicate read may have seen of a key, on whom it then depends: whoever wrote what
-/// it found, and whoever last changed, up to that version, whether the key meets the predicate.
+/// Returns the dependencies for each version of a key that a predicate read may have seen. The read
+/// depends on the writer of a returned value, and on the last writer up to that version that changed
+/// whether the key matches.
 fn seen_by(
     predicate: Predicate,
     found: Option<i64>,
@@ -413,7 +418,7 @@ fn acyclic(nodes: usize, edges: &[(usize, usize)]) -> bool {
 }
 
 #[test]
-fn what_is_refuted_no_order_explains() {
+fn invalid_verdicts_agree_with_brute_force() {
     let mut random = Random(21);
     let models =
         ["read-uncommitted", "read-committed", "snapshot-isolation", "serializable", "strict-serializable"];
@@ -435,13 +440,13 @@ fn what_is_refuted_no_order_explains() {
             caught[at] += u64::from(found);
         }
     }
-    // How much is found of what is wrong, so that nobody weakens it unseen.
+    // Guard against a drop in the detection rate.
     assert!(caught[4] * 100 > wrong[4] * 50 && caught[3] * 100 > wrong[3] * 40, "{caught:?} of {wrong:?}");
 }
 
-/// A value that failed transactions wrote as well.
+/// A failed transaction wrote the same value.
 #[test]
-fn a_transaction_may_see_what_it_has_written_itself() {
+fn reading_own_write_is_not_an_aborted_read() {
     let initial = State::from([(0, 2)]);
     let txn = |mops, status, call| Txn { mops, status, call, ret: call + 1 };
     let seen = Mop::Where(Predicate::True, State::from([(0, 4)]));
@@ -455,8 +460,8 @@ fn a_transaction_may_see_what_it_has_written_itself() {
 }
 
 #[test]
-fn what_a_predicate_read_finds_it_has_read() {
-    // Write skew: each finds both keys as they were, and changes one; the predicate is met before and after.
+fn predicate_read_results_count_as_item_reads() {
+    // Write skew: each transaction reads both keys and changes one. Both keys match before and after.
     let whole = || Mop::Where(Predicate::True, State::from([(0, 0), (1, 0)]));
     let txn = |key, call| Txn {
         mops: vec![whole(), Mop::Set(key, Some(1))],

@@ -1,4 +1,4 @@
-//! Sequential consistency against a brute force, and what its evidence says.
+//! Tests sequential consistency against brute force, and tests its evidence.
 
 use checkers::evidence::Evidence;
 use checkers::registry::sequential_by_name;
@@ -39,7 +39,7 @@ fn agrees(plain: &Plain, ordinary: u64) {
 fn verdict_is(result: &CheckResult, truth: bool, history: &History) {
     let expected = match (result.verdict, truth) {
         (Verdict::Unknown, _) => {
-            let nothing = ["nothing was observed", "no client operation was answered"];
+            let nothing = ["nothing was observed", "no client operation completed"];
             let nothing = nothing.iter().any(|reason| result.reason.starts_with(reason));
             assert!(nothing && truth, "{}\n{}", result.reason, lines(history));
             Verdict::Unknown
@@ -50,8 +50,7 @@ fn verdict_is(result: &CheckResult, truth: bool, history: &History) {
     assert_eq!(result.verdict, expected, "{}\n{}", result.reason, lines(history));
 }
 
-/// The operations that a cycle speaks of fail by themselves, whatever the others did: a change may
-/// only have been left out if it has no part in the argument.
+/// Asserts that the operations quoted for a cycle violate sequential consistency on their own.
 fn evidence_fails(plain: &Plain, result: &CheckResult, history: &History) {
     let Some(Evidence::Finding(finding)) = result.evidence.first() else { panic!("{result:?}") };
     assert!(!finding.operations.is_empty(), "{}", lines(history));
@@ -76,7 +75,7 @@ fn registers_agree_with_brute_force() {
 }
 
 #[test]
-fn registers_of_repeated_values_agree_with_brute_force() {
+fn registers_with_repeated_values_agree_with_brute_force() {
     agrees(&plain::REGISTERS, 5_000);
 }
 
@@ -90,7 +89,7 @@ fn other_models_agree_with_brute_force() {
 }
 
 #[test]
-fn each_key_for_itself_agrees_with_brute_force() {
+fn per_key_scope_agrees_with_brute_force() {
     let plain = &plain::UNIQUE_REGISTERS;
     let checker = sequential_by_name(plain.model, Scope::PerKey).unwrap();
     let mut differ = 0;
@@ -108,7 +107,7 @@ fn each_key_for_itself_agrees_with_brute_force() {
         verdict_is(&checker.check(&history, &Budget::default()), each, &history);
         differ += usize::from(each && !sequential(plain, &history));
     }
-    println!("{differ} are consistent for each key and not as a whole");
+    println!("{differ} histories are consistent per key but not as a whole");
 }
 
 fn check(model: &str, scope: Scope, text: &str) -> CheckResult {
@@ -116,7 +115,7 @@ fn check(model: &str, scope: Scope, text: &str) -> CheckResult {
 }
 
 #[test]
-fn a_stale_read_is_sequentially_consistent_and_a_read_back_in_time_is_not() {
+fn stale_read_is_valid_but_non_monotonic_read_is_invalid() {
     let stale = "0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :write 2\n0 :ok :write 2\n\
                  1 :invoke :read nil\n1 :ok :read 1\n";
     let valid = check("register", Scope::Whole, stale);
@@ -126,14 +125,12 @@ fn a_stale_read_is_sequentially_consistent_and_a_read_back_in_time_is_not() {
     assert_eq!((invalid.verdict, &*invalid.algorithm), (Verdict::Invalid, "saturation of forced orders"));
     let Evidence::Finding(finding) = &invalid.evidence[0] else { panic!() };
     let expected = [
-        "process 0's write 1 (event 0) comes before process 0's write 2 (event 2): the same process did one and \
-         then the other",
-        "process 0's write 2 (event 2) comes before process 1's read 2 (event 6), which found what it left",
-        "process 1's read 2 (event 6) comes before process 1's read 1 (event 8): the same process did one and \
-         then the other",
-        "process 0's write 2 (event 2) comes before process 0's write 1 (event 0): it comes before process 1's \
-         read 1 (event 8), which found what the latter left",
-        "so each of these comes before itself, and there is no order",
+        "process 0's write 1 (event 0) precedes process 0's write 2 (event 2) in process order",
+        "process 0's write 2 (event 2) precedes process 1's read 2 (event 6), which read its value",
+        "process 1's read 2 (event 6) precedes process 1's read 1 (event 8) in process order",
+        "process 0's write 2 (event 2) precedes process 0's write 1 (event 0), because it precedes \
+         process 1's read 1 (event 8), which read the latter's value",
+        "these constraints form a cycle, so no order satisfies them",
     ];
     let (mut steps, mut expected) = (finding.steps.clone(), expected.map(str::to_owned).to_vec());
     assert_eq!(steps.last(), expected.last());
@@ -142,7 +139,8 @@ fn a_stale_read_is_sequentially_consistent_and_a_read_back_in_time_is_not() {
     assert_eq!(steps, expected);
 }
 
-/// Dekker's: each key is consistent, and both together are not. The reason why there are two scopes.
+/// In Dekker's pattern, each key is consistent but the two together are not. This is why there are two
+/// scopes.
 #[test]
 fn sequential_consistency_is_not_local() {
     let dekker = "0 :invoke :write [0 1]\n1 :invoke :write [1 1]\n0 :ok :write [0 1]\n1 :ok :write [1 1]\n\
@@ -152,7 +150,7 @@ fn sequential_consistency_is_not_local() {
 }
 
 #[test]
-fn a_queue_that_gives_out_in_the_wrong_order_is_explained_by_few_operations() {
+fn out_of_order_dequeue_is_invalid() {
     let text = "0 :invoke :enqueue 1\n0 :ok :enqueue 1\n0 :invoke :enqueue 2\n0 :ok :enqueue 2\n\
                 1 :invoke :dequeue nil\n1 :ok :dequeue 2\n1 :invoke :dequeue nil\n1 :ok :dequeue 1\n\
                 2 :invoke :enqueue 7\n2 :ok :enqueue 7\n";
@@ -164,7 +162,7 @@ fn a_queue_that_gives_out_in_the_wrong_order_is_explained_by_few_operations() {
 }
 
 #[test]
-fn a_budget_that_ends_is_unknown() {
+fn exhausted_budget_is_unknown() {
     let text: String = (0..12)
         .map(|p| format!("{p} :invoke :add 1\n{p} :ok :add 1\n"))
         .chain(["20 :invoke :read nil\n20 :ok :read 5\n20 :invoke :read nil\n20 :ok :read 4\n".to_owned()])
@@ -175,14 +173,14 @@ fn a_budget_that_ends_is_unknown() {
     assert!(result.reason.contains("no contradiction found"), "{}", result.reason);
 }
 
-/// The clocks of the processes differ by ten operations; of 10,000 operations one process goes back once.
+/// Skews the processes by about ten operations, then reverses two reads among 10,000 operations.
 #[test]
-fn what_processes_did_is_judged_and_not_when() {
+fn clock_skew_does_not_affect_the_verdict() {
     for (clients, keys, info) in [(5, 0, 0), (8, 0, 1), (8, 10, 1)] {
         let model = if keys == 0 { "register" } else { "per-key-register" };
         let checker = sequential_by_name(model, Scope::Whole).unwrap();
         let history = simulate(Plan { clients, keys, info, ..Plan::register(10_000) });
-        // Of many keys an order may have to be guessed, which is not always done in time.
+        // With many keys, the search may run out of budget.
         let budget = Budget { max_steps: 5_000_000, ..Budget::default() };
         let valid = checker.check(&skewed(&history, 200_000, 5), &budget);
         let expected = if keys == 0 { &[Verdict::Valid][..] } else { &[Verdict::Valid, Verdict::Unknown] };
@@ -192,7 +190,7 @@ fn what_processes_did_is_judged_and_not_when() {
         let mutated = skewed(&back, 200_000, 5);
         let result = checker.check(&mutated, &Budget::default());
         assert_eq!(result.verdict, Verdict::Invalid, "{}", result.reason);
-        // The argument names one of both reads, and its operations fail by themselves.
+        // The evidence is small and is a violation on its own.
         let Evidence::Finding(finding) = &result.evidence[0] else { panic!() };
         assert!(finding.operations.len() <= 12, "{finding:?}");
         let plain = if keys == 0 { &plain::UNIQUE_REGISTER } else { &TEN_REGISTERS };
@@ -200,11 +198,11 @@ fn what_processes_did_is_judged_and_not_when() {
     }
 }
 
-/// As [`plain::UNIQUE_REGISTERS`], for as many keys.
+/// Like [`plain::UNIQUE_REGISTERS`], with ten keys.
 const TEN_REGISTERS: Plain =
     Plain { initial: || vec![vec![checkers::Value::Nil; 10]], ..plain::UNIQUE_REGISTERS };
 
-/// Every operation is a process of its own, and all are in flight together.
+/// Generates a history in which all operations are concurrent, each in its own process.
 fn all_at_once(operations: usize, values: usize) -> History {
     let events = |completed: bool| {
         (0..operations).map(move |at| {
@@ -226,17 +224,17 @@ fn all_at_once(operations: usize, values: usize) -> History {
 }
 
 #[test]
-fn operations_that_are_all_in_flight_take_no_time_if_values_differ() {
+fn fully_concurrent_history_with_unique_values_is_valid() {
     let result = sequential_by_name("register", Scope::Whole)
         .unwrap()
         .check(&all_at_once(40_000, 20_000), &Budget::default());
     assert_eq!(result.verdict, Verdict::Valid, "{}", result.reason);
 }
 
-/// Between two questions whether to stop there is so little work that a second has hundreds of them; here they
-/// are counted instead.
+/// The checker polls for cancellation hundreds of times per second. The test counts polls instead of
+/// measuring time.
 #[test]
-fn who_is_told_to_stop_does_so_whatever_it_is_doing() {
+fn cancellation_stops_every_phase() {
     use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
     let plan = Plan { clients: 40, keys: 5, values: 3, ..Plan::register(4_000) };
     let crowded = skewed(&simulate(plan), 2_000_000, 1);
@@ -253,10 +251,10 @@ fn who_is_told_to_stop_does_so_whatever_it_is_doing() {
         let count = || (polls.fetch_add(1, Relaxed) >= 30).then(|| "time limit".to_owned());
         let budget = Budget { stop: Some(&count), ..Budget::default() };
         let result = checker.check(&history, &budget);
-        println!("{model}: {} {}, asked {} times", result.verdict, result.reason, polls.load(Relaxed));
+        println!("{model}: {} {}, polled {} times", result.verdict, result.reason, polls.load(Relaxed));
         if result.verdict == Verdict::Unknown {
             assert!(result.reason.contains("time limit"), "{}", result.reason);
-            // Whoever is told hands it on, and does not go on asking.
+            // The checker must return soon after cancellation rather than keep polling.
             assert!(polls.load(Relaxed) < 60, "{}", polls.load(Relaxed));
         }
     }

@@ -1,4 +1,4 @@
-//! Histories that no clock orders: what each process did is as it was, and when is not.
+//! History mutations for sequential consistency tests.
 
 use std::collections::HashMap;
 
@@ -6,8 +6,8 @@ use checkers::{Event, EventType, History, Process, Value};
 
 use crate::simulate::Random;
 
-/// The same with the events of each process shifted by up to so many ns, each process by as much. An order
-/// that explained the history explains this one.
+/// Shifts each process's events by a random offset of up to `most_ns`. This preserves sequential
+/// consistency.
 pub fn skewed(history: &History, most_ns: u64, seed: u64) -> History {
     let mut random = Random(seed);
     let mut shifts: HashMap<Process, u64> = HashMap::new();
@@ -19,15 +19,16 @@ pub fn skewed(history: &History, most_ns: u64, seed: u64) -> History {
     History::new(events).unwrap()
 }
 
-/// Exchanges what two reads of one process found, behind so many hundredths of the history: it finds first what
-/// another process wrote second. Needs values that are written once. The positions of both reads; `None` if no process did.
+/// Swaps the results of two reads by one process, after `share` percent of the history, so that it sees
+/// another process's writes in reverse order. Values must be unique. Returns the new history and the
+/// positions of the reads, or `None` if no pair is suitable.
 pub fn reverse_reads(history: &History, share: usize) -> Option<(History, [usize; 2])> {
     let mut events: Vec<Event> = history.events().map(|event| event.to_event()).collect();
     let mut writes: HashMap<Value, (Process, usize)> = HashMap::new();
     for op in history.operations().filter(|op| op.invocation.f == "write" && op.ret().is_some()) {
         writes.insert(op.invocation.value.to_value(), (op.process(), op.call));
     }
-    // By process and key: the last read, what it found, and where.
+    // The value, invocation and completion of the last read, by process and key.
     let mut last: HashMap<(Process, Option<Value>), (Value, usize, usize)> = HashMap::new();
     let mut found = None;
     for op in history.operations().filter(|op| op.call >= events.len() * share / 100) {

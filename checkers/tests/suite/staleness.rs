@@ -1,4 +1,4 @@
-//! The staleness measure against a brute force, and its figures on histories whose staleness is known.
+//! Tests the staleness checker against brute force and on histories with known staleness.
 
 use checkers::evidence::Evidence;
 use checkers::{Budget, Checker, Event, EventType, History, Process, Staleness, Value, Verdict};
@@ -8,8 +8,8 @@ use crate::plain::UNIQUE_REGISTER;
 use crate::simulate::{Plan, Random, make_stale, simulate};
 use crate::text::{history, lines};
 
-/// Whether an order of `left` keeps real time and lets each read find one of the last `k` of `writes`,
-/// the first value among them.
+/// Returns whether `left` has an order that respects real time and in which each read returns one of the
+/// last `k` writes. `writes` has the values so far, including the initial value.
 fn k_atomic(k: usize, writes: &[Value], left: &[Op]) -> bool {
     if left.iter().all(|op| op.answer.is_none()) {
         return true;
@@ -40,7 +40,7 @@ fn number(n: usize) -> Value {
 }
 
 #[test]
-fn the_smallest_k_agrees_with_brute_force() {
+fn smallest_k_agrees_with_brute_force() {
     let mut tally = [0; 6];
     for seed in 0..cases(5_000) {
         let mut random = Random(seed.wrapping_mul(0x5851_f42d_4c95_7f2d) + 5);
@@ -72,11 +72,11 @@ fn the_smallest_k_agrees_with_brute_force() {
             assert_eq!(limited.check(&history, &Budget::default()).verdict, expected);
         }
     }
-    println!("by k, the first of which has none: {tally:?}");
+    println!("histories by k (index 0 counts invalid ones): {tally:?}");
     assert!(tally[1..5].iter().all(|&n| n > 20), "{tally:?}");
 }
 
-/// One client writes 1 to `count`, a value per ms; another reads what was written `behind` before.
+/// One client writes the values 1 to `count`, one per millisecond. Another reads `behind` writes behind.
 fn lagging(count: u64, behind: u64) -> History {
     let ms = 1_000_000;
     let mut events = Vec::new();
@@ -94,11 +94,11 @@ fn lagging(count: u64, behind: u64) -> History {
 }
 
 #[test]
-fn a_reader_that_lags_is_measured_in_writes_and_in_milliseconds() {
+fn lag_is_measured_in_writes_and_milliseconds() {
     let result = Staleness::default().check(&lagging(1_000, 3), &Budget::default());
     assert_eq!(result.verdict, Verdict::Valid);
     assert_eq!((&result.details["k_at_least"], &result.details["k_at_most"]), (&number(4), &number(4)));
-    // Overwritten by the write that came next, two before the last one.
+    // The next write overwrote the value, two milliseconds before the latest write.
     assert_eq!(result.details["stale_ms_p50"], checkers::value::to_value(&2.0));
     assert_eq!(result.details["stale_reads"], checkers::value::to_value(&1_000));
     assert_eq!(result.details["worst_by_writes"]["writes_between"], checkers::value::to_value(&3));
@@ -109,20 +109,21 @@ fn a_reader_that_lags_is_measured_in_writes_and_in_milliseconds() {
     let Evidence::Finding(finding) = &result.evidence[1] else { panic!() };
     assert_eq!(
         finding.sentence,
-        "process 1: read null (event 10) found what had been overwritten by process 0: write 1 (event 0) for \
-         2 ms, with 3 writes between for certain"
+        "process 1: read null (event 10) returned a value overwritten by process 0: write 1 (event 0) 2 \
+         ms earlier, and is at least 3 writes behind"
     );
     assert_eq!(limit.check(&lagging(1_000, 1), &Budget::default()).verdict, Verdict::Valid);
 }
 
 #[test]
-fn what_nobody_wrote_is_no_staleness() {
+fn unwritten_value_is_invalid_and_duplicate_is_unknown() {
     let unwritten = history("0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :read nil\n1 :ok :read 7\n");
     let result = Staleness::default().check(&unwritten, &Budget::default());
     assert_eq!(result.verdict, Verdict::Invalid);
     assert_eq!(
         result.reason,
-        "process 1: read 7 (event 2) found what no client had begun to write; if it was there at the start, say so with --initial"
+        "process 1: read 7 (event 2) returned a value that no client had begun to write; if it was \
+         there at the start, say so with --initial"
     );
     let twice = history("0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :write 1\n0 :ok :write 1\n");
     let result = Staleness::default().check(&twice, &Budget::default());
@@ -131,7 +132,7 @@ fn what_nobody_wrote_is_no_staleness() {
 }
 
 #[test]
-fn a_long_history_is_measured_and_one_stale_read_in_it_found() {
+fn finds_one_stale_read_in_a_long_history() {
     for (clients, keys, info) in [(5, 0, 0), (5, 10, 5), (25, 0, 1)] {
         let history = simulate(Plan { clients, keys, info, ..Plan::register(20_000) });
         let result = Staleness { max_k: Some(1), max_stale_ns: None }.check(&history, &Budget::default());

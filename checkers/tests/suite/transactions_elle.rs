@@ -1,4 +1,4 @@
-//! Histories that Elle has judged: what it said, what we say, and why where that differs.
+//! Compares results with Elle's on the same histories, and documents each difference.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use checkers::{Budget, CheckResult, Checker, History, Value, Verdict};
 use crate::corpus_path::corpus;
 use crate::small_edn::{Edn, history, terms};
 
-/// A judgement as Elle's answers have it.
+/// A check result in the form that Elle reports.
 #[derive(Debug, PartialEq)]
 struct Answer {
     verdict: Verdict,
@@ -90,7 +90,8 @@ fn check(kind: &str, opts: &Edn, history: &History) -> Option<CheckResult> {
     })
 }
 
-/// Read as any user would; two of Elle's have a process with several operations outstanding, which is refused.
+/// Loads a history with the public EDN reader. That reader rejects two of Elle's histories, in which one
+/// process has several pending operations, so those use the test parser.
 fn load(dir: &Path, file: &str) -> Option<History> {
     let text = std::fs::read_to_string(dir.join(file)).ok()?;
     let overlapping = ["append-007-unobserved-write-test.edn", "wr-077-checker-test.edn"].contains(&file);
@@ -103,7 +104,7 @@ fn load(dir: &Path, file: &str) -> Option<History> {
     }
 }
 
-/// Where we differ from Elle.
+/// A history on which Stormglass differs from Elle, with the expected result.
 struct Difference {
     file: &'static str,
     verdict: Verdict,
@@ -112,22 +113,22 @@ struct Difference {
     why: &'static str,
 }
 
-const GARBAGE: &str = "a value is read that nobody wrote. Elle has no name for that: list-append fails an assertion, \
-    rw-register ignores it. The history alone does not explain it at any level";
-const SESSION: &str = "the two transactions of the cycle are of one process, so that the session order alone makes \
-    the cycle, and strong session models fall too. Elle has either session or real-time order, never both";
-const TWICE: &str = "one value is written by two transactions that both happened. Elle throws; we judge the rest, and \
-    say unknown if nothing is wrong with that";
+const GARBAGE: &str = "a value is read but never written, which no level allows. Elle has no such anomaly: its \
+     list-append fails an assertion, and its rw-register ignores the read";
+const SESSION: &str = "both transactions of the cycle belong to one process, so process order closes it and rules out \
+     the strong session models too. Elle uses either process or real-time order, never both";
+const TWICE: &str = "two committed transactions write the same value. Elle throws an exception; Stormglass checks the \
+     rest and reports unknown if it finds no violation";
 
-/// All of them, with the proof that ours is right.
+/// All known differences, each with its justification.
 const DIFFERENCES: &[Difference] = &[
     Difference {
         file: "append-047-sim-prefix-test.edn",
         verdict: Verdict::Invalid,
         types: &["G-single-item", "G0", "incompatible-order", "lost-update"],
         not: &["read-uncommitted"],
-        why: "our search has no time-out; and transactions that saw the same elements of others beside their own appends \
-            missed each other's",
+        why: "this search has no timeout, and transactions that saw the same list apart from their own \
+             appends missed each other's updates",
     },
     Difference {
         file: "wr-053-lost-update-test.edn",
@@ -169,9 +170,9 @@ const DIFFERENCES: &[Difference] = &[
         verdict: Verdict::Invalid,
         types: &["G-single-realtime", "G2"],
         not: &["serializable", "strong-snapshot-isolation"],
-        why: "T2 < T1 by rwp, T1 < T2 by rwp and in real time. With the latter the cycle is G-single-realtime. Elle \
-              explains each pair by data alone, so it can only say that some cycle exists; what is ruled out is \
-              the same",
+        why: "T2 < T1 by rwp, and T1 < T2 both by rwp and in real time. With the real-time edge, the \
+             cycle is G-single-realtime. Elle explains each pair by data alone, so it reports only \
+             that a cycle exists; the same models are ruled out",
     },
     Difference {
         file: "append-duplicate-append.edn",
@@ -213,7 +214,7 @@ const DIFFERENCES: &[Difference] = &[
         verdict: Verdict::Invalid,
         types: &["G-single-item-realtime", "G0-realtime", "lost-append"],
         not: &["strong-read-uncommitted"],
-        why: "the same, by its name",
+        why: "Elle has no `lost-append` anomaly",
     },
     Difference {
         file: "append-stale-read-session.edn",
@@ -234,8 +235,8 @@ const DIFFERENCES: &[Difference] = &[
         verdict: Verdict::Invalid,
         types: &["G1c"],
         not: &["read-committed"],
-        why: "the transaction without an answer wrote what another read, so it happened, and its own recorded read \
-              closes the cycle. Elle leaves out writes without an answer",
+        why: "the indeterminate transaction was read from, so it committed, and its recorded read \
+             closes the cycle. Elle ignores indeterminate writes",
     },
     Difference {
         file: "wr-garbage-read.edn",
@@ -261,11 +262,12 @@ fn against(index: &Path, dir: &Path, kind_key: &str, types_key: &str) -> (usize,
         let kind = entry.get(kind_key).and_then(Edn::word).unwrap();
         let empty = Edn::Map(Vec::new());
         let opts = entry.get("opts").unwrap_or(&empty);
-        // The index of hand-made histories speaks of itself.
+        // The index of edge cases lists itself.
         if file == "expected-elle.edn" {
             continue;
         }
-        // Two of the hand-made index are Elle's own examples. One has no processes, and stands there twice.
+        // Two entries in that index are Elle's own examples. One has no processes and exists in both
+        // directories.
         let elsewhere = dir.join("../elle");
         let here = if dir.join(file).exists() || file == "paper-example.edn" { dir } else { &elsewhere };
         let Some(history) = load(here, file) else { continue };
@@ -273,7 +275,7 @@ fn against(index: &Path, dir: &Path, kind_key: &str, types_key: &str) -> (usize,
         checked += 1;
         let mut expected = elle_answer(&entry, types_key);
         let mut actual = answer_of(&result, expected.also_not.is_some());
-        // Elle says nothing of a history that keeps the promise.
+        // Elle lists no ruled-out models for a valid history.
         if expected.verdict == Verdict::Valid && actual.verdict == Verdict::Valid {
             (actual.not, actual.also_not) = (Vec::new(), None);
             expected.also_not = None;
@@ -282,14 +284,14 @@ fn against(index: &Path, dir: &Path, kind_key: &str, types_key: &str) -> (usize,
             let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
             let (types, not) = (words(known.types), words(known.not));
             if expected == actual {
-                differing.push(format!("{file}: no difference any more"));
+                differing.push(format!("{file}: no longer differs from Elle"));
             }
             expected = Answer { verdict: known.verdict, types, not, also_not: None };
             actual.also_not = None;
         }
         if actual != expected {
             differing.push(format!(
-                "{file} {opts:?}\n   elle {expected:?}\n   ours {actual:?}\n   {}",
+                "{file} {opts:?}\n expected {expected:?}\n actual {actual:?}\n {}",
                 result.reason
             ));
         }
@@ -298,7 +300,7 @@ fn against(index: &Path, dir: &Path, kind_key: &str, types_key: &str) -> (usize,
 }
 
 #[test]
-fn we_say_what_elle_says_or_why_not() {
+fn results_match_elle_except_for_known_differences() {
     let Some(corpus) = corpus() else {
         eprintln!("skipped: no corpus");
         return;
@@ -307,6 +309,6 @@ fn we_say_what_elle_says_or_why_not() {
     let (unit, one) =
         against(&dir.join("elle-unit/index.edn"), &dir.join("elle-unit"), "kind", "anomaly-types");
     let (edge, other) = against(&dir.join("edge/expected-elle.edn"), &dir.join("edge"), "model", "types");
-    assert!(unit >= 40 && edge >= 39, "{unit} and {edge} histories are not all");
+    assert!(unit >= 40 && edge >= 39, "the corpus is incomplete: {unit} unit tests and {edge} edge cases");
     assert!(one.is_empty() && other.is_empty(), "{}\n{}", one.join("\n"), other.join("\n"));
 }

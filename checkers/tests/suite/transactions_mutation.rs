@@ -1,4 +1,4 @@
-//! One wrong answer in a large history that is otherwise right: found, and named.
+//! Mutates one read in a large valid history. The checker must find it and quote it.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +14,8 @@ impl Random {
     }
 }
 
-/// Events of a database that executes each transaction at one instant, by ten clients. A key is left alone
-/// after thirty writes.
+/// Simulates ten clients on a database with atomic transactions. A key is retired after about thirty
+/// writes.
 fn simulate(random: &mut Random, txns: usize, lists: bool) -> Vec<Event> {
     let mut events = Vec::new();
     let mut held: BTreeMap<i64, Vec<Value>> = BTreeMap::new();
@@ -67,14 +67,15 @@ fn simulate(random: &mut Random, txns: usize, lists: bool) -> Vec<Event> {
     events
 }
 
-/// Replaces the answer of one read, which `mutate` picks and changes; the position of its invocation.
+/// Changes the result of the first read for which `mutate` returns a value. Returns the position of its
+/// invocation.
 fn mutate(events: &mut [Event], from: usize, mutate: impl Fn(&Value) -> Option<Value>) -> Option<usize> {
     for at in from..events.len() {
         if events[at].event_type != EventType::Ok {
             continue;
         }
         let mut mops = events[at].value.as_list().unwrap().to_vec();
-        // One that reads and does nothing else, so that it is the answer alone that is wrong.
+        // Use a transaction with a single read, so that nothing else in it is affected.
         let [mop] = &mut mops[..] else { continue };
         let parts = mop.as_list().unwrap().to_vec();
         if parts[0].as_str() != Some("r") {
@@ -94,24 +95,24 @@ fn names(result: &CheckResult, call: usize) -> bool {
 }
 
 #[test]
-fn a_wrong_answer_in_a_large_history_of_lists_is_found_and_named() {
+fn mutated_list_read_is_invalid_and_quoted() {
     type Mutation = fn(&Value) -> Option<Value>;
     let ways: [(&str, Mutation); 5] = [
-        ("nothing read", |list| list.as_list().filter(|list| list.len() >= 15).map(|_| Value::list([]))),
-        ("old state read", |list| {
+        ("empty list", |list| list.as_list().filter(|list| list.len() >= 15).map(|_| Value::list([]))),
+        ("stale prefix", |list| {
             list.as_list().filter(|list| list.len() >= 20).map(|list| Value::list(list[..4].to_vec()))
         }),
-        ("two elements exchanged", |list| {
+        ("swapped elements", |list| {
             let mut list = list.as_list().filter(|list| list.len() >= 8)?.to_vec();
             list.swap(2, 5);
             Some(Value::list(list))
         }),
-        ("an element that nobody appended", |list| {
+        ("unwritten element", |list| {
             let mut list = list.as_list().filter(|list| list.len() >= 8)?.to_vec();
             list[3] = Value::Int(1 << 40);
             Some(Value::list(list))
         }),
-        ("an element twice", |list| {
+        ("duplicate element", |list| {
             let mut list = list.as_list().filter(|list| list.len() >= 8)?.to_vec();
             list.push(list[7].clone());
             Some(Value::list(list))
@@ -136,7 +137,7 @@ fn a_wrong_answer_in_a_large_history_of_lists_is_found_and_named() {
 }
 
 #[test]
-fn a_wrong_answer_in_a_large_history_of_registers_is_found_and_named() {
+fn mutated_register_read_is_invalid() {
     let mut random = Random(4);
     for round in 0..10 {
         let events = simulate(&mut random, 3000, false);
@@ -148,15 +149,15 @@ fn a_wrong_answer_in_a_large_history_of_registers_is_found_and_named() {
         assert_eq!(result.verdict, Verdict::Valid, "round {round}: {}", result.reason);
         type Mutation = fn(&Value) -> Option<Value>;
         let ways: [(&str, Mutation); 2] = [
-            ("nobody wrote it", |held| held.as_int().map(|_| Value::Int(1 << 40))),
-            ("as it was before all", |held| held.as_int().filter(|n| n % 90 > 40).map(|_| Value::Nil)),
+            ("unwritten value", |held| held.as_int().map(|_| Value::Int(1 << 40))),
+            ("initial state", |held| held.as_int().filter(|n| n % 90 > 40).map(|_| Value::Nil)),
         ];
         for (what, way) in ways {
             let mut events = events.clone();
             let call = mutate(&mut events, 500 + random.below(3000), way).unwrap();
             let result = check(&events);
             assert_eq!(result.verdict, Verdict::Invalid, "round {round}, {what}");
-            let quoted = names(&result, call) || what != "nobody wrote it";
+            let quoted = names(&result, call) || what != "unwritten value";
             assert!(quoted, "round {round}, {what}: {call} is not in {:?}", result.evidence);
         }
     }

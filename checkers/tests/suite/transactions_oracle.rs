@@ -1,4 +1,4 @@
-//! The lattice of consistency models against everything that Elle says of it.
+//! Compares the lattice of consistency models with Elle's.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use serde_json::Value as Json;
 
 use crate::corpus_path::corpus;
 
-/// Those of our own, of which Elle knows nothing.
+/// The anomalies that are not in Elle's lattice.
 const NOT_IN_ELLE: [&str; 6] = [
     "garbage-read",
     "lost-append",
@@ -29,7 +29,7 @@ fn names(anomalies: impl Iterator<Item = Anomaly>) -> BTreeSet<String> {
 }
 
 #[test]
-fn the_lattice_agrees_with_every_entry_of_the_oracle() {
+fn lattice_matches_elle() {
     let Some(corpus) = corpus() else {
         eprintln!("skipped: no corpus");
         return;
@@ -70,13 +70,13 @@ fn the_lattice_agrees_with_every_entry_of_the_oracle() {
     for (name, expected) in oracle["anomaly-boundary"].as_object().unwrap() {
         let actual = boundary([Anomaly::by_name(name).unwrap()].into_iter().collect());
         let texts = |models: Vec<&str>| models.into_iter().map(str::to_owned).collect::<BTreeSet<_>>();
-        assert_eq!(texts(actual.not.names()), strings(&expected["not"]), "not, of {name}");
-        assert_eq!(texts(actual.also_not.names()), strings(&expected["also-not"]), "also-not, of {name}");
+        assert_eq!(texts(actual.not.names()), strings(&expected["not"]), "`not` for {name}");
+        assert_eq!(texts(actual.also_not.names()), strings(&expected["also-not"]), "`also-not` for {name}");
     }
 }
 
 #[test]
-fn what_several_anomalies_rule_out_is_what_one_of_them_does() {
+fn ruled_out_distributes_over_union() {
     let all: Vec<Anomaly> = Anomaly::all().collect();
     for one in &all {
         for other in &all {

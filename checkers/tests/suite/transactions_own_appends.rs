@@ -1,4 +1,4 @@
-//! What a transaction reads of its own appends, before it has committed; and promises that no anomaly can break.
+//! Tests reads of a transaction's own uncommitted appends, and guarantees that no anomaly can refute.
 
 use checkers::transactions::history::Holds;
 use checkers::transactions::isolation::Level;
@@ -17,10 +17,10 @@ fn check(history: &History, model: &str) -> CheckResult {
     ListAppend { promise: Guarantee::models(&[model]).unwrap() }.check(history, &Budget::default())
 }
 
-/// The first transaction saw its own append alone, the list got the other's before it: a database that applies
-/// appends when it commits does that at read committed, and loses an update.
+/// The first transaction saw only its own append, but the other append committed first. A database that
+/// buffers appends until commit may do this at read committed. It is a lost update at stronger levels.
 #[test]
-fn an_append_may_land_elsewhere_than_its_own_transaction_saw_it() {
+fn own_append_may_commit_at_a_later_position() {
     for text in ["w x 1, r x 1\nw x 2\n | r x 2 1", "w x 1, r x 1\nw x 2, r x 2\n | r x 2 1"] {
         let txns = parse_sessions(text);
         let events = history(&txns, Holds::Lists);
@@ -35,27 +35,27 @@ fn an_append_may_land_elsewhere_than_its_own_transaction_saw_it() {
         assert_eq!(isolation(Level::ReadCommitted), Verdict::Valid);
         assert_eq!(isolation(Level::SnapshotIsolation), Verdict::Invalid);
     }
-    // Nobody else read the list: two that each saw nothing but their own append missed each other's.
+    // Even without a later read, the two transactions missed each other's appends.
     let events = history(&parse_sessions("w x 1, r x 1\nw x 2, r x 2"), Holds::Lists);
     assert_eq!(check(&events, "read-committed").verdict, Verdict::Valid);
     assert_eq!(check(&events, "snapshot-isolation").verdict, Verdict::Invalid);
-    // What others had appended must stay as it was.
+    // The part that other transactions appended must still be a prefix.
     let events = history(&parse_sessions("w x 1\nw x 2\n | r x 1 2\n | w x 3, r x 2 3"), Holds::Lists);
     assert_eq!(check(&events, "read-committed").verdict, Verdict::Invalid);
-    // What nobody else can have appended stands there once.
+    // An own append may appear only once.
     for text in ["w x 1, r x 1 1", "w x 1, r x 1 1\n | r x 1", "w x 1, w x 2, r x 1 1 2\n | r x 1 2"] {
         let events = history(&parse_sessions(text), Holds::Lists);
         assert_eq!(check(&events, "read-uncommitted").verdict, Verdict::Invalid, "{text}");
         let isolation = Isolation::new(Level::ReadCommitted, Holds::Lists);
         assert_eq!(isolation.check(&events, &Budget::default()).verdict, Verdict::Invalid, "{text}");
     }
-    // And what it appended itself must be there, at the end.
+    // Own appends must appear in order at the end.
     let events = history(&parse_sessions("w x 1\n | w x 2, w x 3, r x 1 3 2"), Holds::Lists);
     assert_eq!(check(&events, "read-atomic").verdict, Verdict::Invalid);
 }
 
 #[test]
-fn what_list_append_refutes_no_order_of_that_level_explains() {
+fn list_append_violations_agree_with_brute_force() {
     let models = [
         ("read-uncommitted", Level::ReadCommitted),
         ("read-committed", Level::ReadCommitted),
@@ -82,14 +82,15 @@ fn what_list_append_refutes_no_order_of_that_level_explains() {
             caught[at] += u64::from(found);
         }
     }
-    // The weakest allows most of what is wrong by the level beside it.
+    // Read uncommitted is compared with the read committed oracle, so it allows most of those
+    // violations.
     let parts = [100, 2, 2, 1, 1];
     let enough = caught.iter().zip(wrong).zip(parts).all(|((caught, wrong), part)| caught * part >= wrong);
     assert!(enough, "{caught:?} of {wrong:?}");
 }
 
 #[test]
-fn a_model_that_nothing_rules_out_is_never_called_valid() {
+fn uncheckable_model_is_never_valid() {
     let events = history(&parse_sessions("w x 1\n | r x 1"), Holds::Lists);
     for models in [&["linearizable"][..], &["sequential", "read-committed"]] {
         let promise = Guarantee::models(models).unwrap();
@@ -99,7 +100,7 @@ fn a_model_that_nothing_rules_out_is_never_called_valid() {
         assert!(result.reason.contains(models[0]), "{}", result.reason);
     }
     assert!(Guarantee::default().uncheckable_models().is_empty());
-    // What is wrong is wrong all the same.
+    // A violation of the other model is still invalid.
     let wrong = history(&parse_sessions("!w x 1\n | r x 1"), Holds::Lists);
     let promise = Guarantee::models(&["sequential", "read-committed"]).unwrap();
     assert_eq!(ListAppend { promise }.check(&wrong, &Budget::default()).verdict, Verdict::Invalid);

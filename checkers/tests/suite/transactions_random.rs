@@ -1,4 +1,4 @@
-//! Small random histories of transactions against every order in which they could have happened.
+//! Tests small random transaction histories against brute force over all serial orders.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ impl Random {
 #[derive(Clone, Debug)]
 enum Mop {
     Write(i64, i64),
-    /// With the answer: for a register its value, if any.
+    /// The key and the result. A register read returns zero or one values.
     Read(i64, Vec<i64>),
 }
 
@@ -37,7 +37,7 @@ struct Txn {
     ret: usize,
 }
 
-/// How histories are made.
+/// The parameters of a random history.
 #[derive(Clone, Copy)]
 struct Shape {
     lists: bool,
@@ -45,7 +45,7 @@ struct Shape {
     repeats: bool,
 }
 
-/// A history that some database produced that is sometimes wrong.
+/// Simulates a database with occasional bugs.
 fn simulate(random: &mut Random, shape: Shape) -> (Vec<Txn>, History) {
     let count = 2 + random.below(4) as usize;
     let processes = 1 + random.below(3) as usize;
@@ -79,7 +79,7 @@ fn simulate(random: &mut Random, shape: Shape) -> (Vec<Txn>, History) {
             }
             continue;
         };
-        // Executed at one instant, the completion, or by mistake on an old state.
+        // The transaction executes atomically at its completion, sometimes on a stale state.
         let status =
             [EventType::Ok, EventType::Ok, EventType::Ok, EventType::Ok, EventType::Fail, EventType::Info]
                 [random.below(6) as usize];
@@ -155,7 +155,8 @@ fn record(txns: &[Txn], events: &[(usize, usize, bool)], shape: Shape) -> Histor
     History::new(events).unwrap()
 }
 
-/// Whether some serial order of all that was answered, and of some of what was not, explains what was read.
+/// Returns whether a serial order of the `ok` transactions and some indeterminate ones explains all
+/// reads.
 fn serializable(txns: &[Txn], shape: Shape, real_time: bool) -> bool {
     fn go(txns: &[Txn], shape: Shape, real_time: bool, placed: u32, held: &BTreeMap<i64, Vec<i64>>) -> bool {
         let ok = |at: usize| txns[at].status == EventType::Ok;
@@ -196,7 +197,7 @@ fn guarantee(real_time: bool) -> Guarantee {
 }
 
 #[test]
-fn list_append_is_right_about_serializability() {
+fn list_append_agrees_with_brute_force() {
     let shape = Shape { lists: true, repeats: false };
     let mut random = Random(11);
     let (mut valid, mut invalid, mut unknown) = (0, 0, 0);
@@ -205,7 +206,7 @@ fn list_append_is_right_about_serializability() {
         for real_time in [false, true] {
             let result = ListAppend { promise: guarantee(real_time) }.check(&history, &Budget::default());
             let right = serializable(&txns, shape, real_time);
-            let context = format!("case {case}, in time {real_time}: {txns:#?}\n{result:#?}");
+            let context = format!("case {case}, real time {real_time}: {txns:#?}\n{result:#?}");
             match result.verdict {
                 Verdict::Valid => assert!(right, "{context}"),
                 Verdict::Invalid => assert!(!right && !result.evidence.is_empty(), "{context}"),
@@ -219,7 +220,7 @@ fn list_append_is_right_about_serializability() {
 }
 
 #[test]
-fn what_list_append_says_of_elements_written_twice_is_no_less_true() {
+fn list_append_is_sound_with_duplicate_elements() {
     let shape = Shape { lists: true, repeats: true };
     let mut random = Random(12);
     let mut invalid = 0;
@@ -239,7 +240,7 @@ fn what_list_append_says_of_elements_written_twice_is_no_less_true() {
 }
 
 #[test]
-fn what_rw_register_refutes_no_order_explains() {
+fn rw_register_violations_agree_with_brute_force() {
     for repeats in [false, true] {
         let shape = Shape { lists: false, repeats };
         let mut random = Random(13);
@@ -250,20 +251,20 @@ fn what_rw_register_refutes_no_order_explains() {
                 let checker = RwRegister {
                     promise: guarantee(real_time),
                     wfr_keys: case % 2 == 0,
-                    // What each key promises follows from strict serializability, and not from less.
+                    // Only strict serializability implies these per-key assumptions.
                     sequential_keys: real_time && case % 3 == 0,
                     linearizable_keys: real_time && case % 5 > 0,
                     ..RwRegister::default()
                 };
                 let result = checker.check(&history, &Budget::default());
                 let right = serializable(&txns, shape, real_time);
-                let context = format!("case {case}, in time {real_time}: {txns:#?}\n{result:#?}");
+                let context = format!("case {case}, real time {real_time}: {txns:#?}\n{result:#?}");
                 assert!(result.verdict != Verdict::Invalid || !right, "{context}");
                 wrong += u64::from(!right);
                 caught += u64::from(result.verdict == Verdict::Invalid);
             }
         }
-        // How much is found of what is wrong, so that nobody weakens it unseen.
+        // Guard against a drop in the detection rate.
         assert!(repeats || caught * 10 > wrong * 7, "{caught} of {wrong}");
     }
 }

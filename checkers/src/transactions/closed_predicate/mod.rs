@@ -1,14 +1,17 @@
-//! Reads by predicate, in a universe of keys that is known from the beginning.
+//! Predicate reads over a known set of keys.
 //!
-//! After Elle's `closed-predicate`, which has the idea: a predicate read says also something of the keys that
-//! it did *not* return. If only one version of such a key fails the predicate, that is the version which the
-//! read has seen. The first operation is `init`, with a map of keys to values; transactions have `["insert",
-//! key, value]`, `["w", key, value]`, `["delete", key]`, `["r", key, value]` and `["rp", predicate, {key: value}]` with the
-//! predicates `true`, `["=", value]` and `["mod", m, remainder]`.
+//! This follows Elle's `closed-predicate` checker. A predicate read also gives information about the
+//! keys that it did *not* return: if only one version of such a key fails the predicate, the read saw
+//! that version.
 //!
-//! Unlike Elle's, the order of versions is not taken from the order of completions: the initial version
-//! precedes all others, and of two later ones of a key nothing is concluded. Nor is a write of `w` left out
-//! of write dependencies. Values that nobody wrote, or who wrote them failed, are anomalies.
+//! The first operation is `init`, with a map from keys to values. Transactions consist of
+//! `["insert", key, value]`, `["w", key, value]`, `["delete", key]`, `["r", key, value]` and
+//! `["rp", predicate, {key: value}]`. The predicates are `true`, `["=", value]` and
+//! `["mod", m, remainder]`.
+//!
+//! Unlike Elle, this checker does not infer the version order from completion order. The initial version
+//! precedes all others, and later versions are unordered. It also derives write dependencies from `w`,
+//! and reports reads of unwritten or aborted values as anomalies.
 
 use std::collections::HashSet;
 
@@ -30,18 +33,17 @@ mod universe;
 
 use universe::{Mop, Predicate, State, Universe};
 
-/// Which algorithm answers.
 const ALGORITHM: &str = "closed-predicate";
-/// What an edge takes while the graph is built.
+/// The memory that an edge needs while the graph is built.
 const BYTES_PER_EDGE: u64 = 64;
 const PREDICATE_READ_MISS: Anomaly = Anomaly::known("predicate-read-miss");
 const GARBAGE_READ: Anomaly = Anomaly::known("garbage-read");
 const G1A: Anomaly = Anomaly::known("G1a");
 
-/// Judges transactions that read by predicate.
+/// Checks transactions with predicate reads.
 #[derive(Clone, Debug, Default)]
 pub struct ClosedPredicate {
-    /// What should hold.
+    /// The guarantee to check.
     pub promise: Guarantee,
 }
 
@@ -55,7 +57,7 @@ impl Checker for ClosedPredicate {
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
-        // The answer to `init` says what the keys hold, which may differ from the request.
+        // The response to `init` gives the actual initial values, which may differ from the request.
         if f == "init" { Ok(()) } else { crate::answers::transaction(f, request, answer) }
     }
 
@@ -82,8 +84,8 @@ impl Checker for ClosedPredicate {
     }
 }
 
-/// Why the dependencies cannot be written down within the budget: a predicate read says something of every version,
-/// and a read of what was there at first comes before all that was written later.
+/// Returns a reason if the dependency graph would exceed the budget. It can be quadratic: a predicate
+/// read examines every version, and a read of an initial version precedes every later write.
 fn exceeds_budget(universe: &Universe<'_>, budget: &Budget<'_>) -> Option<&'static str> {
     let versions: u64 = universe.versions.iter().map(|versions| versions.len() as u64).sum();
     let (mut steps, mut edges) = (0_u64, 0_u64);
@@ -107,20 +109,18 @@ fn exceeds_budget(universe: &Universe<'_>, budget: &Budget<'_>) -> Option<&'stat
         }
     }
     if steps > budget.max_steps {
-        return Some(
-            "every predicate read says something of every version, and that is more than the budget allows",
-        );
+        return Some("comparing every predicate read with every version would exceed the step budget");
     }
     (edges.saturating_mul(BYTES_PER_EDGE) > budget.max_bytes as u64)
-        .then_some("there are more dependencies than the budget of memory allows")
+        .then_some("the dependency graph would exceed the memory budget")
 }
 
-/// Dependencies of one history.
+/// Infers and explains the dependencies of a history.
 struct Dependencies<'s, 'h> {
     universe: &'s Universe<'h>,
 }
 
-/// One of them.
+/// An edge between two transactions, with the versions that cause it.
 struct Dependency<'h> {
     from: u32,
     to: u32,
@@ -128,14 +128,14 @@ struct Dependency<'h> {
     key: u32,
     state: State<'h>,
     next: Option<State<'h>>,
-    /// The predicate read through which.
+    /// The predicate read that causes the edge, if any.
     through: Option<ValueRef<'h>>,
 }
 
 impl<'h> Dependencies<'_, 'h> {
-    /// Calls `each` with all dependencies that follow from what the transaction did.
+    /// Calls `each` with every dependency that the micro-operations of `txn` imply.
     fn of(&self, txn: u32, each: &mut dyn FnMut(Dependency<'h>)) {
-        // What it reads where it wrote before is its own.
+        // Reads of keys that the transaction has already written create no dependencies.
         let mut own = HashSet::<u32, FastHash>::default();
         for mop in &self.universe.mops[txn as usize] {
             match mop {
@@ -166,7 +166,7 @@ impl<'h> Dependencies<'_, 'h> {
         }
     }
 
-    /// Who wrote the initial version precedes who wrote another.
+    /// Emits the ww edge from the writer of the initial version to `txn`.
     fn overwrites(&self, txn: u32, key: u32, state: State<'h>, each: &mut dyn FnMut(Dependency<'h>)) {
         if self.universe.txns[txn as usize].fate == OpStatus::Fail {
             return;
@@ -181,7 +181,7 @@ impl<'h> Dependencies<'_, 'h> {
         }
     }
 
-    /// The transaction has seen a state of a key, itself or through a predicate.
+    /// Emits the wr and rw edges for a state that `txn` observed, directly or through a predicate.
     fn sees(
         &self,
         txn: u32,
@@ -208,13 +208,13 @@ impl<'h> Dependencies<'_, 'h> {
             });
         }
         let later = match index {
-            // A read of what was there before the beginning.
+            // The read saw the state before `init`.
             None if before_all && through.is_none() => &self.universe.versions[key as usize][..],
             None => &[],
             Some(index) => self.universe.after(key, index),
         };
-        // A read of a key goes before the next version, which may be any; one by predicate before every one
-        // that changes whether the key meets it.
+        // An item read precedes every later version. A predicate read precedes only those that change
+        // whether the key matches.
         let later = if before_all { &later[..later.len().min(1)] } else { later };
         for version in later.iter().filter(|version| version.writer != NONE) {
             if through
@@ -234,8 +234,8 @@ impl<'h> Dependencies<'_, 'h> {
         }
     }
 
-    /// What a predicate read finds it reads, values and all: so it is before whoever overwrites that, also where
-    /// the key meets the predicate before and after.
+    /// Emits item rw edges for a value that a predicate read returned. The read precedes any overwrite
+    /// of that value, even if the key matches both before and after.
     fn misses_overwrite(
         &self,
         txn: u32,
@@ -253,8 +253,8 @@ impl<'h> Dependencies<'_, 'h> {
         }
     }
 
-    /// The versions that a predicate read has certainly seen: of the keys that it found, and of those others
-    /// of which only one version fails the predicate.
+    /// Returns the versions that a predicate read definitely saw: those it returned, and for other keys
+    /// the only non-matching version, if there is exactly one.
     fn version_set(&self, predicate: Predicate<'h>, found: &[(u32, ValueRef<'h>)]) -> Vec<(u32, State<'h>)> {
         let mut set: Vec<(u32, State<'h>)> =
             found.iter().map(|(key, value)| (*key, State::Held(*value))).collect();
@@ -285,7 +285,8 @@ impl<'h> Dependencies<'_, 'h> {
                             own_values.insert((*key, value.as_bytes()));
                         }
                     }
-                    // What it has written itself it may see, also if others wrote the same and failed.
+                    // A transaction may read its own write, even if a failed transaction wrote the same
+                    // value.
                     Mop::Read { key, value: Some(value) }
                         if !own_values.contains(&(*key, value.as_bytes())) =>
                     {
@@ -305,7 +306,7 @@ impl<'h> Dependencies<'_, 'h> {
         }
     }
 
-    /// A value that no transaction wrote which may have happened.
+    /// Reports a read of a value that was never written, or written only by a failed transaction.
     fn unexplained(&self, log: &mut AnomalyLog<'_>, call: u32, key: u32, value: ValueRef<'h>) {
         if self.universe.holds(key, State::Held(value)) {
             return;
@@ -313,13 +314,18 @@ impl<'h> Dependencies<'_, 'h> {
         let name = self.universe.keys[key as usize];
         match self.universe.others.get(&(key, value.as_bytes())) {
             None => log.record(GARBAGE_READ, Some(name.to_value()), &[call], |names| {
-                format!("{} read key {} as {}, which nobody wrote", names[0], quoted(name), quoted(value))
+                format!(
+                    "{} read key {} as {}, which no transaction wrote",
+                    names[0],
+                    quoted(name),
+                    quoted(value)
+                )
             }),
             Some(writer) if self.universe.txns[*writer as usize].fate == OpStatus::Fail => {
                 let calls = [call, self.universe.txns[*writer as usize].call];
                 log.record(G1A, Some(name.to_value()), &calls, |names| {
                     format!(
-                        "{} read key {} as {}, which {} wrote; but that transaction failed",
+                        "{} read key {} as {}, which the failed transaction {} wrote",
                         names[0],
                         quoted(name),
                         quoted(value),
@@ -331,7 +337,7 @@ impl<'h> Dependencies<'_, 'h> {
         }
     }
 
-    /// Keys that a predicate read should have found, whichever version it saw.
+    /// Reports keys that a predicate read omitted although all their versions match.
     fn misses(
         &self,
         log: &mut AnomalyLog<'_>,
@@ -355,7 +361,7 @@ impl<'h> Dependencies<'_, 'h> {
                 versions.iter().take(8).map(|version| version.state.to_string()).collect();
             log.record(PREDICATE_READ_MISS, Some(name.to_value()), &[call], |names| {
                 format!(
-                    "{}'s predicate read {} did not find key {}, although every version of it meets the predicate: {}",
+                    "{}'s predicate read {} did not return key {}, although all its versions match: {}",
                     names[0],
                     quoted(text),
                     quoted(name),
@@ -386,10 +392,10 @@ impl Explain for Dependencies<'_, '_> {
             WW => format!("{a} set key {key} to {state}, which {b} overwrote with {after}"),
             WR => format!("{a} set key {key} to {state}, which was read by {b}"),
             RW => format!("{a} read key {key} as {state}, which was overwritten by {b} with {after}"),
-            WRP => format!("{a} set key {key} to {state}, which {b}'s predicate read {through} has seen"),
+            WRP => format!("{a} set key {key} to {state}, which {b}'s predicate read {through} observed"),
             _ => format!(
-                "{a}'s predicate read {through} saw key {key} as {state}, and {b} set it to {after}, which changed \
-                 whether it meets the predicate"
+                "{a}'s predicate read {through} saw key {key} as {state}, and {b} set it to {after}, \
+                 which changed whether it matches"
             ),
         };
         let held = |state: State<'_>| match state {

@@ -1,4 +1,4 @@
-//! Every version of every key, from the writes alone.
+//! All versions of all keys, derived from the writes.
 
 use std::collections::HashMap;
 
@@ -9,14 +9,13 @@ use crate::history::{History, OpStatus};
 use crate::model::DecodeError;
 use crate::transactions::history::{NONE, Txn, not_a_mop, not_a_txn};
 
-/// What a key holds.
+/// The state of a key. "Unborn" and "dead" are Adya's terms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum State<'h> {
-    /// Nothing yet.
+    /// Not inserted yet.
     Unborn,
-    /// Nothing any more.
+    /// Deleted.
     Dead,
-    /// A value.
     Held(ValueRef<'h>),
 }
 
@@ -33,12 +32,14 @@ impl std::fmt::Display for State<'_> {
 /// A condition on values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Predicate<'h> {
-    /// Everything that exists.
+    /// Matches every existing key.
     True,
-    /// This value.
     Equals(ValueRef<'h>),
-    /// Integers that leave this remainder.
-    Modulo { modulus: i64, remainder: i64 },
+    /// Matches integers with this remainder.
+    Modulo {
+        modulus: i64,
+        remainder: i64,
+    },
 }
 
 impl<'h> Predicate<'h> {
@@ -54,7 +55,6 @@ impl<'h> Predicate<'h> {
         (name.as_str() == Some("mod") && modulus > 0).then_some(Predicate::Modulo { modulus, remainder })
     }
 
-    /// Whether what the key holds meets the condition.
     pub(super) fn matches(self, state: State<'_>) -> bool {
         match (state, self) {
             (State::Unborn | State::Dead, _) => false,
@@ -74,7 +74,7 @@ pub(super) enum Mop<'h> {
     Write { key: u32, state: State<'h> },
     /// A read of one key; nil is `None`.
     Read { key: u32, value: Option<ValueRef<'h>> },
-    /// A read of all keys that meet a condition: what it found.
+    /// A predicate read and its result.
     ReadWhere { predicate: Predicate<'h>, found: Vec<(u32, ValueRef<'h>)>, text: ValueRef<'h> },
 }
 
@@ -82,7 +82,7 @@ pub(super) enum Mop<'h> {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Version<'h> {
     pub(super) state: State<'h>,
-    /// Who made it; [`NONE`] for the state before all.
+    /// The writing transaction, or [`NONE`] for the unborn version.
     pub(super) writer: u32,
 }
 
@@ -90,15 +90,16 @@ pub(super) struct Version<'h> {
 #[derive(Debug, Default)]
 pub(super) struct Universe<'h> {
     pub(super) txns: Vec<Txn>,
-    /// The micro-operations of each answered transaction; of others their writes.
+    /// The micro-operations of each transaction. Reads are included only for `ok` transactions.
     pub(super) mops: Vec<Vec<Mop<'h>>>,
     pub(super) keys: Vec<ValueRef<'h>>,
-    /// For each key first what was there at the beginning. If only one transaction changed the key, the order
-    /// is known.
+    /// The versions of each key, initial version first. Their order is fully known only if at most one
+    /// transaction changed the key.
     pub(super) versions: Vec<Vec<Version<'h>>>,
-    /// What failed transactions wrote, and what the initial one was asked to write.
+    /// The writers of values that may not be versions: aborted writes, intermediate writes and the
+    /// request of `init`.
     pub(super) others: HashMap<(u32, &'h [u8]), u32, FastHash>,
-    /// Where the only version of a key with a state stands; [`NONE`] if there are several.
+    /// The index of the version with a given key and state, or [`NONE`] if there are several.
     indexes: HashMap<(u32, State<'h>), u32, FastHash>,
     numbers: HashMap<&'h [u8], u32, FastHash>,
     initial: Option<u32>,
@@ -145,7 +146,7 @@ impl<'h> Universe<'h> {
         number
     }
 
-    /// The operation that sets up the universe, which is trusted to have done so before all else.
+    /// Decodes `init`, which is assumed to take effect before all transactions.
     fn initial(
         &mut self,
         position: usize,
@@ -156,17 +157,18 @@ impl<'h> Universe<'h> {
     ) -> Result<Vec<Mop<'h>>, DecodeError> {
         let bad = |problem: &str| DecodeError { position, problem: problem.to_owned() };
         if self.initial.is_some() || txn > 0 {
-            return Err(bad("`init` must be the first operation, and the only one of its kind"));
+            return Err(bad("`init` must be the first operation and occur only once"));
         }
         if status != OpStatus::Ok {
-            return Err(bad("`init` was not acknowledged, so nobody knows where the history begins"));
+            return Err(bad("`init` was not acknowledged, so the initial state is unknown"));
         }
         self.initial = Some(txn);
         for (key, value) in request.as_map().into_iter().flatten() {
             let key = self.key(key);
             self.others.insert((key, value.as_bytes()), txn);
         }
-        let entries = value.as_map().ok_or_else(|| bad("the value of `init` is a map of keys to values"))?;
+        let entries =
+            value.as_map().ok_or_else(|| bad("the value of `init` must be a map from keys to values"))?;
         Ok(entries.map(|(key, value)| Mop::Write { key: self.key(key), state: State::Held(value) }).collect())
     }
 
@@ -193,20 +195,20 @@ impl<'h> Universe<'h> {
                 }
                 "rp" if status == OpStatus::Ok => {
                     let predicate = Predicate::new(key).ok_or_else(|| {
-                        wrong("a predicate is `true`, [\"=\", value] or [\"mod\", m, remainder]")
+                        wrong("a predicate must be `true`, [\"=\", value] or [\"mod\", m, remainder]")
                     })?;
-                    let found = value.as_map().ok_or_else(|| wrong("a predicate read answers with a map"))?;
+                    let found = value.as_map().ok_or_else(|| wrong("a predicate read must return a map"))?;
                     let found = found.map(|(key, value)| (self.key(key), value)).collect();
                     mops.push(Mop::ReadWhere { predicate, found, text: mop });
                 }
                 "r" | "rp" => {}
-                _ => return Err(wrong("the functions are `insert`, `delete`, `w`, `r` and `rp`")),
+                _ => return Err(wrong("the function must be `insert`, `delete`, `w`, `r` or `rp`")),
             }
         }
         Ok(mops)
     }
 
-    /// Gathers the versions of each key: what each transaction left there.
+    /// Collects each transaction's final write to each key as a version.
     fn collect(&mut self) {
         self.versions = vec![Vec::new(); self.keys.len()];
         for (txn, mops) in (0u32..).zip(&self.mops) {
@@ -244,33 +246,33 @@ impl<'h> Universe<'h> {
         }
     }
 
-    /// The versions of a key, and which of them may follow that at `index`, as far as is known.
+    /// Returns the versions of `key` that are known to follow the one at `index`.
     pub(super) fn after(&self, key: u32, index: usize) -> &[Version<'h>] {
         let versions = &self.versions[key as usize];
-        // All follow the first; of several later ones the order is not known.
+        // Every version follows the initial one. The order of the others is unknown.
         if index == 0 && !versions.is_empty() { &versions[1..] } else { &[] }
     }
 
-    /// Which version of the key a read has seen, if that can be told.
+    /// Returns the index of the version with this state, if there is exactly one.
     pub(super) fn index(&self, key: u32, state: State<'h>) -> Option<usize> {
         self.indexes.get(&(key, state)).filter(|index| **index != NONE).map(|index| *index as usize)
     }
 
-    /// Whether some version of the key has this state.
+    /// Returns whether any version of the key has this state.
     pub(super) fn holds(&self, key: u32, state: State<'h>) -> bool {
         self.indexes.contains_key(&(key, state))
     }
 
-    /// Whether this is what the transaction left in the key.
+    /// Returns whether `state` is the transaction's final write to the key.
     pub(super) fn is_final_write(&self, txn: u32, key: u32, state: State<'h>) -> bool {
         let versions = &self.versions[key as usize];
-        // Writers come in the order of their numbers, and each once.
+        // Versions are sorted by writer, with at most one per writer.
         let at = versions.partition_point(|version| version.writer == NONE || version.writer < txn);
         versions.get(at).is_some_and(|version| version.writer == txn && version.state == state)
     }
 
-    /// What a read of nil has seen: the state before or after all, if only one is possible. Where neither
-    /// is, it must have been before the beginning.
+    /// Returns the state that a read of nil saw, or `None` if it could be either unborn or dead. If the
+    /// key has neither version, the read must precede `init`.
     pub(super) fn absent(&self, key: u32) -> Option<State<'h>> {
         let versions = &self.versions[key as usize];
         let unborn = versions.first().is_none_or(|version| version.state == State::Unborn);

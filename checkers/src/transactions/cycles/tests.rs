@@ -1,4 +1,4 @@
-//! Cycles of small random graphs against all that there are.
+//! Compares the cycle search with exhaustive enumeration on small random graphs.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ fn cases() -> usize {
     if std::env::var_os("STORMGLASS_NIGHTLY").is_some() { 100_000 } else { 5_000 }
 }
 
-/// Every kind of every simple cycle.
+/// Returns the kinds of all simple cycles.
 fn all_kinds(vertices: u32, edges: &[(u32, u32, u8)]) -> AnomalySet {
     fn extend(
         path: &mut Vec<(u32, u8)>,
@@ -47,7 +47,7 @@ fn all_kinds(vertices: u32, edges: &[(u32, u32, u8)]) -> AnomalySet {
 }
 
 #[test]
-fn what_is_ruled_out_is_what_all_cycles_rule_out() {
+fn reported_cycles_rule_out_the_same_models_as_all_cycles() {
     let mut random = Random(1);
     let (mut cyclic, mut severe) = (0, 0);
     for case in 0..cases() {
@@ -63,11 +63,11 @@ fn what_is_ruled_out_is_what_all_cycles_rule_out() {
         for _ in 0..count {
             let (from, to) = (random.below(vertices.into()) as u32, random.below(vertices.into()) as u32);
             let label = labels[random.below(labels.len() as u64) as usize];
-            // Neither session nor time goes back.
+            // Process and real-time edges only point forward.
             let forward = label & (PROCESS | REALTIME) == 0 || from < to;
             if from != to && forward {
                 edges.insert((from, to, label));
-                // What is in order in a session is so in time, if there is time.
+                // Process order implies real-time order.
                 if label == PROCESS && labels.contains(&REALTIME) {
                     edges.insert((from, to, REALTIME));
                 }
@@ -82,7 +82,7 @@ fn what_is_ruled_out_is_what_all_cycles_rule_out() {
         let all = all_kinds(vertices, &edges);
         let reported: AnomalySet = found.cycles.iter().map(|cycle| cycle.anomaly).collect();
         assert!(found.without_witness.is_empty());
-        assert_eq!(ruled_out(reported), ruled_out(all), "{edges:?}\nours {reported:?}\nall {all:?}");
+        assert_eq!(ruled_out(reported), ruled_out(all), "{edges:?}\nreported {reported:?}\nall {all:?}");
         for cycle in &found.cycles {
             let count = cycle.steps.len();
             for at in 0..count {
@@ -94,7 +94,7 @@ fn what_is_ruled_out_is_what_all_cycles_rule_out() {
         }
         cyclic += usize::from(!reported.is_empty());
         severe += usize::from(reported.iter().count() > 1);
-        // With next to no budget the names are fewer, but what cannot hold is still known.
+        // A tiny budget finds fewer cycles, but still rules out the models that require acyclicity.
         let tiny_budget = Budget { max_steps: 1 + random.below(20), ..Budget::default() };
         let mut builder = GraphBuilder::new(vertices as usize);
         for (from, to, label) in &edges {
@@ -117,7 +117,7 @@ fn what_is_ruled_out_is_what_all_cycles_rule_out() {
 }
 
 #[test]
-fn hubs_join_all_sources_to_all_targets_and_nobody_to_itself() {
+fn hubs_connect_all_sources_to_all_targets_without_self_loops() {
     let mut random = Random(2);
     for _ in 0..300 {
         let txns = 40;
@@ -131,7 +131,7 @@ fn hubs_join_all_sources_to_all_targets_and_nobody_to_itself() {
         builder.all_to_all(&sources, &targets, RW);
         let graph = builder.finish(Vec::new(), Vec::new());
         for from in 0..txns {
-            // Everything that one step and any number of hubs lead to.
+            // Collect the transactions reachable through hubs alone.
             let mut reached = BTreeSet::new();
             let mut front = vec![from];
             let mut seen = BTreeSet::new();

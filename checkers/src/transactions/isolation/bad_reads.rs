@@ -1,37 +1,36 @@
-//! Reads that no level allows, because nothing that took part ever wrote such a value.
+//! Reads that are invalid at every isolation level.
 //!
-//! These are the read-consistency axioms of Biswas and Enea ("On the complexity of checking
-//! transactional consistency", OOPSLA 2019, section 2) as AWDIT (PLDI 2025) lists them, and what lists
-//! add to them.
+//! They violate the read-consistency axioms of Biswas and Enea ("On the complexity of checking
+//! transactional consistency", OOPSLA 2019, section 2), as listed by AWDIT (PLDI 2025) and extended here
+//! to lists.
 
 use super::super::history::TxnHistory;
 use super::describe::Describer;
 use crate::evidence::Finding;
 use crate::initial::HINT;
 
-/// What is wrong with a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BadReadKind {
-    /// Nobody wrote the value: out of thin air.
+    /// No transaction wrote the value (a thin-air read).
     Garbage,
-    /// Only an aborted transaction wrote it.
+    /// Only an aborted transaction wrote the value.
     Aborted,
-    /// Its writer overwrote it before it ended.
+    /// The writer overwrote the value before committing.
     Intermediate,
-    /// The reader itself wrote it, later.
+    /// The reader wrote the value later in the same transaction.
     Future,
-    /// The reader had written the key, and read something else than its last write.
+    /// The reader had written the key, but did not read its own last write.
     Internal,
-    /// The list holds an element twice.
+    /// The list contains an element twice.
     Duplicate,
-    /// What one transaction appended to the list does not stand together in it, in order.
+    /// One transaction's appends are not contiguous and in order in the list.
     Split,
-    /// Two reads of a list of which neither begins the other.
+    /// Neither of two reads of a list is a prefix of the other.
     Incompatible,
 }
 
 impl BadReadKind {
-    /// The name in the field.
+    /// Returns the anomaly name used in results.
     pub fn name(self) -> &'static str {
         match self {
             BadReadKind::Garbage => "garbage-read",
@@ -50,24 +49,23 @@ impl BadReadKind {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BadRead {
     pub kind: BadReadKind,
-    /// The transaction that read.
+    /// The reading transaction.
     pub txn: u32,
-    /// The key that it read.
     pub key: u32,
-    /// The version that should not have been there; `NONE` for nil.
+    /// The offending version, or `NONE` for nil.
     pub version: u32,
-    /// Another transaction that the matter concerns, if any: the writer, or the other reader.
+    /// The writer or the other reader involved, or `NONE`.
     pub other: u32,
 }
 
-/// All faults are counted, the first few kept.
+/// Counts all bad reads and keeps the first few.
 #[derive(Debug, Default)]
 pub(crate) struct BadReads {
     pub count: u64,
     pub first: Vec<BadRead>,
 }
 
-/// More pieces of evidence than a person reads.
+/// The maximum number of bad reads with evidence.
 const MAX_REPORTED: usize = 16;
 
 impl BadReads {
@@ -79,7 +77,7 @@ impl BadReads {
     }
 }
 
-/// The fault as evidence.
+/// Builds the finding for a bad read.
 pub(super) fn finding(describe: &Describer<'_>, bad_read: &BadRead) -> Finding {
     let BadRead { kind, txn, key, version, other } = *bad_read;
     let reader = describe.txn(txn);
@@ -93,30 +91,28 @@ pub(super) fn finding(describe: &Describer<'_>, bad_read: &BadRead) -> Finding {
     let sentence = match kind {
         BadReadKind::Garbage => format!("{reader} read {what}, which no client wrote{HINT}"),
         BadReadKind::Aborted => {
-            format!("{reader} read {what}, which only {} wrote, and that one aborted", writer())
+            format!("{reader} read {what}, which only the aborted transaction {} wrote", writer())
         }
         BadReadKind::Intermediate => format!(
-            "{reader} read {what} of {}, which wrote that key again before it ended: nobody should see \
-             but the last",
+            "{reader} read {what}, an intermediate value: {} wrote that key again before it committed",
             writer()
         ),
-        BadReadKind::Future => format!("{reader} read {what}, which it wrote itself only later"),
+        BadReadKind::Future => format!("{reader} read {what} before writing that value itself"),
         BadReadKind::Internal => format!(
-            "{reader} had written key {} itself, and then read {what} instead of its own last write",
+            "{reader} wrote key {} and then read {what} instead of its own last write",
             describe.key(key)
         ),
         BadReadKind::Duplicate => {
             format!("{reader} read {what} twice in one list, but it was appended once")
         }
         BadReadKind::Split => format!(
-            "{reader} read a list of key {} in which what one transaction appended does not stand together in \
-             its order: at {what}, of {}",
+            "{reader} read a list at key {} in which the appends of {} are not contiguous and in order, \
+             at {what}",
             describe.key(key),
             writer()
         ),
         BadReadKind::Incompatible => format!(
-            "{reader} and {} read lists of key {} of which neither begins with the other: no order of \
-             the appends explains both",
+            "{reader} and {} read incompatible lists at key {}: neither is a prefix of the other",
             writer(),
             describe.key(key)
         ),

@@ -1,5 +1,4 @@
-//! From a [`TxnHistory`] to what took part: who wrote what was read, and the reads that nothing
-//! explains.
+//! Builds [`Committed`] from a [`TxnHistory`] by resolving the writer of each read.
 
 use std::collections::HashMap;
 
@@ -10,19 +9,18 @@ use super::lists;
 use crate::hash::FastHash;
 use crate::history::OpStatus;
 
-/// Several transactions may have written a version, in place of its writer.
+/// The writer of a version that several transactions may have written.
 pub(super) const SEVERAL: u32 = NONE - 1;
 
-/// What took part, what is wrong with its reads, and what cannot be decided about them.
+/// The committed transactions, and the reads that are invalid or ambiguous.
 pub(crate) struct Built<'a> {
     pub committed: Committed<'a>,
     pub bad_reads: BadReads,
-    /// Transactions that read a version which several may have written, with it. Such reads are
-    /// left out: what is refuted without them is refuted.
+    /// `(transaction, version)` pairs for reads with several possible writers. These reads are omitted,
+    /// which is sound: a violation found without them is still a violation.
     pub ambiguous: Vec<(u32, u32)>,
 }
 
-/// Reads a history.
 pub(crate) fn build(history: &TxnHistory) -> Built<'_> {
     let sources = Sources::new(history);
     let committed_flags = sources.committed_flags();
@@ -74,15 +72,15 @@ pub(crate) fn build(history: &TxnHistory) -> Built<'_> {
     Built { committed, bad_reads, ambiguous }
 }
 
-/// Where each version comes from.
+/// The writer of each version.
 pub(super) struct Sources<'a> {
     pub history: &'a TxnHistory,
-    /// For each version the transaction that wrote it: not an aborted one if another may have;
-    /// [`SEVERAL`], or [`NONE`].
+    /// For each version, its writer, [`SEVERAL`] or [`NONE`]. An aborted transaction is listed only if
+    /// no other wrote the version.
     writer: Vec<u32>,
-    /// Whether a transaction that did not abort wrote the version as its last to the key.
+    /// Whether the version is the final write to its key by a transaction that did not abort.
     last: Vec<bool>,
-    /// Lists: what the same transaction had appended to the key just before.
+    /// See [`Sources::appended_before`].
     before: Vec<u32>,
 }
 
@@ -144,7 +142,7 @@ impl<'a> Sources<'a> {
         self.last[version as usize]
     }
 
-    /// What the same transaction had appended to the key just before; lists only.
+    /// Returns the same transaction's previous append to the key. Only valid for lists.
     pub fn appended_before(&self, version: u32) -> u32 {
         self.before[version as usize]
     }
@@ -153,7 +151,8 @@ impl<'a> Sources<'a> {
         self.history.txns[txn as usize].fate
     }
 
-    /// Each transaction that is `ok`, and each `info` from which one that takes part read.
+    /// Marks every `ok` transaction, and transitively every `info` transaction that a marked one read
+    /// from.
     fn committed_flags(&self) -> Vec<bool> {
         let mut is_committed: Vec<bool> =
             self.history.txns.iter().map(|txn| txn.fate == OpStatus::Ok).collect();
@@ -194,11 +193,11 @@ impl<'a> Sources<'a> {
     }
 }
 
-/// Reads of one transaction after the other.
+/// Collects reads and writes, one transaction at a time.
 struct Builder<'s, 'a> {
     sources: &'s Sources<'a>,
     node_of: &'s [u32],
-    /// For each key the last node that wrote it so far, and which of `writes` that is.
+    /// For each key, the last node that wrote it and the index of that write in `writes`.
     own: Vec<(u32, u32)>,
     read_start: Vec<u32>,
     reads: Vec<Read>,
@@ -263,7 +262,7 @@ impl Builder<'_, '_> {
         }
         let writer = self.sources.writer(version);
         match writer {
-            // Its own later write is impossible whoever else wrote it; but another may have.
+            // The read missed the transaction's own write, which is invalid regardless of the writer.
             SEVERAL if own.is_some() => bad_read(BadReadKind::Internal, NONE),
             SEVERAL => self.ambiguous.push((txn, version)),
             NONE => bad_read(BadReadKind::Garbage, NONE),

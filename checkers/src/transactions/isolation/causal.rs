@@ -1,13 +1,14 @@
-//! Causal consistency: whatever a transaction saw, and whatever that saw, is visible to it, and all
-//! agree on one order. Biswas and Enea, axiom "Causal"; Bouajjani et al. (POPL 2017) call it causal
-//! convergence, CCv, and its violations CyclicCO, WriteCOInitRead and CyclicCF.
+//! Causal consistency: visibility is transitive, and all sessions agree on one commit order. This is the
+//! "Causal" axiom of Biswas and Enea. Bouajjani et al. (POPL 2017) call it causal convergence (CCv), and
+//! its violations CyclicCO, WriteCOInitRead and CyclicCF.
 //!
-//! As AWDIT (PLDI 2025, section 3): for a read of `x` from `t1`, in each chain of the past the last
-//! writer of `x`. Beyond it: chains are not sessions but whatever happened one after the other (a
-//! client that goes on under a new number after an unanswered transaction extends the old chain
-//! as soon as somebody saw that), a clock lives only until its last reader was done, clocks share what
-//! they have in common, and a pair that causality itself already orders is not written down. So many
-//! sessions of a few transactions each cost little more than a few long ones.
+//! As in AWDIT (PLDI 2025, section 3), a read of `x` from `t1` orders the last visible writer of `x` in
+//! each chain before `t1`.
+//!
+//! Four additions make many short sessions almost as cheap as a few long ones. A chain is any causally
+//! ordered sequence rather than a session, so a client that continues as a new process after an `info`
+//! can extend its old chain once that transaction has been observed. A vector clock is freed after its
+//! last reader. Clocks share structure. Pairs that causality already orders are not emitted.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -18,16 +19,16 @@ use super::meter::Meter;
 use super::order::{Forced, Sink, read_from};
 use crate::hash::FastHash;
 
-/// Why there are no pairs.
+/// The reason the forced pairs could not be computed.
 #[derive(Debug)]
 pub(crate) enum Stop {
-    /// Sessions and reads have a cycle.
+    /// Session order and reads-from form a cycle.
     Cycle,
-    /// The budget ended.
+    /// The budget ran out.
     Budget(String),
 }
 
-/// An order in which whatever a node saw or follows is before it; `None` if there is a cycle.
+/// Returns a topological order of session order and reads-from, or `None` if they form a cycle.
 pub(crate) fn causal_order(committed: &Committed<'_>) -> Option<Vec<u32>> {
     let nodes = committed.len();
     let mut state = vec![0u8; nodes];
@@ -59,7 +60,8 @@ pub(crate) fn causal_order(committed: &Committed<'_>) -> Option<Vec<u32>> {
     Some(order)
 }
 
-/// What a node follows or saw, one after the other.
+/// Returns a node's next direct cause: first its session predecessor, then the writers that it read
+/// from.
 #[inline]
 pub(crate) fn next_cause(committed: &Committed<'_>, node: u32, cursor: &mut u32) -> Option<u32> {
     loop {
@@ -79,14 +81,14 @@ pub(crate) fn next_cause(committed: &Committed<'_>, node: u32, cursor: &mut u32)
 #[derive(Clone, Copy)]
 struct Link {
     node: u32,
-    /// Its place in the chain, from 1.
+    /// The position in the chain, starting at 1.
     position: u32,
-    /// The write to the same key before it in the chain.
+    /// The previous write to the same key in the chain.
     before: u32,
-    /// One further back, so that a search takes logarithmic time (Myers 1983).
+    /// A jump pointer to an earlier write, which makes searches logarithmic (Myers 1983).
     jump: u32,
     depth: u32,
-    /// The last node that it was forced before.
+    /// The target of the last pair emitted for this write, used to skip duplicates.
     forced_before: u32,
 }
 
@@ -98,38 +100,38 @@ struct Head {
     next: u32,
 }
 
-/// The chains with writes of a key, as a list.
+/// A linked list of the chains that write a key.
 #[derive(Clone, Copy)]
 struct Heads {
     first: u32,
     count: u32,
 }
 
-/// Keys with more chains than this have them in a map as well.
+/// Keys with more chains than this are also indexed in a hash map.
 const MAX_LISTED_HEADS: u32 = 32;
 
-/// A chain whose session goes on is taken over only if there are so many: whoever loses its chain
-/// drives its session to take over a third, and all clocks grow.
+/// A node takes over the chain of a live session only once there are this many chains. The displaced
+/// session then needs another chain, which makes all clocks grow.
 const MANY_CHAINS: usize = 64;
 
-/// How many chains of sessions that ended a node looks at before it opens a new one.
+/// The number of ended sessions' chains that a node tries before it starts a new chain.
 const MAX_ENDED_TRIED: usize = 16;
 
-/// How many of the nodes that a node saw it looks at for a chain to go on with.
+/// The number of direct causes whose chains a node tries to extend.
 const MAX_CAUSES_TRIED: u32 = 8;
 
-/// No longer end of a chain is taken off.
+/// The limit on the length of a suffix trimmed from a chain.
 const MAX_TRIMMED: usize = 64;
 
-/// One after the other, each after all before it.
+/// A sequence of nodes in which each causally follows the previous one.
 #[derive(Clone, Copy)]
 struct Chain {
     length: u32,
-    /// Up to where somebody but the owner has looked at it.
+    /// The length of the prefix that other sessions have observed.
     observed: u32,
-    /// The session that last extended it.
+    /// The session that last extended the chain.
     owner: u32,
-    /// That session has ended, and the chain is among [`Chains::ended`].
+    /// Whether the owner has ended and the chain is in [`Chains::ended`].
     ended: bool,
 }
 
@@ -137,36 +139,37 @@ struct Chains<'c, 'a> {
     committed: &'c Committed<'a>,
     clocks: ClockArena,
     stamps: Vec<Stamp>,
-    /// How many have yet to look at a node's clock.
+    /// For each node, the number of remaining uses of its clock.
     pending_readers: Vec<u32>,
     chains: Vec<Chain>,
-    /// Those whose session ended: the next one to be offered first.
+    /// The chains of ended sessions, in the order in which to try them.
     ended: VecDeque<u32>,
-    /// The chain that a session was last in.
+    /// The chain that each session last extended.
     chain_of: Vec<u32>,
-    /// How many nodes of each session are still to come.
+    /// The number of unprocessed nodes in each session.
     left: Vec<u32>,
-    /// Sessions that were in more than one chain.
+    /// Whether each session has used more than one chain.
     moved: Vec<bool>,
     links: Vec<Link>,
     heads: Vec<Head>,
     heads_of_key: Vec<Heads>,
-    /// Which of `heads` is of this key and chain, for keys with many.
+    /// Maps a key and chain to an index into `heads`, for keys with many chains.
     head_of: HashMap<(u32, u32), u32, FastHash>,
-    /// What the node at hand has seen.
+    /// The clock of the current node.
     seen: VectorClock,
-    /// Chains that the node at hand knows further than what it reads, and their heads.
+    /// The head and visible position of each chain in which the current node has seen more than the
+    /// writer that it reads from.
     ahead: Vec<(u32, u32)>,
-    /// Only pairs that contradict causality are wanted; then all clocks are kept.
+    /// Whether to emit only pairs that contradict causality. This requires keeping all clocks.
     weak: bool,
     /// See [`force_and_flag_sessions`].
     flagged: Option<&'c mut Vec<bool>>,
 }
 
-/// Every pair that causal consistency forces, up to those that follow from others.
+/// Emits the pairs that causal consistency forces, except for some that the others imply.
 ///
 /// # Errors
-/// There is a cycle without them, or the budget ended.
+/// Fails if causality is already cyclic or the budget runs out.
 pub(crate) fn force(
     committed: &Committed<'_>,
     sink: &mut impl Sink,
@@ -175,13 +178,15 @@ pub(crate) fn force(
     run(committed, sink, meter, false, None)
 }
 
-/// As [`force`]; and says of which sessions a read tells more of what an earlier one had seen, or that the
-/// initial state was read too late. For all others the pairs say also what their own orders must be:
-/// what is before a transaction of such a session, with the pairs of its own reads, is what causality has
-/// before it, so that its order of causal memory is part of the common one.
+/// Like [`force`], and also flags the sessions that need a separate causal memory check.
+///
+/// A session is flagged if a read adds a predecessor to a write that the session had already seen, or
+/// returns the initial state too late. In any other session, the pairs forced by its reads add nothing
+/// to the causal past of its transactions. Its causal memory order is then contained in the common
+/// order.
 ///
 /// # Errors
-/// As [`force`].
+/// See [`force`].
 pub(crate) fn force_and_flag_sessions(
     committed: &Committed<'_>,
     sink: &mut impl Sink,
@@ -192,10 +197,10 @@ pub(crate) fn force_and_flag_sessions(
     Ok(flagged)
 }
 
-/// Those pairs alone that contradict causality, or a list, by themselves.
+/// Emits only the pairs that directly contradict causality or the order of a list.
 ///
 /// # Errors
-/// As [`force`].
+/// See [`force`].
 pub(crate) fn force_weak(
     committed: &Committed<'_>,
     sink: &mut impl Sink,
@@ -243,7 +248,7 @@ fn run<'c>(
     for node in order {
         let steps = chains.node(node, sink);
         meter.take(steps).and_then(|()| meter.may_hold(chains.bytes())).map_err(|reason| {
-            Stop::Budget(format!("{reason}; what {done} of {total} transactions saw has been looked at"))
+            Stop::Budget(format!("{reason} after checking the reads of {done} of {total} transactions"))
         })?;
         done += 1;
     }
@@ -273,7 +278,7 @@ impl Chains<'_, '_> {
                     continue;
                 }
             }
-            // Nobody else will look at it: then it need not be copied.
+            // The last user of a clock can take it instead of copying it.
             let last = self.seen == VectorClock::EMPTY && self.pending_readers[before as usize] == 1;
             self.seen = if last && !self.weak && self.flagged.is_none() {
                 std::mem::replace(&mut self.stamps[before as usize].seen, VectorClock::EMPTY)
@@ -310,7 +315,8 @@ impl Chains<'_, '_> {
         steps + (self.clocks.steps - before_blocks) * 4
     }
 
-    /// The chain of a session whose last node has come may be gone on with.
+    /// Counts a processed node. After the session's last node, its chain becomes available to other
+    /// sessions.
     fn end_of_session(&mut self, session: usize) {
         self.left[session] -= 1;
         let chain = self.chain_of[session];
@@ -323,7 +329,7 @@ impl Chains<'_, '_> {
         }
     }
 
-    /// In each chain the last writer of what was read.
+    /// Orders the last visible writer of `key` in each chain before `t1`. Returns the steps used.
     fn read(&mut self, t3: u32, key: u32, t1: u32, sink: &mut impl Sink) -> u64 {
         let Heads { first, count } = self.heads_of_key[key as usize];
         let known = if t1 == INIT { Stamp::NOTHING } else { self.stamps[t1 as usize] };
@@ -351,8 +357,8 @@ impl Chains<'_, '_> {
         steps
     }
 
-    /// Gathers the chains with writes of the key that the node at hand knows further than a clock, unless
-    /// those it knows further are more than `limit`.
+    /// Fills `ahead` with the chains that write `key` and in which the current node has seen more than
+    /// `known`. Returns false if it is ahead in more than `limit` chains.
     fn few_ahead(&mut self, key: u32, known: VectorClock, limit: usize) -> bool {
         let Chains { clocks, seen, ahead, head_of, .. } = self;
         ahead.clear();
@@ -400,7 +406,7 @@ impl Chains<'_, '_> {
         steps
     }
 
-    /// Whether the session had seen `t1` before, and only now learns of a writer that is before it.
+    /// Flags the session if it had already seen `t1` and only now learns of a writer that precedes `t1`.
     fn flag_session(&mut self, t3: u32, t1: u32, (chain, position): (u32, u32), known: &Stamp) {
         let (committed, clocks) = (self.committed, &self.clocks);
         let previous = committed.previous[t3 as usize];
@@ -416,7 +422,8 @@ impl Chains<'_, '_> {
         }
     }
 
-    /// Whether what was read is older than what is visible, by causality or by a list.
+    /// Returns whether causality or list order makes the version read (`t1`) older than the visible one
+    /// (`t2`).
     fn contradicts(&self, t2: u32, t1: u32, key: u32) -> bool {
         if t1 == INIT || self.committed.lists() && self.committed.rank(t2, key) > self.committed.rank(t1, key)
         {
@@ -426,7 +433,7 @@ impl Chains<'_, '_> {
         chain != NONE && self.stamps[t2 as usize].knows(&self.clocks, chain, position)
     }
 
-    /// Puts a node, all of whose past is in its clock, at the end of a chain.
+    /// Appends a node to a chain. The node's clock must be complete.
     fn extend(&mut self, node: u32) {
         let session = self.committed.session[node as usize] as usize;
         let chain = self.chain_for(node, session);
@@ -455,7 +462,7 @@ impl Chains<'_, '_> {
             self.heads.push(Head { chain, link, next: first });
             self.heads_of_key[key as usize] = Heads { first: made, count: count + 1 };
             if count == MAX_LISTED_HEADS {
-                // From now on the map has them all.
+                // The key now has too many chains for a list, so index all of them.
                 let mut each = made;
                 while each != NONE {
                     let Head { chain, next, .. } = self.heads[each as usize];
@@ -472,7 +479,7 @@ impl Chains<'_, '_> {
         self.links.push(Link { node, position, before, jump, depth, forced_before: NONE });
     }
 
-    /// The chain of the session, or one of another session that the node has seen all of, or a new one.
+    /// Chooses the session's own chain, another chain that the node has seen completely, or a new chain.
     fn chain_for(&mut self, node: u32, session: usize) -> u32 {
         let Stamp { seen, .. } = self.stamps[node as usize];
         let own = self.chain_of[session];
@@ -507,9 +514,9 @@ impl Chains<'_, '_> {
         self.chains.len() as u32 - 1
     }
 
-    /// Takes off the end of a chain, whose session has ended, what nobody else has looked at or will: else
-    /// nobody could ever go on with it. Clocks that knew of it were the session's own, and are gone; so
-    /// the session must have been in this chain alone.
+    /// Trims the suffix of an ended session's chain that no other session observes. Otherwise no node
+    /// could ever extend the chain. Only the session's own clocks covered that suffix, and they have
+    /// been freed. This holds only if the session never used another chain.
     fn trim_unobserved(&mut self, chain: u32) {
         let committed = self.committed;
         let Chain { length, observed, owner, .. } = self.chains[chain as usize];
@@ -540,7 +547,7 @@ impl Chains<'_, '_> {
         self.chains[chain as usize].length = observed;
     }
 
-    /// Which of `heads` is of a key and chain.
+    /// Returns the index into `heads` for a key and chain, or [`NONE`].
     fn head(&self, key: u32, chain: u32) -> u32 {
         let Heads { first, count } = self.heads_of_key[key as usize];
         if count > MAX_LISTED_HEADS {

@@ -1,4 +1,4 @@
-//! The checker of a level.
+//! The isolation level checker.
 
 use super::super::guarantee::{NOTHING_READ, has_ok_read};
 use super::super::history::{Holds, TxnHistory};
@@ -19,10 +19,10 @@ use crate::initial::State;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
-/// Whether a history of transactions keeps a [`Level`].
+/// Checks whether a transaction history satisfies an isolation [`Level`].
 ///
-/// Every value should be written once per key. Where a read may have come from several writes, it
-/// is left out: a violation without it stands, and otherwise the verdict is `unknown`.
+/// Written values should be unique per key. The checker ignores a read that has several possible
+/// writers. The verdict is then `invalid` if the rest has a violation, and `unknown` otherwise.
 ///
 /// ```
 /// use checkers::transactions::history::Holds;
@@ -46,22 +46,22 @@ use crate::verdict::CheckResult;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Isolation {
-    /// What is promised.
+    /// The level to check.
     pub level: Level,
-    /// What the keys hold.
+    /// The data type stored under each key.
     pub holds: Holds,
 }
 
-/// How many doubtful reads a reason names.
+/// The maximum number of ambiguous reads listed in a reason.
 const MAX_NAMED: usize = 3;
 
 impl Isolation {
-    /// The checker of a level.
+    /// Creates a checker for `level`.
     pub fn new(level: Level, holds: Holds) -> Self {
         Isolation { level, holds }
     }
 
-    /// The judgement of a history that was read already; `history` is quoted from.
+    /// Checks transactions that are already decoded from `history`.
     pub fn check_transactions(
         &self,
         history: &History,
@@ -80,7 +80,7 @@ impl Isolation {
             return CheckResult::invalid("read-consistency", evidence).with("faulty-reads", bad_reads.count);
         }
         if committed.len() == 0 {
-            return CheckResult::unknown(algorithm, "no transaction is known to have happened");
+            return CheckResult::unknown(algorithm, "no transaction is known to have committed");
         }
         let mut meter = Meter::new(budget);
         let mut stats = Vec::new();
@@ -98,14 +98,14 @@ impl Isolation {
                     .take(MAX_NAMED)
                     .map(|(txn, version)| {
                         let key = txns.versions[*version as usize].key;
-                        format!("{} of {}", describe.txn(*txn), describe.version(key, *version))
+                        format!("{} read {}", describe.txn(*txn), describe.version(key, *version))
                     })
                     .collect();
                 CheckResult::unknown(
                     algorithm,
                     format!(
-                        "{} reads may be of more than one write, because a value was written more than once \
-                         ({}); without them nothing is wrong. Write every value once per key",
+                        "{} reads are ambiguous because a value was written more than once ({}); the \
+                         other reads show no violation. Write every value once per key",
                         ambiguous.len(),
                         named.join("; ")
                     ),
@@ -120,8 +120,8 @@ impl Isolation {
     }
 }
 
-/// What breaks a weaker level breaks this one too, and is often easier to see; and where a search
-/// ended without an answer, it is one. The levels that need no search are tried.
+/// Looks for smaller evidence at the weaker levels that need no search. A violation of a weaker level
+/// also violates `level`, so this can also decide a search that ran out of budget.
 fn simplest(
     describe: &Describer<'_>,
     committed: &Committed<'_>,
@@ -196,7 +196,9 @@ fn decide(
     stats.extend(counts);
     match decision {
         Decision::Valid if lacks_real_time => Decision::Unknown(
-            "the history says nothing of when; without the order of time nothing is wrong".to_owned(),
+            "the history has no invocations, so real-time order cannot be checked; no other violation \
+             was found"
+                .to_owned(),
         ),
         decision => decision,
     }
@@ -227,7 +229,7 @@ impl Checker for Isolation {
             Ok(txns) => self.check_transactions(history, &txns, budget),
             Err(error) => CheckResult::unknown(
                 "none",
-                format!("the event at position {} is not understood: {}", error.position, error.problem),
+                format!("cannot decode event {}: {}", error.position, error.problem),
             ),
         }
     }

@@ -1,22 +1,23 @@
-//! Vector clocks that share what they have in common.
+//! Persistent vector clocks with structural sharing.
 //!
-//! A clock says for each chain up to which place it is known. It is a tree of blocks: the entries of
-//! [`WIDTH`] chains are a leaf, [`WIDTH`] blocks are a node. Blocks are never changed while two hold
-//! them (Driscoll et al., "Making data structures persistent", 1989), so a clock that takes over another
-//! costs nothing, one that differs in an entry costs a block for each level, and two that are joined
-//! cost as much as they differ in. With up to [`WIDTH`] chains a clock is one block.
+//! A clock maps each chain to the last position seen. It is a tree of blocks: a leaf has the entries for
+//! [`WIDTH`] chains, and an inner node has [`WIDTH`] children. Shared blocks are copied on write
+//! (Driscoll et al., "Making data structures persistent", 1989). Copying a clock is free, updating an
+//! entry costs one block per level, and the cost of a join is proportional to the difference. With at
+//! most [`WIDTH`] chains, a clock is a single block.
 
 use super::super::history::NONE;
 
-/// Entries of a block.
+/// The number of entries in a block.
 pub(super) const WIDTH: usize = 32;
 
-/// Bits of a chain's number that say which entry of a block.
+/// The number of bits of a chain number that select an entry in a block.
 const BITS: u32 = WIDTH.trailing_zeros();
 
 type Block = [u32; WIDTH];
 
-/// A clock: its uppermost block, and how many levels there are below. Block 0 is empty, and nobody's.
+/// A clock's root block and the number of levels below it. Block 0 is empty and is not
+/// reference-counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct VectorClock {
     root: u32,
@@ -24,18 +25,17 @@ pub(super) struct VectorClock {
 }
 
 impl VectorClock {
-    /// The clock that knows nothing.
     pub const EMPTY: VectorClock = VectorClock { root: 0, height: 0 };
 }
 
-/// Where all clocks are.
+/// The storage for the blocks of all clocks.
 pub(super) struct ClockArena {
     blocks: Vec<Block>,
-    /// How many hold each block, and which of its entries are not 0, a bit each.
+    /// The reference count of each block. `masks` has a bit for each of the block's nonzero entries.
     ref_counts: Vec<u32>,
     masks: Vec<u32>,
     free: Vec<u32>,
-    /// Blocks looked at, ever.
+    /// The total number of blocks visited.
     pub steps: u64,
 }
 
@@ -50,12 +50,12 @@ impl ClockArena {
         }
     }
 
-    /// How many bytes all of them hold.
+    /// Returns the memory in use.
     pub fn bytes(&self) -> usize {
         self.blocks.len() * (size_of::<Block>() + 12)
     }
 
-    /// Up to where the clock knows a chain; 0 for nothing of it.
+    /// Returns the clock's entry for `chain`, or 0 if it has none.
     #[inline]
     pub fn position(&self, clock: VectorClock, chain: u32) -> u32 {
         let mut block = &self.blocks[clock.root as usize];
@@ -71,13 +71,13 @@ impl ClockArena {
         block[slot(chain, 0)]
     }
 
-    /// One holder less.
+    /// Releases one reference to the clock.
     #[inline]
     pub fn drop(&mut self, clock: VectorClock) {
         self.release(clock.root, clock.height);
     }
 
-    /// The clock with a chain known up to a place, if it was not known further.
+    /// Consumes `clock` and returns it with the entry for `chain` raised to at least `position`.
     pub fn with(&mut self, mut clock: VectorClock, chain: u32, position: u32) -> VectorClock {
         while u64::from(chain) >> (BITS * (clock.height + 1)) != 0 {
             if clock.root != 0 {
@@ -91,7 +91,7 @@ impl ClockArena {
         clock
     }
 
-    /// The first clock with all that the second knows. The first is used up, the second is not.
+    /// Returns the pointwise maximum of two clocks. Consumes `clock` but not `other`.
     pub fn join(&mut self, mut clock: VectorClock, other: VectorClock) -> VectorClock {
         while clock.height < other.height {
             if clock.root != 0 {
@@ -105,8 +105,8 @@ impl ClockArena {
         clock
     }
 
-    /// Tells of the chains that the first clock knows further than the second, and up to where, until
-    /// `each` has enough.
+    /// Calls `each` with every entry of `clock` that exceeds the entry of `other`. Stops and returns
+    /// false if `each` returns false.
     pub fn ahead(
         &self,
         clock: VectorClock,
@@ -143,7 +143,7 @@ impl ClockArena {
             } else if height == other_height {
                 self.ahead_of(a[at], height - 1, b[at], height - 1, chain, each)
             } else {
-                // The other is lower: it knows of the first part alone.
+                // The other tree is shallower, so it covers only the first child.
                 let (child, child_height) = if at == 0 { (other, other_height) } else { (0, height - 1) };
                 self.ahead_of(a[at], height - 1, child, child_height, chain, each)
             };
@@ -194,7 +194,7 @@ impl ClockArena {
             more |= a[at] > b[at];
             less |= a[at] < b[at];
         }
-        // Of two that are equal the older one, so that in the end all hold the same.
+        // If the leaves are equal, keep the one with the lower index, so that all clocks converge on it.
         if !less && (more || one < other) {
             return one;
         }
@@ -231,7 +231,7 @@ impl ClockArena {
                 one = self.make_unique(one, height);
                 self.set(one, at, joined);
             }
-            // Either the entry that was replaced, or the second hold of the one that stays.
+            // Release either the replaced child or the extra reference taken above.
             self.release(lhs, height - 1);
         }
         if self.blocks[one as usize] == self.blocks[other as usize] {
@@ -242,7 +242,7 @@ impl ClockArena {
         one
     }
 
-    /// Changes an entry of a block that nobody else holds; none becomes 0.
+    /// Sets an entry of an unshared block to a nonzero value.
     fn set(&mut self, block: u32, at: usize, entry: u32) {
         self.blocks[block as usize][at] = entry;
         self.masks[block as usize] |= 1 << at;
@@ -266,7 +266,7 @@ impl ClockArena {
         }
     }
 
-    /// The block, or a copy of it, that nobody else holds.
+    /// Returns the block if it is unshared, or else a copy.
     fn make_unique(&mut self, block: u32, height: u32) -> u32 {
         if block != 0 && self.ref_counts[block as usize] == 1 {
             return block;
@@ -308,7 +308,7 @@ impl ClockArena {
     }
 }
 
-/// A bit for each entry in which two blocks differ.
+/// Returns a bit mask of the entries in which two blocks differ.
 fn differing(a: &Block, b: &Block) -> u32 {
     let mut bits = 0;
     for at in 0..WIDTH {
@@ -321,21 +321,20 @@ fn slot(chain: u32, level: u32) -> usize {
     (chain >> (BITS * level)) as usize % WIDTH
 }
 
-/// A clock and what its owner adds to it: its own place in its chain.
+/// A node's clock and its own position in a chain.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stamp {
-    /// What the owner has seen.
+    /// The node's causal past.
     pub seen: VectorClock,
-    /// [`NONE`] if nobody needs to tell the owner from what it has seen.
+    /// The node's chain, or [`NONE`] if no later node needs to know whether it has seen this one.
     pub chain: u32,
     pub position: u32,
 }
 
 impl Stamp {
-    /// Nothing.
     pub const NOTHING: Stamp = Stamp { seen: VectorClock::EMPTY, chain: NONE, position: 0 };
 
-    /// Whether the owner has seen a place, or is it.
+    /// Returns whether the given position is this node or in its causal past.
     pub fn knows(&self, clocks: &ClockArena, chain: u32, position: u32) -> bool {
         self.chain == chain && self.position >= position || clocks.position(self.seen, chain) >= position
     }
@@ -346,9 +345,9 @@ mod tests {
     use super::*;
     use std::collections::BTreeMap;
 
-    /// A few clocks, changed at random, beside plain maps.
+    /// Applies random operations to a few clocks and to plain maps, and compares them.
     #[test]
-    fn clocks_are_maps_and_nothing_is_lost_or_leaked() {
+    fn clocks_behave_like_maps_and_leak_no_blocks() {
         let mut state = 7u64;
         let mut below = |n: u64| {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -358,7 +357,7 @@ mod tests {
         let mut all: Vec<(VectorClock, BTreeMap<u32, u32>)> = vec![(VectorClock::EMPTY, BTreeMap::new()); 8];
         for round in 0..20_000 {
             let (at, other) = (below(8) as usize, below(8) as usize);
-            // Numbers of chains get larger: clocks of different heights meet.
+            // Chain numbers grow over time, so that clocks of different heights are joined.
             let range = [20, 40, 2_000, 100_000][round / 5_000];
             match below(4) {
                 0 | 1 => {

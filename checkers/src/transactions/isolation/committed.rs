@@ -1,12 +1,13 @@
-//! What a history says happened: the transactions that take part, their sessions, and who read
-//! from whom. Every algorithm of this room works on this.
+//! The committed transactions with their sessions and reads-from relation. This is the input of every
+//! isolation algorithm.
 //!
-//! An `ok` transaction takes part. A `fail` does not: it aborted. An `info` takes part if one that
-//! does read from it; otherwise it may as well not have happened, and leaving it out is never worse
-//! for any level, because nothing follows it in its session and nobody saw it.
+//! An `ok` transaction committed, and a `fail` aborted. An `info` counts as committed if a committed
+//! transaction read from it. Otherwise it is omitted. That cannot cause a violation at any level,
+//! because it is unobserved and last in its session.
 //!
-//! A session is what a process does up to an `info`; what a process does after one (old versions of
-//! Jepsen record that) is another session, because the unanswered transaction may act later.
+//! A session consists of a process's transactions up to and including an `info`. Old versions of Jepsen
+//! record further transactions by the same process. Those form a new session, because the indeterminate
+//! transaction may take effect after them.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -16,24 +17,21 @@ use crate::event::Process;
 use crate::hash::FastHash;
 use crate::history::OpStatus;
 
-/// The initial state, where a transaction is expected: who read nil read from it.
+/// The pseudo-transaction that wrote the initial state. A read of nil reads from it.
 pub(crate) const INIT: u32 = NONE;
 
-/// A read that another transaction must explain. Reads of a transaction's own writes are not here.
+/// An external read, as opposed to a read of the transaction's own write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Read {
-    /// The number of the key.
     pub key: u32,
-    /// The node that wrote what was read (of a list: its last element), or [`INIT`].
+    /// The node that wrote the value or the last list element, or [`INIT`].
     pub from: u32,
 }
 
 /// The last write of a transaction to a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Write {
-    /// The number of the key.
     pub key: u32,
-    /// The number of the version.
     pub version: u32,
 }
 
@@ -45,64 +43,63 @@ pub(crate) struct KnownOrder {
     pub key: u32,
 }
 
-/// The transactions that take part, numbered in the order of their invocations: nodes.
+/// The committed transactions, called nodes and numbered in invocation order.
 pub(crate) struct Committed<'a> {
     pub history: &'a TxnHistory,
-    /// Node to transaction.
+    /// Each node's index in [`TxnHistory::txns`].
     pub txn: Vec<u32>,
-    /// Node to session.
+    /// Each node's session.
     pub session: Vec<u32>,
-    /// Node to the node before it in its session, or [`NONE`].
+    /// Each node's predecessor in its session, or [`NONE`].
     pub previous: Vec<u32>,
-    /// Session to its first place in `session_nodes`.
+    /// The start of each session in `session_nodes`.
     pub session_start: Vec<u32>,
-    /// All nodes, session by session.
+    /// All nodes, grouped by session.
     pub session_nodes: Vec<u32>,
-    /// Node to its place in `session_nodes`: comparable within a session.
+    /// Each node's index in `session_nodes`. Positions are comparable within a session.
     pub position: Vec<u32>,
     pub read_start: Vec<u32>,
     pub reads: Vec<Read>,
     pub write_start: Vec<u32>,
-    /// Of each node, sorted by key.
+    /// The final writes, grouped by node and sorted by key.
     pub writes: Vec<Write>,
-    /// Lists: for each read where its `seen` begin. Registers: empty.
+    /// The start of each list read in `seen`. Empty for registers.
     pub seen_start: Vec<u32>,
-    /// Lists: the nodes whose elements were in the list.
+    /// The nodes whose elements each list read returned.
     pub seen: Vec<u32>,
-    /// Lists: the order of appends that follows from the reads.
+    /// The order of appends that list reads prove.
     pub known: Vec<KnownOrder>,
-    /// Lists: for each of `writes` its place among the versions of the key, from 1; `u32::MAX` for
-    /// what nobody read, which comes after all that was. Registers: empty.
+    /// For each entry of `writes`, its position in the list, starting at 1. An append that was never
+    /// read follows all others and has `u32::MAX`. Empty for registers.
     pub ranks: Vec<u32>,
 }
 
 impl<'a> Committed<'a> {
-    /// How many take part.
+    /// Returns the number of nodes.
     pub fn len(&self) -> usize {
         self.txn.len()
     }
 
-    /// The reads of a node.
     pub fn reads_of(&self, node: u32) -> &[Read] {
         &self.reads[self.read_range(node)]
     }
 
-    /// Which of `reads` are a node's.
+    /// Returns a node's range in `reads`.
     pub fn read_range(&self, node: u32) -> Range<usize> {
         self.read_start[node as usize] as usize..self.read_start[node as usize + 1] as usize
     }
 
-    /// The last writes of a node, sorted by key.
+    /// Returns a node's final writes, sorted by key.
     pub fn writes_of(&self, node: u32) -> &[Write] {
         &self.writes[self.write_range(node)]
     }
 
-    /// Which of `writes` are a node's.
+    /// Returns a node's range in `writes`.
     pub fn write_range(&self, node: u32) -> Range<usize> {
         self.write_start[node as usize] as usize..self.write_start[node as usize + 1] as usize
     }
 
-    /// Which of `writes` is a node's of this key.
+    /// Returns the index in `writes` of a node's write to `key`.
     pub fn write_at(&self, node: u32, key: u32) -> Option<usize> {
         let range = self.write_range(node);
         let writes = &self.writes[range.clone()];
@@ -114,12 +111,12 @@ impl<'a> Committed<'a> {
         at.map(|at| range.start + at)
     }
 
-    /// Whether a node writes a key.
     pub fn writes_key(&self, node: u32, key: u32) -> bool {
         self.write_at(node, key).is_some()
     }
 
-    /// The nodes that a read saw something of: one for a register, all writers of elements for a list.
+    /// Returns the nodes that a read observed: the writer of a register, or the writers of all list
+    /// elements.
     pub fn seen_by_read(&self, read: usize) -> &[u32] {
         if self.seen_start.is_empty() {
             return match &self.reads[read].from {
@@ -130,24 +127,24 @@ impl<'a> Committed<'a> {
         &self.seen[self.seen_start[read] as usize..self.seen_start[read + 1] as usize]
     }
 
-    /// The nodes of a session in order.
+    /// Returns the nodes of a session in order.
     pub fn session(&self, session: u32) -> &[u32] {
         let session = session as usize;
         &self.session_nodes[self.session_start[session] as usize..self.session_start[session + 1] as usize]
     }
 
-    /// How many sessions there are.
+    /// Returns the number of sessions.
     pub fn sessions(&self) -> u32 {
         self.session_start.len() as u32 - 1
     }
 
-    /// Whether one node is before another in their session.
+    /// Returns whether `first` precedes `second` in the same session.
     pub fn in_session_before(&self, first: u32, second: u32) -> bool {
         self.session[first as usize] == self.session[second as usize]
             && self.position[first as usize] < self.position[second as usize]
     }
 
-    /// The place of a node's write among the versions of the key; lists only. 0 for [`INIT`].
+    /// Returns the position of a node's append in the list, or 0 for [`INIT`]. Only valid for lists.
     pub fn rank(&self, node: u32, key: u32) -> u32 {
         match node {
             INIT => 0,
@@ -155,18 +152,18 @@ impl<'a> Committed<'a> {
         }
     }
 
-    /// Whether the contents of a list already prove that one version was before another.
+    /// Returns whether list reads already prove that `first` appended to `key` before `second`.
     pub fn known_before(&self, first: u32, second: u32, key: u32) -> bool {
         self.lists() && self.rank(first, key) < self.rank(second, key)
     }
 
-    /// Whether these are lists, whose reads prove an order of versions.
+    /// Returns whether the history has list reads, which reveal the version order.
     pub fn lists(&self) -> bool {
         !self.seen_start.is_empty()
     }
 
-    /// Some of the nodes alone. Reads from the others are left out, so that what has no explanation
-    /// then, has none at all; the order of lists is kept. `nodes` ascend.
+    /// Restricts the history to `nodes`, which must be sorted. List order is preserved and reads from
+    /// other nodes are dropped, so a violation in the part is a violation in the whole.
     pub fn part(&self, nodes: &[u32]) -> Committed<'a> {
         let number = |node: u32| nodes.binary_search(&node).ok().map(|at| at as u32);
         let mut part = Committed {
@@ -219,7 +216,7 @@ impl<'a> Committed<'a> {
         part
     }
 
-    /// For each key, which of `writes` are of it: where each key begins, and the nodes.
+    /// Groups the writers by key. Returns the start offset of each key, and the nodes.
     pub fn writers_by_key(&self) -> (Vec<u32>, Vec<u32>) {
         let mut start = vec![0u32; self.history.keys.len() + 1];
         for write in &self.writes {
@@ -240,7 +237,7 @@ impl<'a> Committed<'a> {
     }
 }
 
-/// The sessions of the transactions that take part.
+/// The sessions of the committed transactions. See [`Committed`] for the fields.
 pub(super) struct Sessions {
     pub session: Vec<u32>,
     pub previous: Vec<u32>,
@@ -250,8 +247,7 @@ pub(super) struct Sessions {
 }
 
 impl Sessions {
-    /// Of the transactions `txn`, in the order of their invocations. An `info` that does not take
-    /// part ends its session too.
+    /// Assigns the nodes to sessions. An `info` ends its session even if it does not count as committed.
     pub fn new(history: &TxnHistory, node_of: &[u32], nodes: usize) -> Self {
         let mut session = vec![0u32; nodes];
         let mut previous = vec![NONE; nodes];

@@ -1,23 +1,24 @@
-//! Whether an order exists, and the shortest cycle if not.
+//! Cycle detection and shortest cycles.
 
 use std::collections::VecDeque;
 
 use super::super::history::NONE;
 
-/// A directed graph that can say what must come before a node.
+/// A directed graph that can enumerate the predecessors of a node.
 pub(crate) trait Predecessors {
-    /// How many nodes there are.
+    /// Returns the number of nodes.
     fn nodes(&self) -> usize;
-    /// The next node before `node`; `cursor` begins at 0 and is the graph's own afterwards.
+    /// Returns the next predecessor of `node`. `cursor` starts at 0 and is otherwise opaque.
     fn next_before(&self, node: u32, cursor: &mut u32) -> Option<u32>;
 }
 
-/// The strongly connected components of more than one node, by Tarjan's algorithm (SIAM J. Comput.
-/// 1972) on a stack of our own.
+/// Returns the strongly connected components with more than one node, using an iterative form of
+/// Tarjan's algorithm (SIAM J. Comput. 1972).
 pub(crate) fn components(graph: &impl Predecessors) -> Vec<Vec<u32>> {
     let nodes = graph.nodes();
     let mut found = Vec::new();
-    // 0: not seen; u32::MAX: in a component already; else its number, from 1.
+    // The visit number of each node, starting at 1. It is 0 before the visit and `u32::MAX` once the
+    // node has a component.
     let mut number = vec![0u32; nodes];
     let mut stack: Vec<u32> = Vec::new();
     let mut path: Vec<(u32, u32, u32)> = Vec::new();
@@ -63,11 +64,11 @@ pub(crate) fn components(graph: &impl Predecessors) -> Vec<Vec<u32>> {
     found
 }
 
-/// How many edges a search for a short cycle looks at.
+/// The number of edge visits after which the search settles for the shortest cycle so far.
 const MAX_VISITS: usize = 4_000_000;
 
-/// The shortest cycle in a component, in the order of its edges: each node is before the next, the
-/// last before the first. In a large component the shortest through the nodes tried, at least one.
+/// Returns the shortest cycle in a component, with each node preceding the next. In a large component,
+/// returns the shortest cycle through the start nodes that were tried.
 pub(crate) fn shortest(graph: &impl Predecessors, component: &[u32]) -> Vec<u32> {
     let mut local = vec![NONE; graph.nodes()];
     for (at, node) in component.iter().enumerate() {
@@ -117,7 +118,7 @@ pub(crate) fn shortest(graph: &impl Predecessors, component: &[u32]) -> Vec<u32>
             }
         }
     }
-    // `best` goes from the last node found to the start, and each was before the one it came from.
+    // The search follows edges backwards and `best` retraces it, so `best` is in edge order.
     best
 }
 
@@ -138,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn components_and_the_shortest_cycle_are_found() {
+    fn finds_components_and_shortest_cycle() {
         let graph = Lists(vec![vec![1], vec![2], vec![3, 4], vec![0], vec![2], vec![0]]);
         let found = components(&graph);
         assert_eq!(found.len(), 1);
@@ -152,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn each_node_of_a_cycle_is_before_the_next() {
+    fn cycle_is_in_edge_order() {
         let graph = Lists(vec![vec![2], vec![0], vec![1]]);
         let cycle = shortest(&graph, &components(&graph)[0]);
         assert_eq!(cycle.len(), 3);

@@ -1,36 +1,36 @@
-//! How evidence of this room names transactions, keys and versions.
+//! Formats transactions, keys and versions for evidence.
 
 use super::super::history::{NONE, TxnHistory};
 use crate::evidence::Finding;
 use crate::history::History;
 use crate::value::Value;
 
-/// Both forms of a history, to quote from.
+/// The original and the decoded history, from which evidence quotes.
 pub(crate) struct Describer<'a> {
     pub history: &'a History,
     pub txns: &'a TxnHistory,
 }
 
 impl Describer<'_> {
-    /// `T12`: the transaction invoked at event 12, as the quoted operations have it.
+    /// Names a transaction by its invocation event: `T@12 (process 3)`. The `@` distinguishes this from
+    /// the `T1`, `T2`, … of the other transaction checkers, which count within one piece of evidence.
     pub fn txn(&self, txn: u32) -> String {
         match self.txns.txns.get(txn as usize) {
-            Some(known) => format!("T{} (process {})", known.call, known.process),
+            Some(known) => format!("T@{} (process {})", known.call, known.process),
             None => "the initial state".to_owned(),
         }
     }
 
-    /// A transaction without its process, for lines that name many.
+    /// Names a transaction without its process.
     pub fn short_txn(&self, txn: u32) -> String {
-        self.txns.txns.get(txn as usize).map_or_else(|| self.txn(txn), |known| format!("T{}", known.call))
+        self.txns.txns.get(txn as usize).map_or_else(|| self.txn(txn), |known| format!("T@{}", known.call))
     }
 
-    /// A key as the history writes it.
     pub fn key(&self, key: u32) -> String {
         self.txns.keys.get(key as usize).map_or_else(|| "?".to_owned(), short)
     }
 
-    /// `x = 3`.
+    /// Formats a version as `x = 3`.
     pub fn version(&self, key: u32, version: u32) -> String {
         let value = match self.txns.value(version) {
             Some(value) => short(&value),
@@ -40,7 +40,7 @@ impl Describer<'_> {
         format!("{} = {value}", self.key(key))
     }
 
-    /// A finding about some transactions.
+    /// Builds a finding that quotes `txns`.
     pub fn finding(
         &self,
         problem: &str,
@@ -60,7 +60,7 @@ impl Describer<'_> {
     }
 }
 
-/// A value may be a text of a million letters.
+/// Formats a value, truncating it if it is long.
 fn short(value: &Value) -> String {
     let text = value.to_string();
     match text.char_indices().nth(60) {

@@ -1,4 +1,4 @@
-//! Cycles in words: a sentence for each step, and for each forced pair why it is forced.
+//! Evidence text for cycles and forced pairs.
 
 use std::collections::VecDeque;
 
@@ -10,16 +10,15 @@ use super::level::Level;
 use super::order::Forced;
 use crate::evidence::Finding;
 
-/// Puts proofs about nodes into words.
+/// Builds findings about nodes.
 pub(crate) struct Explain<'e, 'a> {
     pub describe: &'e Describer<'a>,
     pub committed: &'e Committed<'a>,
-    /// Whose idea of visibility counts.
+    /// The level that defines which writes must be visible.
     pub level: Level,
 }
 
 impl Explain<'_, '_> {
-    /// A node by name.
     pub fn name(&self, node: u32) -> String {
         if node == INIT {
             "the initial state".to_owned()
@@ -28,7 +27,7 @@ impl Explain<'_, '_> {
         }
     }
 
-    /// `x = 3`, as a node last wrote it.
+    /// Formats a node's final write to `key`, such as `x = 3`.
     pub fn wrote(&self, node: u32, key: u32) -> String {
         let version = match node {
             INIT => NONE,
@@ -37,7 +36,7 @@ impl Explain<'_, '_> {
         self.describe.version(key, version)
     }
 
-    /// The key by which a node read from another.
+    /// Returns a key that `reader` read from `writer`.
     fn read_key(&self, reader: u32, writer: u32) -> Option<u32> {
         let range = self.committed.read_range(reader);
         let direct = range.clone().find(|read| self.committed.reads[*read].from == writer);
@@ -46,21 +45,21 @@ impl Explain<'_, '_> {
             .map(|read| self.committed.reads[read].key)
     }
 
-    /// Why sessions or reads order two nodes, if they do.
+    /// Explains a session or reads-from edge between two nodes, if there is one.
     pub fn cause(&self, first: u32, second: u32) -> Option<String> {
         if self.committed.in_session_before(first, second) {
-            return Some(format!("{} is before {} in their session", self.name(first), self.name(second)));
+            return Some(format!("{} precedes {} in their session", self.name(first), self.name(second)));
         }
         let key = self.read_key(second, first)?;
-        Some(format!("{} saw {} of {}", self.name(second), self.wrote(first, key), self.name(first)))
+        Some(format!("{} read {} from {}", self.name(second), self.wrote(first, key), self.name(first)))
     }
 
-    /// Why a list orders two nodes, if one does.
+    /// Explains a list order edge between two nodes, if there is one.
     pub fn known(&self, first: u32, second: u32) -> Option<String> {
         let known =
             self.committed.known.iter().find(|known| (known.before, known.after) == (first, second))?;
         let unseen = self.committed.rank(second, known.key) == u32::MAX;
-        let how = if unseen { "which no read of that list shows" } else { "as reads of that list show" };
+        let how = if unseen { "whose append appears in no read" } else { "as reads of that list show" };
         Some(format!(
             "{} appended to {} before {}, {how}",
             self.name(first),
@@ -69,13 +68,13 @@ impl Explain<'_, '_> {
         ))
     }
 
-    /// Why a pair is forced: the nodes that the reason speaks of, and the sentences.
+    /// Explains a forced pair, and adds the nodes that the explanation mentions to `about`.
     pub fn forced(&self, forced: &Forced, about: &mut Vec<u32>) -> String {
         let Forced { t2, t1, t3, key } = *forced;
         about.push(t3);
         let visible = self.visible(forced, about);
         format!(
-            "{} is before {}: {} read {} although it must see {} of {}, since {visible}",
+            "{} precedes {}: {} read {} although it must see {} from {}, since {visible}",
             self.name(t2),
             self.name(t1),
             self.name(t3),
@@ -89,7 +88,7 @@ impl Explain<'_, '_> {
         let Forced { t2, t3, .. } = *forced;
         if self.level == Level::ReadCommitted {
             let key = self.read_key(t3, t2).unwrap_or(forced.key);
-            return format!("it had read {} of it before", self.wrote(t2, key));
+            return format!("it had already read {} from that transaction", self.wrote(t2, key));
         }
         if let Some(why) = self.cause(t2, t3) {
             return why;
@@ -100,7 +99,7 @@ impl Explain<'_, '_> {
         steps.join(", and ")
     }
 
-    /// The shortest way from a node to one that it caused, both ends included.
+    /// Returns the shortest causal path from `first` to `last`, including both.
     pub fn causal_path(&self, first: u32, last: u32) -> Vec<u32> {
         let mut to = vec![NONE; self.committed.len()];
         let mut queue = VecDeque::from([last]);
@@ -126,7 +125,7 @@ impl Explain<'_, '_> {
         vec![first, last]
     }
 
-    /// The way without the nodes between two of the same session: what is before is before.
+    /// Merges consecutive session edges on a path, since session order is transitive.
     fn skip_session_steps(&self, path: Vec<u32>) -> Vec<u32> {
         let mut short: Vec<u32> = Vec::with_capacity(path.len());
         for node in path {
@@ -141,7 +140,7 @@ impl Explain<'_, '_> {
         short
     }
 
-    /// A cycle: `step` says why each of these is before the next, the last before the first.
+    /// Builds the finding for a cycle. `step` explains each edge.
     pub fn cycle(
         &self,
         problem: &str,
@@ -155,21 +154,20 @@ impl Explain<'_, '_> {
         let names: Vec<String> = cycle.iter().take(6).map(|node| self.name(*node)).collect();
         let more = if cycle.len() > 6 { format!(" and {} more", cycle.len() - 6) } else { String::new() };
         let sentence = format!(
-            "no order of transactions is {}: {}{more} would each have to be before the next, and the last \
-             before the first",
+            "no order of transactions satisfies {}: {}{more} form a dependency cycle",
             self.level.name(),
             names.join(", ")
         );
         self.finding(problem, sentence, &about, None, steps)
     }
 
-    /// A read of the initial state by one that must see a write.
+    /// Builds the finding for a read of the initial state by a transaction that must see a write.
     pub fn stale_initial(&self, problem: &str, forced: &Forced) -> Finding {
         let Forced { t2, t3, key, .. } = *forced;
         let mut about = vec![t2, t3];
         let visible = self.visible(forced, &mut about);
         let sentence = format!(
-            "{} read {}, the initial state, although it must see {} of {}",
+            "{} read {}, the initial state, although it must see {} from {}",
             self.name(t3),
             self.wrote(INIT, key),
             self.wrote(t2, key),
@@ -177,13 +175,13 @@ impl Explain<'_, '_> {
         );
         let steps = vec![
             format!("{} wrote {}", self.name(t2), self.wrote(t2, key)),
-            format!("{} must see it, since {visible}", self.name(t3)),
-            format!("{} read {}: nothing is before that", self.name(t3), self.wrote(INIT, key)),
+            format!("{} must see that write, since {visible}", self.name(t3)),
+            format!("{} read {}, which is older than every write", self.name(t3), self.wrote(INIT, key)),
         ];
         self.finding(problem, sentence, &about, Some(key), steps)
     }
 
-    /// A finding about nodes.
+    /// Builds a finding that quotes the transactions of `nodes`.
     pub fn finding(
         &self,
         problem: &str,

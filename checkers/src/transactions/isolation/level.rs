@@ -1,44 +1,46 @@
-//! The levels of isolation that this room decides, by name.
+//! The isolation levels and their names.
 
-/// A promise about which transactions a transaction sees.
+/// An isolation level or session guarantee, which constrains the writes that a transaction sees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Level {
     /// A session reads its own last write to a key or a later one.
     ReadYourWrites,
-    /// What a session reads of a key never goes back.
+    /// A session never reads an older version of a key than it has already seen.
     MonotonicReads,
-    /// Nobody sees a write of a session without the earlier ones of that session.
+    /// A transaction that sees a session's write also sees that session's earlier writes.
     MonotonicWrites,
-    /// Nobody sees a write without those that its session had read before.
+    /// A transaction that sees a write also sees the writes that the writer's session had read.
     WritesFollowReads,
-    /// Each session sees the writes of every other in the order in which that one made them.
+    /// Each session sees the writes of every other session in the order in which they were issued.
     Pram,
-    /// No transaction, once it has read from one, reads what that one overwrote.
+    /// After reading from a transaction, a transaction never reads a version that the former overwrote.
     ReadCommitted,
-    /// A transaction sees all or nothing of another, and all of its session.
+    /// A transaction sees all or none of another's writes, and all earlier writes of its session.
     ReadAtomic,
     /// Causes are seen before effects; sessions need not agree on anything else.
     WeakCausal,
-    /// The same, and each session has one order that explains all it saw.
+    /// Weak causal consistency, plus one order per session that explains all its reads.
     CausalMemory,
-    /// The same, and all sessions have that order in common; what AWDIT calls causal consistency.
+    /// Weak causal consistency, plus one write order shared by all sessions. AWDIT calls this causal
+    /// consistency.
     Causal,
-    /// Every transaction reads from a snapshot, and of two that write one key one saw the other.
+    /// Every transaction reads from a snapshot. If two transactions write the same key, one sees the
+    /// other.
     SnapshotIsolation,
-    /// The same, and snapshots contain what the session did before.
+    /// Snapshot isolation in which a snapshot includes the session's earlier transactions.
     StrongSessionSnapshotIsolation,
-    /// The same, and snapshots contain whatever had been answered before.
+    /// Snapshot isolation in which a snapshot includes all transactions that completed earlier.
     StrongSnapshotIsolation,
-    /// Some order of the transactions, one at a time, explains all.
+    /// Some serial order of the transactions explains all reads.
     Serializable,
-    /// One that keeps the order of each session.
+    /// Serializable in an order that respects each session.
     StrongSessionSerializable,
-    /// One that keeps the order of time.
+    /// Serializable in an order that respects real time.
     StrictSerializable,
 }
 
-/// Every level with its names, the first of which is the one of results.
+/// The names of each level. Results use the first.
 const NAMES: &[(Level, &[&str])] = &[
     (Level::ReadYourWrites, &["read-your-writes"]),
     (Level::MonotonicReads, &["monotonic-reads"]),
@@ -59,22 +61,22 @@ const NAMES: &[(Level, &[&str])] = &[
 ];
 
 impl Level {
-    /// All of them, the weaker before the stronger.
+    /// Returns all levels, weaker ones first.
     pub fn all() -> impl Iterator<Item = Level> {
         NAMES.iter().map(|(level, _)| *level)
     }
 
-    /// The level of this name.
+    /// Looks up a level by name, such as `snapshot-isolation`.
     pub fn by_name(name: &str) -> Option<Level> {
         NAMES.iter().find(|(_, names)| names.contains(&name)).map(|(level, _)| *level)
     }
 
-    /// Its name.
+    /// Returns the name used in results.
     pub fn name(self) -> &'static str {
         NAMES.iter().find(|(level, _)| *level == self).map_or("", |(_, names)| names[0])
     }
 
-    /// Whether it is decided in polynomial time, so that there is no budget to end before.
+    /// Returns whether the level is decided in polynomial time, without a search.
     pub fn is_polynomial(self) -> bool {
         !matches!(
             self,
@@ -87,7 +89,7 @@ impl Level {
         )
     }
 
-    /// All levels that hold whenever this one does, the weaker before the stronger.
+    /// Returns all levels that this one implies, weaker ones first.
     pub fn all_weaker(self) -> Vec<Level> {
         let mut found: Vec<Level> = self.implies().to_vec();
         let mut at = 0;
@@ -103,7 +105,7 @@ impl Level {
         Level::all().filter(|level| found.contains(level)).collect()
     }
 
-    /// The levels that hold whenever this one does, those next to it.
+    /// Returns the levels that this one directly implies.
     pub fn implies(self) -> &'static [Level] {
         match self {
             Level::ReadYourWrites
@@ -139,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_level_has_its_name() {
+    fn level_names_round_trip() {
         for level in Level::all() {
             assert_eq!(Level::by_name(level.name()), Some(level));
         }

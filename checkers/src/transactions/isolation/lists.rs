@@ -1,10 +1,11 @@
-//! What reads of lists prove: the order of the appends.
+//! Infers the order of appends from list reads.
 //!
-//! A key has one sequence of versions, each of which is the one before with an element more; a
-//! read of a list is a read of the version that its last element made, and shows every append before
-//! it. So what the longest read of a key shows is the order of these appends, every other read
-//! must begin it, and an append that nobody saw comes after it. What a transaction reads of its own
-//! appends is its own business: they are taken off the end, and may land elsewhere.
+//! Each version of a list extends the previous version by one element. A read returns the version
+//! created by its last element and reveals all earlier appends. The longest read of a key therefore
+//! gives the append order. Every other read must be a prefix of it, and unobserved appends follow it.
+//!
+//! A transaction's own appends are stripped from the end of its reads, because they may commit at a
+//! different position.
 
 use std::ops::Range;
 
@@ -14,30 +15,30 @@ use super::build::{SEVERAL, Sources};
 use super::committed::{Committed, KnownOrder};
 use crate::history::OpStatus;
 
-/// What a read of a list says.
+/// The classification of a list read.
 pub(super) enum ListRead {
-    /// It read the version that this transaction made last, or the initial state.
+    /// The read returned this transaction's final version, or the initial state if [`NONE`].
     From(u32),
-    /// It holds a version that several may have written.
+    /// The list contains this version, which has several possible writers.
     Ambiguous(u32),
-    /// It breaks a rule.
+    /// The read is invalid at every level and has been recorded.
     Bad,
 }
 
-/// Reads lists, in the order of transactions.
+/// Processes list operations, one transaction at a time.
 pub(super) struct ListReader<'a> {
     history: &'a TxnHistory,
-    /// The appends of the transaction at hand: version, and the one before to the same key.
+    /// The current transaction's appends: the version, and the index of its previous append to the key.
     appends: Vec<(u32, u32)>,
-    /// For each key the last of `appends`, with the number of the transaction.
+    /// For each key, the last transaction that appended and the index in `appends`.
     last: Vec<(u32, u32)>,
     number: u32,
-    /// For each version the last read that held it.
+    /// For each version, the last read that contained it.
     held: Vec<u32>,
     count: u32,
-    /// The foreign part of each read that was kept, with its key.
+    /// The key and elements of each accepted read, without the reader's own appends.
     kept: Vec<(u32, Range<u32>)>,
-    /// The reader of each.
+    /// The transaction of each entry in `kept`.
     readers: Vec<u32>,
     current: (u32, u32, Range<u32>),
     seen_start: Vec<u32>,
@@ -63,13 +64,13 @@ impl<'a> ListReader<'a> {
         }
     }
 
-    /// Another transaction begins.
+    /// Starts the next transaction.
     pub fn begin(&mut self) {
         self.appends.clear();
         self.number += 1;
     }
 
-    /// It appends.
+    /// Records an append by the current transaction.
     pub fn append(&mut self, key: u32, version: u32) {
         if self.last.is_empty() {
             self.last = vec![(0, NONE); self.history.keys.len()];
@@ -86,7 +87,7 @@ impl<'a> ListReader<'a> {
         }
     }
 
-    /// It reads.
+    /// Classifies a read by the current transaction.
     pub fn read(
         &mut self,
         sources: &Sources<'_>,
@@ -147,7 +148,7 @@ impl<'a> ListReader<'a> {
         }
     }
 
-    /// The read just judged counts.
+    /// Accepts the read that was classified last.
     pub fn keep(&mut self, node_of: &[u32], sources: &Sources<'_>) {
         let (txn, key, range) = self.current.clone();
         self.seen_start.push(self.seen.len() as u32);
@@ -163,7 +164,7 @@ impl<'a> ListReader<'a> {
         self.readers.push(txn);
     }
 
-    /// The order of versions, when everything was read.
+    /// Derives the version order after all transactions have been processed.
     pub fn finish(mut self, sources: &Sources<'_>, committed: &mut Committed<'_>, bad_reads: &mut BadReads) {
         if !self.any {
             return;

@@ -1,21 +1,22 @@
-//! Levels of isolation decided completely, on registers and lists whose written values are unique.
+//! Sound and complete isolation checks for registers and lists with unique written values.
 //!
-//! Start at [`Isolation`]. A level is *decided*: `valid` is a proof that an order exists which
-//! explains every read, `invalid` comes with a proof that none does. Where the decision needs a
-//! search (snapshot isolation and serializability), the search has a budget, and `unknown` says what
-//! was established.
+//! Start at [`Isolation`]. `valid` proves that some order explains every read, and `invalid` comes with
+//! a proof that none does. Snapshot isolation and serializability need a search. If it runs out of
+//! budget, the verdict is `unknown` and the reason describes its progress.
+//!
+//! Evidence names a transaction by its invocation: `T@12` was invoked at event 12.
 //!
 //! | file | level | source |
 //! |---|---|---|
-//! | `bad_reads` | what no level allows | Biswas, Enea 2019; Adya 1999 for lists |
-//! | `read_committed`, `read_atomic`, `causal` | those three | Biswas, Enea 2019; AWDIT 2025 |
+//! | `bad_reads` | reads that no level allows | Biswas, Enea 2019; Adya 1999 for lists |
+//! | `read_committed`, `read_atomic`, `causal` | as named | Biswas, Enea 2019; AWDIT 2025 |
 //! | `sessions`, `observers` | the session guarantees | Terry et al. 1994 |
-//! | `views` | PRAM, causal memory, the weakest causal consistency | Lipton, Sandberg 1988; Bouajjani et al. 2017 |
+//! | `views` | PRAM, causal memory, weak causal consistency | Lipton, Sandberg 1988; Bouajjani et al. 2017 |
 //! | `serial` | snapshot isolation and serializability | Papadimitriou 1979; Cerone, Gotsman 2016; Cobra 2020 |
 //!
-//! What takes part: `ok` transactions, and an `info` from which one that takes part read. A session
-//! is a process. All levels but the plain and the strong ones of snapshot isolation and
-//! serializability respect sessions, as Biswas and Enea have it.
+//! A transaction counts as committed if it is `ok`, or if it is `info` and a committed transaction read
+//! from it. Each process is a session. As in Biswas and Enea, the levels respect session order, except
+//! for plain snapshot isolation and plain serializability.
 
 mod bad_reads;
 mod build;
@@ -43,12 +44,10 @@ pub use level::Level;
 
 use crate::evidence::Finding;
 
-/// What an algorithm found.
+/// The outcome of checking one level.
 pub(crate) enum Decision {
-    /// The level holds.
     Valid,
-    /// It does not.
     Invalid(Finding),
-    /// Not decided, and why.
+    /// The check stopped for this reason.
     Unknown(String),
 }

@@ -1,9 +1,10 @@
-//! Monotonic writes, and writes follow reads: what every session owes to the others.
+//! Monotonic writes and writes follow reads: the session guarantees that constrain other sessions'
+//! reads.
 //!
-//! Terry et al. (PDIS 1994). For each session and key there must be an order of the versions, with the
-//! writes of each session in their order (monotonic writes), or each write after those that its session
-//! had seen (writes follow reads), such that a transaction which sees a transaction also sees what
-//! must be before that: if it reads the key, then that version or a later one.
+//! See Terry et al. (PDIS 1994). Each session needs a version order for each key. Under monotonic
+//! writes, that order respects every session's write order. Under writes follow reads, it puts each
+//! write after those that the writer's session had seen. A transaction that sees a write must also see
+//! its required predecessors: if it reads such a key, it gets that version or a later one.
 
 use std::cmp::Reverse;
 
@@ -16,7 +17,7 @@ use super::level::Level;
 use super::meter::Meter;
 use super::serial::Dag;
 
-/// A write of a key that a session makes, or sees: where in the session, and the writer.
+/// A write that a session performs or observes at a given position.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry {
     key: u32,
@@ -25,7 +26,7 @@ struct Entry {
     writer: u32,
 }
 
-/// An order of two versions, and the transaction whose read demands it, if it does.
+/// An order between two versions, and the reader that requires it or [`NO_READER`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Pair {
     before: u32,
@@ -42,7 +43,7 @@ struct Observers<'o, 'a> {
     entries: Vec<Entry>,
 }
 
-/// Decides one of the two.
+/// Decides monotonic writes or writes follow reads.
 pub(crate) fn decide(
     describe: &Describer<'_>,
     committed: &Committed<'_>,
@@ -58,7 +59,7 @@ impl Observers<'_, '_> {
     fn decide(&mut self, meter: &mut Meter<'_>) -> Result<Decision, String> {
         self.collect(meter)?;
         let committed = self.committed;
-        // The reads of each key, session by session.
+        // Group the reads by key, then by session.
         let mut reads: Vec<(u32, u32, u32, u32)> = Vec::with_capacity(committed.reads.len());
         for node in 0..committed.len() as u32 {
             for read in committed.reads_of(node) {
@@ -115,7 +116,7 @@ impl Observers<'_, '_> {
         Ok(Decision::Valid)
     }
 
-    /// For monotonic writes what each session writes, for writes follow reads what it first sees.
+    /// Collects each session's writes (monotonic writes) or first observations (writes follow reads).
     fn collect(&mut self, meter: &mut Meter<'_>) -> Result<(), String> {
         let committed = self.committed;
         let mut seen_by = vec![NO_READER; committed.len()];
@@ -154,7 +155,7 @@ impl Observers<'_, '_> {
         Ok(())
     }
 
-    /// Of each session that a node saw something of, up to where.
+    /// Returns the latest position that a node observed in each session.
     fn sessions_seen(&self, node: u32) -> Vec<(u32, u32)> {
         let committed = self.committed;
         let mut seen: Vec<(u32, u32)> = committed
@@ -167,23 +168,24 @@ impl Observers<'_, '_> {
         seen
     }
 
-    /// What whoever sees a place of a session must see of a key.
+    /// Returns the entries for `key` that an observer of this session position must also see.
     fn prefix(&self, key: u32, session: u32, position: u32) -> std::ops::Range<usize> {
         let start = self.entries.partition_point(|entry| (entry.key, entry.session) < (key, session));
-        // A session's write is itself what is seen; what it had read before it is seen with it.
+        // The write at `position` is the one observed, so exclude it. Reads at `position` precede it, so
+        // include them.
         let end = match self.level {
             Level::MonotonicWrites => (key, session, position),
             _ => (key, session, position + 1),
         };
         let end = self.entries.partition_point(|entry| (entry.key, entry.session, entry.position) < end);
-        // Of a session's own writes the last implies the others.
+        // A session's last write implies its earlier ones.
         match self.level {
             Level::MonotonicWrites => start.max(end.saturating_sub(2))..end,
             _ => start..end.max(start),
         }
     }
 
-    /// The pairs of a key that hold for everybody.
+    /// Returns the pairs for `key` that apply to every session.
     fn base(&self, key: u32, meter: &mut Meter<'_>) -> Result<Vec<Pair>, String> {
         let committed = self.committed;
         let start = self.entries.partition_point(|entry| entry.key < key);
@@ -199,7 +201,7 @@ impl Observers<'_, '_> {
         let mut writers: Vec<u32> = of_key.iter().map(|entry| entry.writer).collect();
         writers.sort_unstable();
         writers.dedup();
-        // Only a write that somebody saw can be between two others.
+        // Only an observed write can lie between two others.
         for writer in writers {
             let (session, position) =
                 (committed.session[writer as usize], committed.position[writer as usize]);
@@ -215,7 +217,7 @@ impl Observers<'_, '_> {
         Ok(pairs)
     }
 
-    /// A contradiction among pairs, if there is one.
+    /// Returns a violation if the pairs form a cycle or contradict the order of a list.
     fn find_violation(&self, key: u32, pairs: Option<&[Pair]>, base: &[Pair]) -> Option<Decision> {
         let all = || pairs.unwrap_or_default().iter().chain(base);
         if self.committed.lists() {
@@ -223,7 +225,7 @@ impl Observers<'_, '_> {
             let wrong = all().find(|pair| rank(pair.before) > rank(pair.after))?;
             return Some(self.against_list(key, wrong));
         }
-        // Pairs that agree with the order of invocations have no cycle.
+        // Pairs that all follow invocation order cannot form a cycle.
         if pairs.is_some_and(<[Pair]>::is_empty) || all().all(|pair| pair.before < pair.after) {
             return None;
         }
@@ -242,7 +244,7 @@ impl Observers<'_, '_> {
             let pair = all().find(|pair| (pair.before, pair.after) == (first, second));
             match pair {
                 Some(pair) => self.pair(key, pair, about),
-                None => format!("{} is before {}", self.explain.name(first), self.explain.name(second)),
+                None => format!("{} precedes {}", self.explain.name(first), self.explain.name(second)),
             }
         });
         Some(Decision::Invalid(finding))
@@ -261,13 +263,13 @@ impl Observers<'_, '_> {
         let (before, after) = (name(pair.before), name(pair.after));
         if pair.reader == NO_READER {
             return match self.level {
-                Level::MonotonicWrites => format!("{before} and later {after} are of one session"),
+                Level::MonotonicWrites => format!("{before} precedes {after} in their session"),
                 _ => format!("the session of {after} had seen {before} when it wrote {}", wrote(pair.after)),
             };
         }
         about.push(pair.reader);
         format!(
-            "{} read {} and saw a transaction whose session had {} {} of {before} before",
+            "{} read {} and saw a transaction whose session had already {} {} in {before}",
             name(pair.reader),
             wrote(pair.after),
             if self.level == Level::MonotonicWrites { "written" } else { "seen" },
@@ -280,13 +282,13 @@ impl Observers<'_, '_> {
         let steps = vec![
             self.pair(key, pair, &mut about),
             format!(
-                "but {} is not before {} in the lists that were read",
+                "but {} does not precede {} in the lists that were read",
                 self.explain.wrote(pair.before, key),
                 self.explain.wrote(pair.after, key)
             ),
         ];
         let sentence = format!(
-            "{} must be before {}, and is not",
+            "{} must precede {}, but reads of the list contradict that",
             self.explain.wrote(pair.before, key),
             self.explain.wrote(pair.after, key)
         );
@@ -296,7 +298,7 @@ impl Observers<'_, '_> {
     fn missed(&self, key: u32, writer: u32, reader: u32) -> Decision {
         let how = if self.level == Level::MonotonicWrites { "written" } else { "seen" };
         let sentence = format!(
-            "{} read {}, the initial state, and saw a transaction whose session had {how} {} of {} before",
+            "{} read {}, the initial state, but saw a transaction whose session had already {how} {} in {}",
             self.explain.name(reader),
             self.explain.wrote(INIT, key),
             self.explain.wrote(writer, key),
@@ -312,13 +314,13 @@ impl Observers<'_, '_> {
     }
 }
 
-/// The order of the versions of a register that holds for everybody, to which each session adds its own
-/// pairs for a while.
+/// The version order of a register that applies to every session. Each session adds its own pairs
+/// temporarily.
 struct KeyOrder {
     nodes: Vec<u32>,
-    /// Made when it is needed.
+    /// Built on first use.
     dag: Option<Dag>,
-    /// Everything in `base` agrees with the order of invocations.
+    /// Whether all base pairs follow invocation order.
     ascending: bool,
 }
 
@@ -339,7 +341,7 @@ impl KeyOrder {
         self.dag.as_ref().map_or(0, |dag| dag.steps)
     }
 
-    /// Whether the pairs have no cycle with the base, which has none by itself.
+    /// Returns whether `pairs` and `base` together are acyclic. `base` alone must be acyclic.
     fn allows(&mut self, pairs: &[Pair], base: &[Pair]) -> bool {
         if pairs.is_empty() || self.ascending && pairs.iter().all(|pair| pair.before < pair.after) {
             return true;
@@ -356,7 +358,8 @@ impl KeyOrder {
         let mut added = Vec::with_capacity(pairs.len());
         let mut acyclic = true;
         for pair in pairs {
-            // A version that nobody reads, and nothing is known of, is after no other.
+            // A version that is neither read nor in `base` has no predecessor, so it cannot be on a
+            // cycle.
             let Some((before, after)) = local(pair.before).zip(local(pair.after)) else { continue };
             acyclic = dag.add(before, after, NO_READER).is_ok();
             if !acyclic {

@@ -1,36 +1,35 @@
-//! The order that a level forces on transactions: sessions, reads, and what follows from them.
+//! The order that a level forces: session order, reads-from, and the pairs derived from them.
 //!
-//! Biswas and Enea (OOPSLA 2019, section 3) write every level as one axiom: if `t3` reads `x` from
-//! `t1`, and `t2` also writes `x` and must be visible to `t3`, then `t2` is before `t1` in the
-//! commit order. Levels differ in what must be visible, and for read committed, read atomic and
-//! causal consistency that does not depend on the commit order: so the level holds if and only if
-//! sessions, reads and forced pairs have no cycle. AWDIT (PLDI 2025) showed that a few pairs suffice,
-//! those that the rest follows from.
+//! Biswas and Enea (OOPSLA 2019, section 3) define each level by one axiom: if `t3` reads `x` from `t1`,
+//! and `t2` also writes `x` and must be visible to `t3`, then `t2` precedes `t1` in commit order. Levels
+//! differ in what must be visible. For read committed, read atomic and causal consistency, visibility
+//! does not depend on the commit order. Such a level holds if and only if session order, reads-from and
+//! the forced pairs are acyclic. AWDIT (PLDI 2025) shows that a small subset of the pairs implies the
+//! rest.
 
 use super::super::history::NONE;
 use super::committed::{Committed, INIT};
 use super::cycle::Predecessors;
 
-/// `t2` is before `t1`, because `t3` read `key` from `t1` and must see `t2`, which wrote it too.
+/// `t2` precedes `t1`, because `t3` read `key` from `t1` and must see `t2`, which also wrote it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Forced {
-    /// What must be visible.
+    /// The writer that must be visible.
     pub t2: u32,
-    /// What was read; [`INIT`] shows a violation by itself, since nothing is before that.
+    /// The writer that was read. [`INIT`] is always a violation, because nothing precedes it.
     pub t1: u32,
-    /// Who read.
+    /// The reader.
     pub t3: u32,
-    /// What.
     pub key: u32,
 }
 
-/// Gets the forced pairs one by one.
+/// Receives forced pairs.
 pub(crate) trait Sink {
-    /// Another one; pairs may come twice.
+    /// Receives one pair. The same pair may arrive more than once.
     fn forced(&mut self, forced: Forced);
 }
 
-/// Keeps the pairs, and the first that ends in the initial state.
+/// Collects all forced pairs.
 #[derive(Default)]
 pub(crate) struct Pairs {
     /// `(t2, t1)`.
@@ -50,7 +49,7 @@ impl Sink for Pairs {
     }
 }
 
-/// Keeps the reasons of some pairs, the first of each.
+/// Collects the first reason for each wanted pair.
 pub(crate) struct Reasons {
     pub wanted: Vec<(u32, u32)>,
     pub found: Vec<Option<Forced>>,
@@ -71,7 +70,7 @@ impl Sink for Reasons {
     }
 }
 
-/// Sessions, reads and forced pairs as a graph.
+/// The graph of session order, reads-from and forced pairs.
 pub(crate) struct Order<'c, 'a> {
     committed: &'c Committed<'a>,
     start: Vec<u32>,
@@ -79,7 +78,7 @@ pub(crate) struct Order<'c, 'a> {
 }
 
 impl<'c, 'a> Order<'c, 'a> {
-    /// With these pairs, and those which the contents of lists prove.
+    /// Builds the graph with `pairs` and the orders that list reads prove.
     pub fn new(committed: &'c Committed<'a>, pairs: &[(u32, u32)]) -> Self {
         let nodes = committed.len();
         let known = committed.known.iter().map(|known| (known.before, known.after));
@@ -130,7 +129,8 @@ impl Predecessors for Order<'_, '_> {
     }
 }
 
-/// The writer that a node saw, by number; of registers the initial state may be among them.
+/// Returns the writer at index `at` among those that a node observed. For registers, this can be
+/// [`INIT`].
 #[inline]
 pub(crate) fn read_from(committed: &Committed<'_>, node: u32, at: usize) -> Option<u32> {
     let reads = committed.read_range(node);

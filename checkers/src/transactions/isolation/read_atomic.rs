@@ -1,15 +1,16 @@
-//! Read atomic: a transaction sees all writes of a transaction of which it sees one, and all of
-//! its session. Biswas and Enea, axiom "Read Atomic"; the pairs are AWDIT's, section 3.
+//! Read atomic: a transaction sees all or none of another's writes, and all earlier writes of its
+//! session. This is the "Read Atomic" axiom of Biswas and Enea. The choice of pairs follows AWDIT,
+//! section 3.
 
 use super::super::history::NONE;
 use super::committed::Committed;
 use super::meter::Meter;
 use super::order::{Forced, Sink};
 
-/// Every pair that read atomic forces, up to those that follow from others.
+/// Emits the pairs that read atomic forces, except for some that the others imply.
 ///
 /// # Errors
-/// The budget ended.
+/// Fails if the budget runs out.
 pub(crate) fn force(
     committed: &Committed<'_>,
     sink: &mut impl Sink,
@@ -19,9 +20,10 @@ pub(crate) fn force(
     fractured(committed, sink, meter)
 }
 
-/// The writes of the session: the last one suffices, since it is after those before.
+/// Emits the pairs for the session's own writes. The last write to a key suffices, because it follows
+/// the others.
 fn own_session(committed: &Committed<'_>, sink: &mut impl Sink, meter: &mut Meter<'_>) -> Result<(), String> {
-    // For each key the session that last wrote it, and with which node.
+    // For each key, the session and node that last wrote it.
     let mut latest: Vec<(u32, u32)> = vec![(NONE, NONE); committed.history.keys.len()];
     for session in 0..committed.sessions() {
         for t3 in committed.session(session) {
@@ -40,9 +42,9 @@ fn own_session(committed: &Committed<'_>, sink: &mut impl Sink, meter: &mut Mete
     Ok(())
 }
 
-/// The other writes of whatever is read from.
+/// Emits the pairs for the other writes of each transaction that was read from.
 fn fractured(committed: &Committed<'_>, sink: &mut impl Sink, meter: &mut Meter<'_>) -> Result<(), String> {
-    // For each key the node that last read it, and the first of its reads.
+    // For each key, the node that last read it and the index of that node's first read.
     let mut read_by: Vec<(u32, u32)> = vec![(NONE, NONE); committed.history.keys.len()];
     let mut met: Vec<u32> = vec![NONE; committed.len()];
     for t3 in 0..committed.len() as u32 {
@@ -58,7 +60,7 @@ fn fractured(committed: &Committed<'_>, sink: &mut impl Sink, meter: &mut Meter<
                 *first = (t3, at as u32);
                 continue;
             }
-            // A second read of another version contradicts the first: each sees the other's writer.
+            // Reading two versions of a key makes both writers visible, so each must precede the other.
             let earlier = committed.reads[first.1 as usize].from;
             if earlier != read.from {
                 for (t2, t1) in [(earlier, read.from), (read.from, earlier)] {

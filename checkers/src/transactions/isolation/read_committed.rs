@@ -1,31 +1,31 @@
-//! Read committed: a transaction that has read from `t2` does not afterwards read what `t2`
-//! overwrote. Biswas and Enea, axiom "Read Committed"; the pairs are AWDIT's, section 3.
+//! Read committed: after reading from `t2`, a transaction never reads a version that `t2` overwrote.
+//! This is the "Read Committed" axiom of Biswas and Enea. The choice of pairs follows AWDIT, section 3.
 
 use super::super::history::NONE;
 use super::committed::Committed;
 use super::meter::Meter;
 use super::order::{Forced, Sink};
 
-/// What a node reads of a key from some place on.
+/// A node's reads of one key after the current read.
 #[derive(Clone, Copy)]
 struct LaterReads {
-    /// By whom this was written down.
+    /// The node for which this entry is valid.
     reader: u32,
-    /// The nearest read is from here.
+    /// The writer that the next read reads from.
     nearest: u32,
-    /// The nearest that is from somewhere else; `NONE - 1` without one.
+    /// The next writer that differs from `nearest`, or [`NO_READ`].
     other: u32,
 }
 
 const NO_READ: u32 = NONE - 1;
 
-/// Every pair that read committed forces, up to those that follow from others.
+/// Emits the pairs that read committed forces, except for some that the others imply.
 ///
-/// A transaction costs its reads times the square root of the history at most, because the
-/// smaller of two sets is walked.
+/// A transaction costs O(reads × √n) for a history of size n, because each intersection iterates over
+/// the smaller set.
 ///
 /// # Errors
-/// The budget ended.
+/// Fails if the budget runs out.
 pub(crate) fn force(
     committed: &Committed<'_>,
     sink: &mut impl Sink,
@@ -33,7 +33,7 @@ pub(crate) fn force(
 ) -> Result<(), String> {
     let keys = committed.history.keys.len();
     let mut ahead = vec![LaterReads { reader: NONE, nearest: NO_READ, other: NO_READ }; keys];
-    // For each writer the node that last met it, and at which of its reads first.
+    // For each writer, the node that last read from it and the index of the first such read.
     let mut first_met: Vec<(u32, u32)> = vec![(NONE, 0); committed.len()];
     for t3 in 0..committed.len() as u32 {
         let reads = committed.read_range(t3);

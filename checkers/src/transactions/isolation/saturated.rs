@@ -1,4 +1,5 @@
-//! Read committed, read atomic and causal consistency, decided: forced pairs, then a cycle or none.
+//! Decides read committed, read atomic and causal consistency by looking for a cycle among the forced
+//! pairs.
 
 use super::causal::{self, Stop};
 use super::committed::Committed;
@@ -10,7 +11,6 @@ use super::meter::Meter;
 use super::order::{Order, Pairs, Reasons, Sink};
 use super::{Decision, read_atomic, read_committed};
 
-/// Decides one of the three.
 pub(crate) fn decide(
     describe: &Describer<'_>,
     committed: &Committed<'_>,
@@ -72,7 +72,7 @@ fn force(
     }
 }
 
-/// The cycle with the reasons of its pairs, which are found by forcing all of them once more.
+/// Builds the finding for a cycle. Reasons are not stored, so this recomputes the pairs to recover them.
 fn cycle_finding(
     explain: &Explain<'_, '_>,
     cycle: &[u32],
@@ -85,9 +85,9 @@ fn cycle_finding(
         .filter(|(first, second)| explain.cause(*first, *second).is_none())
         .collect();
     let mut reasons = Reasons::of(wanted);
-    // Without a reason a step still says what it claims.
+    // If the budget runs out, the remaining steps are stated without a reason.
     let _ = force(committed, explain.level, &mut reasons, meter);
-    // A cycle of sessions and reads alone is the worst there is.
+    // A cycle of only session and reads-from edges is the most severe anomaly.
     let problem = if reasons.wanted.is_empty() { "cyclic-co" } else { problem };
     explain.cycle(problem, cycle, |first, second, about| {
         if let Some(why) = explain.cause(first, second).or_else(|| explain.known(first, second)) {
@@ -96,7 +96,7 @@ fn cycle_finding(
         let at = reasons.wanted.iter().position(|pair| *pair == (first, second));
         match at.and_then(|at| reasons.found[at]) {
             Some(forced) => explain.forced(&forced, about),
-            None => format!("{} is before {}", explain.name(first), explain.name(second)),
+            None => format!("{} precedes {}", explain.name(first), explain.name(second)),
         }
     })
 }

@@ -1,9 +1,9 @@
-//! Read your writes, and monotonic reads: what a session owes to itself.
+//! Read your writes and monotonic reads: the session guarantees that constrain a session's own reads.
 //!
-//! Terry et al. (PDIS 1994). For each session and key there must be an order of the versions such
-//! that what the session reads is never older than what it had written, or had seen. Values of registers
-//! are unique, which leaves a few patterns; a list shows the order itself. A transaction's earlier
-//! micro-operations count as earlier in the session.
+//! See Terry et al. (PDIS 1994). For each session and key, there must be a version order in which the
+//! session never reads a version older than one it has written or seen. With unique register values,
+//! only a few patterns violate this. Lists reveal the order directly. Session order includes the order
+//! of micro-operations within a transaction.
 
 use super::super::history::NONE;
 use super::Decision;
@@ -15,12 +15,11 @@ use super::meter::Meter;
 
 /// Decides read your writes.
 ///
-/// The order of versions that a session sees has its own writes in their order. So of a register it
-/// may read, after its own write, that write or one of another session, but neither nil nor an older
-/// write of its own; of a list, nothing before its own last append.
+/// After writing a register, a session may read that write or another session's write, but not nil or an
+/// older write of its own. After appending to a list, it may not read a version older than that append.
 pub(crate) fn read_your_writes(describe: &Describer<'_>, committed: &Committed<'_>) -> Decision {
     let explain = Explain { describe, committed, level: Level::ReadYourWrites };
-    // For each key the session that last wrote it, with which node, and its rank if it is a list.
+    // For each key, the session and node that last wrote it, and the rank of the append for lists.
     let mut own: Vec<(u32, u32, u32)> = vec![(NONE, NONE, 0); committed.history.keys.len()];
     for session in 0..committed.sessions() {
         for node in committed.session(session) {
@@ -36,7 +35,7 @@ pub(crate) fn read_your_writes(describe: &Describer<'_>, committed: &Committed<'
                 };
                 if stale {
                     let sentence = format!(
-                        "{} read {}, although its session had written {} before, with {}",
+                        "{} read {}, although its session had already written {} in {}",
                         explain.name(*node),
                         explain.wrote(read.from, read.key),
                         explain.wrote(written, read.key),
@@ -64,23 +63,24 @@ pub(crate) fn read_your_writes(describe: &Describer<'_>, committed: &Committed<'
     Decision::Valid
 }
 
-/// The last read of a key.
+/// A session's last read of a key.
 #[derive(Clone, Copy)]
 struct LastRead {
     session: u32,
     time: u32,
     reader: u32,
     from: u32,
-    /// A node that writes the key and was seen, the highest in the list if it is one.
+    /// An observed node that writes the key. For lists, it is the one with the highest rank.
     seen: u32,
     rank: u32,
 }
 
 /// Decides monotonic reads.
 ///
-/// Going back shows, of a register, where a version is read again after another one, or nil after any:
-/// whichever of the two is older, it was read after the newer. One that was seen through another
-/// key of its transaction counts as seen. Of a list it shows in the contents.
+/// On a register, a session violates it by reading nil after any version, or by returning to a version
+/// after reading another. Whichever of the two is older was then read after the newer one. Reading any
+/// write of a transaction counts as seeing all its writes. On a list, the contents show the violation
+/// directly.
 pub(crate) fn monotonic_reads(
     describe: &Describer<'_>,
     committed: &Committed<'_>,
@@ -89,7 +89,8 @@ pub(crate) fn monotonic_reads(
     let explain = Explain { describe, committed, level: Level::MonotonicReads };
     let empty = LastRead { session: NONE, time: 0, reader: NONE, from: NONE, seen: NONE, rank: 0 };
     let mut keys = vec![empty; committed.history.keys.len()];
-    // For each node the session that last saw it, since when, and which of its nodes did.
+    // For each node, the session that last saw it, and the time and reader of that session's first
+    // observation.
     let mut since: Vec<(u32, u32, u32)> = vec![(NONE, 0, NONE); committed.len()];
     let mut time = 0;
     for session in 0..committed.sessions() {
@@ -163,7 +164,7 @@ impl Regression {
         let Regression { before, read, key, node } = *self;
         let newer = if lists || read == INIT { before.seen } else { before.from };
         let sentence = format!(
-            "{} read {} although its session had seen {} before",
+            "{} read {}, although its session had already seen {}",
             explain.name(node),
             explain.wrote(read, key),
             explain.wrote(newer, key)
@@ -173,13 +174,13 @@ impl Regression {
         if let Some(first) = first.filter(|_| !lists && read != INIT) {
             about.push(first);
             steps.push(format!(
-                "{} saw {}, so {} of {} is newer for its session",
+                "{} saw {} first, so the session must treat {}, read by {}, as newer",
                 explain.name(first),
                 explain.name(read),
                 explain.wrote(newer, key),
                 explain.name(before.reader),
             ));
-            steps.push(format!("{} read the older one again", explain.name(node)));
+            steps.push(format!("{} then read the older version", explain.name(node)));
         }
         about.retain(|node| *node != NONE);
         explain.finding("non-monotonic-read", sentence, &about, Some(key), steps)

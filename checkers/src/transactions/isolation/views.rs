@@ -1,15 +1,15 @@
-//! PRAM and causal memory: each session has one order of all writes and its own transactions that
-//! explains what it read.
+//! PRAM and causal memory: for each session, some order of all writes and the session's own transactions
+//! explains its reads.
 //!
-//! PRAM (Lipton and Sandberg 1988): the order keeps that of every session. Causal memory (Ahamad et al.
-//! 1995; CM of Bouajjani et al., POPL 2017): it keeps causality. The transactions of one session
-//! stand in a row, so what they read forces everything there is to force (the relation `hb` of
-//! Bouajjani et al.), and the order exists if that has no cycle.
+//! Under PRAM (Lipton and Sandberg 1988), that order respects every session's order. Under causal memory
+//! (Ahamad et al. 1995; CM in Bouajjani et al., POPL 2017), it respects causality. A session's
+//! transactions are totally ordered, so their reads determine all constraints (the relation `hb` of
+//! Bouajjani et al.). The order exists if those are acyclic.
 //!
-//! The order is taken apart from its end. Whatever is not before a transaction of the session
-//! has to go before it does; when the transaction that read `x` from `t1` goes, `t1` must go before any
-//! other writer of `x` that is still there. What is left when nothing may go has a cycle. So a session costs
-//! as much as it sees, not more.
+//! The algorithm removes nodes from the end of the order. Before each of the session's transactions, it
+//! removes every node that need not precede it. After it removes a transaction that read `x` from `t1`,
+//! it must remove `t1` before any other writer of `x`. If no node can be removed, the remainder has a
+//! cycle. The cost for a session is proportional to the part of the history that it sees.
 
 use super::super::history::NONE;
 use super::Decision;
@@ -23,7 +23,7 @@ use super::meter::Meter;
 use super::order::{Order, Pairs, read_from};
 use super::serial::is_trivially_serializable;
 
-/// Decides one of the two.
+/// Decides PRAM or causal memory.
 pub(crate) fn decide(
     describe: &Describer<'_>,
     committed: &Committed<'_>,
@@ -53,7 +53,7 @@ pub(crate) fn decide(
             Ok(()) => {}
             Err(Stop::Budget(reason)) => {
                 return Decision::Unknown(format!(
-                    "{reason}; {session} of {} sessions have such an order",
+                    "{reason} after checking {session} of {} sessions",
                     committed.sessions()
                 ));
             }
@@ -63,8 +63,8 @@ pub(crate) fn decide(
     Decision::Valid
 }
 
-/// The sessions whose order must be sought. One that read nothing has whatever order all have; and of causal
-/// memory see [`force_and_flag_sessions`].
+/// Returns whether each session needs its own check. A session without reads can use the common order.
+/// For causal memory, see also [`force_and_flag_sessions`].
 fn needs_search(committed: &Committed<'_>, level: Level, meter: &mut Meter<'_>) -> Result<Vec<bool>, String> {
     let reads = |session: u32| {
         let nodes = committed.session(session);
@@ -87,7 +87,7 @@ fn needs_search(committed: &Committed<'_>, level: Level, meter: &mut Meter<'_>) 
     Ok(all)
 }
 
-/// Sessions and reads alone have a cycle.
+/// Builds the finding for a cycle of session order and reads-from.
 pub(super) fn cyclic(explain: &Explain<'_, '_>) -> Decision {
     let order = Order::new(explain.committed, &[]);
     let found = components(&order);
@@ -105,15 +105,15 @@ enum Stop {
 }
 
 enum Violation {
-    /// Nothing may go.
+    /// No node can be removed.
     Stuck,
-    /// A transaction read the initial state of a key that this one wrote before.
+    /// `reader` read the initial state of `key`, although `writer` precedes it.
     Initial { writer: u32, reader: u32, key: u32 },
-    /// Of two versions each must be the last before a read.
+    /// Two reads each require a different version to be the latest.
     Both { one: u32, other: u32, readers: [u32; 2], key: u32 },
 }
 
-/// Who has to go first of the writers of a key, and whose read says so.
+/// Requires `holder` to be removed before any other writer of a key, because `reader` read from it.
 #[derive(Clone, Copy)]
 struct Lock {
     session: u32,
@@ -124,17 +124,17 @@ struct Lock {
 struct Views<'v, 'a> {
     committed: &'v Committed<'a>,
     level: Level,
-    /// What lists prove, by what is after.
+    /// The start of each node's list order predecessors in `known`.
     known_start: Vec<u32>,
     known: Vec<u32>,
-    /// For each node the session for which it was met, and whether it is still there.
+    /// The session that last visited each node. `present` is true until the node is removed.
     visited: Vec<u32>,
     present: Vec<bool>,
-    /// How many that are still there are after it.
+    /// The number of remaining successors of each node.
     followers: Vec<u32>,
     locks: Vec<Lock>,
     waiting: Vec<Vec<u32>>,
-    /// How many writers of a key are still there, with the session for which that was counted.
+    /// For each key, the session being checked and the number of remaining writers.
     writers: Vec<(u32, u32)>,
     members: Vec<u32>,
     ready: Vec<u32>,
@@ -178,7 +178,7 @@ impl<'v, 'a> Views<'v, 'a> {
         }
     }
 
-    /// What must be before a node in the order of a session.
+    /// Returns the next predecessor of a node in a session's view.
     fn next_before(&self, session: u32, node: u32, cursor: &mut u32) -> Option<u32> {
         let known = &self.known
             [self.known_start[node as usize] as usize..self.known_start[node as usize + 1] as usize];
@@ -201,8 +201,8 @@ impl<'v, 'a> Views<'v, 'a> {
         }
     }
 
-    /// What is wrong with the order that all sessions have in common: sessions, what lists prove, and for causal
-    /// memory what everybody saw.
+    /// Looks for a cycle in the order that all sessions share: session order, list order and, for causal
+    /// memory, reads-from.
     fn common(&self, explain: &Explain<'_, '_>) -> Option<Decision> {
         struct Common<'l, 'v, 'a>(&'l Views<'v, 'a>);
         impl Predecessors for Common<'_, '_, '_> {
@@ -269,7 +269,7 @@ impl<'v, 'a> Views<'v, 'a> {
         Ok(())
     }
 
-    /// All that is before the last transaction of the session.
+    /// Collects the session's last transaction and all its transitive predecessors.
     fn collect(&mut self, session: u32, last: u32) {
         self.members.clear();
         self.members.push(last);
@@ -356,11 +356,11 @@ impl<'v, 'a> Views<'v, 'a> {
     fn explain(&self, explain: &Explain<'_, '_>, session: u32, violation: &Violation) -> Decision {
         let name = |node| explain.name(node);
         let first_txn = self.committed.session(session).first().map(|node| name(*node)).unwrap_or_default();
-        let view = format!("in the order that the session of {first_txn} sees");
+        let view = format!("as seen by the session of {first_txn}");
         Decision::Invalid(match *violation {
             Violation::Initial { writer, reader, key } => {
                 let sentence = format!(
-                    "{} read {}, the initial state, but {view} {} of {} must come before",
+                    "{} read {}, the initial state, but {view}, the write {} by {} precedes that read",
                     name(reader),
                     explain.wrote(INIT, key),
                     explain.wrote(writer, key),
@@ -371,8 +371,8 @@ impl<'v, 'a> Views<'v, 'a> {
             }
             Violation::Both { one, other, readers, key } => {
                 let sentence = format!(
-                    "{view}, {} and {} of key {} would each have to be the newer: {} read the first, {} the second, \
-                     and both must have seen both",
+                    "{view}, the versions {} and {} of key {} must each be newer than the other: {} \
+                     read the first, {} read the second, and both versions are visible to both",
                     explain.wrote(one, key),
                     explain.wrote(other, key),
                     explain.describe.key(key),
@@ -418,17 +418,17 @@ impl<'v, 'a> Views<'v, 'a> {
             Some((key, reader)) => {
                 about.push(reader);
                 format!(
-                    "{one} is before {other}: {} read {} although {} comes before it",
+                    "{one} precedes {other}: {} read {} although the write {} precedes that read",
                     explain.name(reader),
                     explain.wrote(second, key),
                     explain.wrote(first, key)
                 )
             }
-            None => format!("{one} is before {other}"),
+            None => format!("{one} precedes {other}"),
         }
     }
 
-    /// How a node comes before another in the order of a session: the nodes, and a sentence for each step.
+    /// Returns a path from `first` to `last` in a session's view, and an explanation of each edge.
     fn path(
         &self,
         explain: &Explain<'_, '_>,
@@ -444,7 +444,7 @@ impl<'v, 'a> Views<'v, 'a> {
             if node == first {
                 break;
             }
-            // The reader itself has gone already; what it followed and saw has not.
+            // The reader has already been removed, but its predecessors have not.
             let mut cursor = 0;
             while let Some(before) = graph.next_before(node, &mut cursor) {
                 if to[before as usize] == NONE {
@@ -469,7 +469,7 @@ impl<'v, 'a> Views<'v, 'a> {
     }
 }
 
-/// What is left of the order of a session, with what reads have forced.
+/// The remaining nodes of a session's view, including the edges that reads have forced.
 struct Remaining<'l, 'v, 'a> {
     views: &'l Views<'v, 'a>,
     session: u32,
@@ -493,7 +493,7 @@ impl Predecessors for Remaining<'_, '_, '_> {
                 None => *cursor = FORCED,
             }
         }
-        // Then the other writers of keys whose lock the node holds.
+        // Next come the other writers of the keys whose lock this node holds.
         let mut left = *cursor - FORCED;
         for write in views.committed.writes_of(node) {
             if views.lock(self.session, write.key).is_none_or(|lock| lock.holder != node) {
@@ -516,9 +516,9 @@ impl Predecessors for Remaining<'_, '_, '_> {
     }
 }
 
-/// Decides the weakest form of causal consistency, CC of Bouajjani et al. (POPL 2017): no cycle of
-/// causality (CyclicCO), and nobody reads a version although it has seen, by way of causality, a newer
-/// one that had seen that (WriteCORead, WriteCOInitRead).
+/// Decides weak causal consistency (CC in Bouajjani et al., POPL 2017). Causality must be acyclic
+/// (CyclicCO), and no transaction may read a version that was overwritten in its causal past
+/// (WriteCORead, WriteCOInitRead).
 pub(crate) fn weak_causal(
     describe: &Describer<'_>,
     committed: &Committed<'_>,
@@ -557,7 +557,7 @@ pub(crate) fn weak_causal(
         about.extend(path);
     }
     let sentence = format!(
-        "{} read {} of {}, although it had seen {} of {}, which is newer",
+        "{} read {} from {}, although it had seen the newer version {} from {}",
         explain.name(t3),
         explain.wrote(t1, key),
         explain.name(t1),

@@ -1,8 +1,8 @@
-//! What is wrong with single reads and appends, without any graph.
+//! Detects the list-append anomalies that need no dependency graph.
 //!
-//! G1a, G1b: Adya's aborted and intermediate reads. `internal`: Cerone's INT. `dirty-update`,
-//! `duplicate-elements`, `incompatible-order`, `future-read`, `lost-update`: as Elle has them. Each is
-//! reported once for a key or a transaction.
+//! G1a and G1b are Adya's aborted and intermediate reads. `internal` violates Cerone's INT axiom.
+//! `dirty-update`, `duplicate-elements`, `incompatible-order`, `future-read` and `lost-update` follow
+//! Elle. Each is reported once per key or transaction.
 
 use std::collections::{HashMap, HashSet};
 
@@ -23,14 +23,14 @@ const GARBAGE_READ: Anomaly = Anomaly::known("garbage-read");
 const DUPLICATE_APPENDS: Anomaly = Anomaly::known("duplicate-appends");
 const LOST_APPEND: Anomaly = Anomaly::known("lost-append");
 
-/// What all detectors look at.
+/// The shared input of the anomaly checks.
 pub(super) struct Detector<'s, 'h> {
     pub(super) columns: &'s Columns<'h>,
     pub(super) versions: &'s Versions,
     pub(super) incompatible: &'s IncompatibleReads,
-    /// For each append the one before it by the same transaction to the key, or [`NONE`].
+    /// For each append, the same transaction's previous append to the key, or [`NONE`].
     pub(super) own_before: Vec<u32>,
-    /// For each version whether its transaction appended more to the key.
+    /// For each version, whether its transaction appended to the key again.
     pub(super) intermediate: Vec<bool>,
 }
 
@@ -52,7 +52,7 @@ impl<'s, 'h> Detector<'s, 'h> {
                 }
                 own_before[at as usize] = before;
                 if let Mop::Append { version, .. } = columns.mops[before as usize] {
-                    // Another that appended the same and failed is not who was seen.
+                    // Ignore a failed transaction that appended the same value as the real writer.
                     intermediate[version as usize] |= columns.versions[version as usize].writer == number;
                 }
             }
@@ -72,12 +72,12 @@ impl<'s, 'h> Detector<'s, 'h> {
     pub(super) fn writer(&self, version: u32) -> u32 {
         self.columns.versions[version as usize].writer
     }
-    /// Who appended the version, if that is known and they failed.
+    /// Returns the version's writer if it is known and failed.
     fn failed_writer(&self, version: u32) -> Option<u32> {
         Some(self.writer(version)).filter(|txn| *txn != NONE && self.columns.status(*txn) == OpStatus::Fail)
     }
 
-    /// Everything; `real_time` says whether the order of time matters.
+    /// Runs all checks. Lost appends are anomalies only if `real_time` is set.
     pub(super) fn all(&self, log: &mut AnomalyLog<'_>, real_time: bool) {
         self.duplicates(log);
         self.bad_elements(log);
@@ -97,8 +97,8 @@ impl<'s, 'h> Detector<'s, 'h> {
             let other = self.writer(*other);
             log.record(DUPLICATE_APPENDS, Some(self.key(key).to_value()), &[self.call(other)], |names| {
                 format!(
-                    "{} appended {value} to key {}, as another had before: whose append a read saw cannot be \
-                     told, so nothing was concluded from it; append each value once",
+                    "{} appended {value} to key {}, which was already appended once: reads of it are \
+                     ambiguous and were not checked; append each value once",
                     names[0],
                     quoted(self.key(key)),
                 )
@@ -106,7 +106,7 @@ impl<'s, 'h> Detector<'s, 'h> {
         }
     }
 
-    /// The first read of each key that reaches up to a strange place in its order.
+    /// Reports the first read of each key that contains each kind of bad element.
     fn bad_elements(&self, log: &mut AnomalyLog<'_>) {
         if self.versions.bad.is_empty() {
             return;
@@ -149,8 +149,8 @@ impl<'s, 'h> Detector<'s, 'h> {
         match what {
             BadElementKind::Garbage => log.record(GARBAGE_READ, Some(key.to_value()), &[reader], |names| {
                 format!(
-                    "{} read key {name} as {list}, with the element {value}, which nobody appended. Unless it was \
-                     there before the history began (--initial), no execution at any isolation level explains that",
+                    "{} read key {name} as {list}, but no transaction appended {value}. No isolation \
+                     level allows this, unless the element predates the history (--initial)",
                     names[0]
                 )
             }),
@@ -158,22 +158,22 @@ impl<'s, 'h> Detector<'s, 'h> {
                 let Some(writer) = self.failed_writer(version) else { return };
                 log.record(G1A, Some(key.to_value()), &[reader, self.call(writer)], |names| {
                     format!(
-                        "{} read key {name} as {list}, with the element {value}, which {} appended; but that \
-                         transaction failed",
+                        "{} read key {name} as {list}, including {value}, which the failed transaction \
+                         {} appended",
                         names[0], names[1]
                     )
                 });
             }
             BadElementKind::Repeated => log.record(DUPLICATE_ELEMENTS, Some(key.to_value()), &[reader], |names| {
                 format!(
-                    "{} read key {name} as {list}, with the element {value} more often than it was appended",
+                    "{} read key {name} as {list}, which contains {value} more often than it was appended",
                     names[0]
                 )
             }),
         }
     }
 
-    /// Reads that are no prefix of the longest of their key.
+    /// Reports reads that are not a prefix of their key's longest read.
     fn incompatible_reads(&self, log: &mut AnomalyLog<'_>) {
         if self.incompatible.is_empty() {
             return;
@@ -191,8 +191,8 @@ impl<'s, 'h> Detector<'s, 'h> {
                 let calls = [self.call(read.txn), self.call(longest.txn)];
                 log.record(INCOMPATIBLE_ORDER, Some(key.to_value()), &calls, |names| {
                     format!(
-                        "{} read key {} as {} and {} read it as {}: neither is a prefix of the other, so there is no \
-                         one order of appends",
+                        "{} read key {} as {} and {} read it as {}: neither is a prefix of the other, \
+                         so no append order explains both",
                         names[0],
                         quoted(key),
                         quoted(read.list),
@@ -221,12 +221,12 @@ impl<'s, 'h> Detector<'s, 'h> {
         }
     }
 
-    /// The first read of each key that has, before the reader's own appends at its end, an element that only the reader can
-    /// have appended.
+    /// Reports the first read of each key in which one of the reader's own appends appears both at the
+    /// end and earlier.
     fn repeated_own_appends(&self, log: &mut AnomalyLog<'_>) {
         let repeatable: HashSet<u32, FastHash> =
             self.versions.duplicates.iter().map(|(version, _)| *version).collect();
-        // Of each key the last transaction that appended to it so far, and where.
+        // For each key, the transaction and micro-operation of the last append so far.
         let mut last = vec![(NONE, NONE); self.columns.keys.len()];
         let mut reported = HashSet::<u32, FastHash>::default();
         for (txn, row) in (0u32..).zip(&self.columns.txns) {
@@ -257,7 +257,7 @@ impl<'s, 'h> Detector<'s, 'h> {
         }
     }
 
-    /// Two elements in another order than one transaction appended them. No cycle shows that.
+    /// Reports two appends of one transaction that were read in reverse order. This creates no cycle.
     fn reversed_appends(&self, log: &mut AnomalyLog<'_>) {
         let mops =
             (0u32..).zip(&self.columns.txns).flat_map(|(txn, row)| row.mops.clone().map(move |at| (txn, at)));
@@ -272,7 +272,7 @@ impl<'s, 'h> Detector<'s, 'h> {
                 continue;
             };
             let position = |version: u32| self.versions.position[version as usize];
-            // Of what others may have appended as well, nothing is known.
+            // Skip values that another transaction may also have appended.
             let known = |version: u32| position(version) != NONE && self.writer(version) == txn;
             if !known(version) || !known(earlier) || position(earlier) < position(version) {
                 continue;
@@ -294,12 +294,12 @@ impl<'s, 'h> Detector<'s, 'h> {
         }
     }
 
-    /// In the order of a key, an element of a transaction that failed under one of a transaction that did not.
+    /// Reports a committed append that follows a failed transaction's append in the version order.
     fn dirty_updates(&self, log: &mut AnomalyLog<'_>) {
         for bad in self.versions.bad.iter().filter(|bad| bad.what == BadElementKind::Failed) {
             let order = self.versions.order_of(bad.key);
             let Some(failed) = self.failed_writer(order[bad.position as usize]) else { continue };
-            // The next that is certain: of those without an answer nobody knows.
+            // Find the next element whose writer has a known outcome.
             let next = order[bad.position as usize + 1..].iter().find(|version| {
                 self.writer(**version) != NONE
                     && self.columns.status(self.writer(**version)) != OpStatus::Info
@@ -313,7 +313,7 @@ impl<'s, 'h> Detector<'s, 'h> {
             let (dirty, clean) = (self.value(order[bad.position as usize]), self.value(*next));
             log.record(DIRTY_UPDATE, Some(key.to_value()), &calls, |names| {
                 format!(
-                    "{} appended {clean} to key {} on top of {dirty}, which {} appended; but that transaction failed",
+                    "{} appended {clean} to key {} after {dirty}, which the failed transaction {} appended",
                     names[1],
                     quoted(key),
                     names[0]
@@ -322,15 +322,15 @@ impl<'s, 'h> Detector<'s, 'h> {
         }
     }
 
-    /// Acknowledged appends that are gone, and not only unseen by a reader who sees the past: no read has the
-    /// element, but the longest has one of a transaction that began after the append was acknowledged; or
-    /// two transactions that began after it read the longest without it.
+    /// Reports acknowledged appends that are lost rather than missed by one stale read. The element must
+    /// appear in no read. In addition, either the longest read contains an append that began after the
+    /// acknowledgment, or two transactions that began after it returned the longest read.
     fn lost_appends(&self, log: &mut AnomalyLog<'_>) {
         if self.versions.unseen.is_empty() {
             return;
         }
         let keys = self.columns.keys.len();
-        // For each key the two transactions that were invoked last among those that read the longest.
+        // For each key, the two latest reads of the longest list by different transactions.
         let mut latest = vec![(NONE, NONE); keys];
         for (number, read) in (0u32..).zip(&self.columns.reads) {
             let longest = self.versions.longest[read.key as usize];
@@ -345,7 +345,7 @@ impl<'s, 'h> Detector<'s, 'h> {
             }
         }
         let read_somewhere: HashSet<u32, FastHash> = self.incompatible.values().flatten().copied().collect();
-        // For each key the version whose writer was invoked last.
+        // For each key, the version whose writer was invoked last.
         let mut newest = vec![NONE; keys];
         for (key, _) in &self.versions.unseen {
             let newest = &mut newest[*key as usize];
@@ -373,8 +373,8 @@ impl<'s, 'h> Detector<'s, 'h> {
                 let calls = [txn.call, self.call(self.writer(newest)), self.call(reader.txn)];
                 log.record(LOST_APPEND, Some(name.to_value()), &calls, |names| {
                     format!(
-                        "{}'s append of {value} to key {} was acknowledged before {} began, whose append of {} is in \
-                         the longest list that anybody read, {list} (by {}); {value} is not",
+                        "{}'s append of {value} to key {} was acknowledged before {} began, whose \
+                         append of {} is in the longest read, {list} (by {}); {value} is missing",
                         names[0],
                         quoted(name),
                         names[1],
@@ -386,16 +386,21 @@ impl<'s, 'h> Detector<'s, 'h> {
                 && self.call(self.columns.reads[before as usize].txn).min(self.call(reader.txn)) > txn.ret
             {
                 let other = self.call(self.columns.reads[before as usize].txn);
-                log.record(LOST_APPEND, Some(name.to_value()), &[txn.call, other, self.call(reader.txn)], |names| {
-                    format!(
-                        "{}'s append of {value} to key {} was acknowledged before {} and {} began, which both read \
-                         {list}; no read is longer, and none has {value}",
-                        names[0],
-                        quoted(name),
-                        names[1],
-                        names[2],
-                    )
-                });
+                log.record(
+                    LOST_APPEND,
+                    Some(name.to_value()),
+                    &[txn.call, other, self.call(reader.txn)],
+                    |names| {
+                        format!(
+                            "{}'s append of {value} to key {} was acknowledged before {} and {} began, but \
+                         both read {list}; no read is longer or contains {value}",
+                            names[0],
+                            quoted(name),
+                            names[1],
+                            names[2],
+                        )
+                    },
+                );
             }
         }
     }

@@ -1,14 +1,13 @@
-//! The transactions of a list-append history in columns, read once from the tape.
+//! Decodes a list-append history into columns in one pass.
 //!
-//! What was read is not stored again: a read is the bytes of its elements where they lie on the tape. As
-//! equal values have equal bytes, one list is a prefix of another exactly when its bytes are.
+//! Reads are not copied. They borrow the encoded elements from the history. Equal values have equal
+//! encodings, so one list is a prefix of another exactly when its bytes are.
 //!
-//! What a transaction has appended itself stands at the end of what it reads, and is taken off there. That
-//! it saw its own appends says that they were made, not where among those of others they will be once
-//! it has committed: versions are ordered as they are committed (Adya 1999, section 4.1), and until then
-//! a database may keep appends aside, and put others before them. At read committed and below it may do so
-//! although the transaction had looked; from snapshot isolation on the rest of such a read, which is what
-//! others had appended, shows that an update was missed.
+//! A transaction's own appends are stripped from the end of its reads. Versions are ordered at commit
+//! (Adya 1999, section 4.1), so seeing an own append does not fix its final position. A database may
+//! buffer appends and commit others before them. Read committed and weaker levels allow this even after
+//! the transaction has read the list. Under snapshot isolation and stronger levels, the rest of the read
+//! shows that the transaction missed an update.
 
 use crate::answers;
 use crate::encoding::ValueRef;
@@ -22,41 +21,41 @@ use crate::transactions::numbering::Numbering;
 pub(super) enum Mop {
     /// Appends a version to a key.
     Append { key: u32, version: u32 },
-    /// Reads a key; the number is that of the read.
+    /// Reads a key. `read` is an index into [`Columns::reads`].
     Read { key: u32, read: u32 },
-    /// Reads a key, and nobody saw the answer.
+    /// A read whose result is unknown.
     Unknown,
 }
 
-/// A read of a list by an answered transaction.
+/// A list read by a committed transaction.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Read<'h> {
     pub(super) txn: u32,
     pub(super) key: u32,
-    /// How many elements, but for the last ones that the transaction has appended itself.
+    /// The number of elements, excluding the transaction's own appends at the end.
     pub(super) count: u32,
-    /// How many those are; 0 also if the list does not end with all of them.
+    /// The number of own appends at the end, or 0 if the list does not end with all of them.
     pub(super) own: u32,
-    /// The last of them: a version; [`NONE`] if there is none.
+    /// The version of the last of the `count` elements, or [`NONE`].
     pub(super) last: u32,
-    /// Whether it is a prefix of the longest read of the key.
+    /// Whether the read is a prefix of the key's longest read.
     pub(super) compatible: bool,
-    /// The encoded list, all of it.
+    /// The complete list.
     pub(super) list: ValueRef<'h>,
-    /// The encoded elements that count.
+    /// The encoding of the first `count` elements.
     pub(super) content: &'h [u8],
 }
 
-/// An element of a key.
+/// An element of a key's list.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Version<'h> {
     pub(super) key: u32,
-    /// Who appends it; [`NONE`] if nobody does, or if it could be one of several.
+    /// The appending transaction, or [`NONE`] if there is none or it is ambiguous.
     pub(super) writer: u32,
     pub(super) value: ValueRef<'h>,
 }
 
-/// The history in columns.
+/// A decoded list-append history.
 #[derive(Debug, Default)]
 pub(super) struct Columns<'h> {
     pub(super) txns: Vec<Txn>,
@@ -64,17 +63,17 @@ pub(super) struct Columns<'h> {
     pub(super) keys: Vec<ValueRef<'h>>,
     pub(super) versions: Vec<Version<'h>>,
     pub(super) reads: Vec<Read<'h>>,
-    /// What transactions without an answer are recorded to have read, with the micro-operation. It counts
-    /// only if they took effect.
+    /// The recorded reads of indeterminate transactions, each with its index in `mops`. They count only
+    /// if the transaction took effect.
     tentative: Vec<(u32, Read<'h>)>,
-    /// For each key the last append so far, the transaction, and how many of its appends there were.
+    /// For each key, the last append so far, its transaction, and that transaction's number of appends
+    /// to the key.
     last_append: Vec<(u32, u32, u32)>,
-    /// For each append the one before it by the same transaction to the key, or [`NONE`].
+    /// For each append, the same transaction's previous append to the key, or [`NONE`].
     append_before: Vec<u32>,
 }
 
 impl<'h> Columns<'h> {
-    /// The transactions of a history.
     pub(super) fn new(history: &'h History) -> Result<Self, DecodeError> {
         let mut columns = Columns::default();
         let mut keys = Numbering::default();
@@ -130,13 +129,13 @@ impl<'h> Columns<'h> {
             "r" => {
                 let Some(elements) = value.as_list().map(|list| list.len()).or(value.is_nil().then_some(0))
                 else {
-                    return bad(format!("a read of a list answers with a list, and {mop} does not"));
+                    return bad(format!("a read of a list must return a list, but {mop} does not"));
                 };
                 let read = self.reads.len() as u32;
                 let (own, content) = self.without_own(txn, key, value);
                 let (count, last) = (elements as u32 - own, NONE);
                 let made = Read { txn, key, count, own, last, compatible: true, list: value, content };
-                // What a transaction read that may have been rolled back proves nothing.
+                // A read proves nothing if its transaction may have been rolled back.
                 if status == OpStatus::Info {
                     self.tentative.push((self.mops.len() as u32, made));
                     Mop::Unknown
@@ -146,7 +145,9 @@ impl<'h> Columns<'h> {
                 }
             }
             "append" if value.is_nil() => {
-                return bad(format!("{mop} appends nil, which nobody could tell from nothing"));
+                return bad(format!(
+                    "{mop} appends nil, which is reserved for the initial state; append another value"
+                ));
             }
             "append" => {
                 let version = self.versions.len() as u32;
@@ -159,7 +160,7 @@ impl<'h> Columns<'h> {
             }
             _ => {
                 return bad(format!(
-                    "the micro-operation {mop} is not one of list-append; those are `r` and `append`"
+                    "list-append does not support the micro-operation {mop}; use `r` or `append`"
                 ));
             }
         };
@@ -167,15 +168,15 @@ impl<'h> Columns<'h> {
         Ok(())
     }
 
-    /// How many elements at the end of a list are the transaction's own, all that it has appended so far, and
-    /// the encoded elements before those.
+    /// Strips the transaction's appends so far from the end of `list`. Returns their number and the
+    /// remaining encoded elements. Strips nothing unless all of them match.
     fn without_own(&self, txn: u32, key: u32, list: ValueRef<'h>) -> (u32, &'h [u8]) {
         let whole = list.as_list().map_or(&[][..], |items| items.as_bytes());
         let (last, by, count) = self.last_append[key as usize];
         if by != txn {
             return (0, whole);
         }
-        // A list that is shorter has not all of them, and is not worth a look at each.
+        // A shorter list cannot contain them all, so skip the comparison.
         let Some(mut items) = list.as_list().filter(|items| items.len() >= count as usize) else {
             return (0, whole);
         };
@@ -193,8 +194,8 @@ impl<'h> Columns<'h> {
         if same { (own.len() as u32, content) } else { (0, whole) }
     }
 
-    /// Admits what transactions without an answer read, if `effective` says that somebody saw them take effect,
-    /// and `last` what the last version of the read is; reads that go beyond all others tell nothing.
+    /// Adds the reads of the indeterminate transactions for which `effective` is true. `last` returns a
+    /// read's last version, or `None` to ignore a read that is not a prefix of the known order.
     pub(super) fn admit_tentative(
         &mut self,
         effective: impl Fn(&Self, u32) -> bool,
@@ -211,13 +212,11 @@ impl<'h> Columns<'h> {
         }
     }
 
-    /// The micro-operations of a transaction.
     pub(super) fn mops_of(&self, txn: u32) -> &[Mop] {
         let mops = &self.txns[txn as usize].mops;
         &self.mops[mops.start as usize..mops.end as usize]
     }
 
-    /// What became of a transaction.
     pub(super) fn status(&self, txn: u32) -> OpStatus {
         self.txns[txn as usize].fate
     }

@@ -1,8 +1,8 @@
-//! Dependencies between transactions of a list-append history, and why each holds.
+//! Infers and explains the dependencies of a list-append history.
 //!
-//! As Elle infers them. The versions of a key are ordered as its longest read has them; an append that no
-//! read has comes after all of those. *ww*: from the append before. *wr*: from the append of the last
-//! element that was read. *rw*: from whoever read up to the element before, to the append.
+//! The rules follow Elle. A key's longest read gives its version order, and unobserved appends come
+//! after it. A *ww* edge links consecutive appends. A *wr* edge links the append of a read's last
+//! element to the reader. An *rw* edge links the reader to the next append.
 
 use super::columns::{Columns, Mop};
 use super::versions::{Versions, readers_of_tails};
@@ -13,23 +13,22 @@ use crate::transactions::explain::{Explain, Reason};
 use crate::transactions::graph::{GraphBuilder, RW, WR, WW};
 use crate::transactions::history::NONE;
 
-/// Dependencies of one history.
 pub(super) struct Dependencies<'s, 'h> {
     pub(super) columns: &'s Columns<'h>,
     pub(super) versions: &'s Versions,
 }
 
 impl Dependencies<'_, '_> {
-    /// Who may have appended the version, if that is known.
+    /// Returns the version's writer if it is known and did not fail.
     fn writer(&self, version: u32) -> Option<u32> {
         let writer = self.columns.versions[version as usize].writer;
         (writer != NONE && self.columns.status(writer) != OpStatus::Fail).then_some(writer)
     }
 
-    /// All of them.
+    /// Builds the graph of all dependencies.
     pub(super) fn graph(&self) -> GraphBuilder {
         let mut graph = GraphBuilder::new(self.columns.txns.len());
-        // For each version the writer of the next, which is what its readers missed.
+        // For each version, the writer of the next version, which its readers missed.
         let mut next_writer = vec![NONE; self.columns.versions.len()];
         let mut first_writer = vec![NONE; self.columns.keys.len()];
         for key in 0..self.columns.keys.len() as u32 {
@@ -73,7 +72,7 @@ impl Dependencies<'_, '_> {
         graph
     }
 
-    /// Appends that no read has come after everything that reads have, in no known order.
+    /// Adds the edges for unobserved appends. They follow all observed appends, in unknown order.
     fn unseen(&self, graph: &mut GraphBuilder) {
         let unseen = &self.versions.unseen;
         if unseen.is_empty() {
@@ -99,7 +98,7 @@ impl Dependencies<'_, '_> {
         }
     }
 
-    /// The version before one, if it is not the first.
+    /// Returns the preceding version, if any.
     fn before(&self, key: u32, version: u32) -> Option<u32> {
         match self.versions.position[version as usize] {
             NONE => self.versions.tail(key),

@@ -1,10 +1,12 @@
-//! Lists to which transactions append: each read tells the whole order of versions before it.
+//! The list-append checker. Each read of a list reveals the order of all earlier versions.
 //!
-//! After Elle (Kingsbury and Alvaro, VLDB 2020). Micro-operations are `["r", key, list]` and `["append", key,
-//! element]`; every element is appended to a key at most once. Beyond Elle: reads of what nobody appended
-//! (`garbage-read`), appends that are acknowledged and gone (`lost-append`), elements that were appended twice
-//! (`duplicate-appends`) are anomalies, and not errors. What a transaction without an answer read counts only
-//! if somebody saw one of its appends: otherwise it may have been rolled back.
+//! It follows Elle (Kingsbury and Alvaro, VLDB 2020). The micro-operations are `["r", key, list]` and
+//! `["append", key, element]`, and elements must be unique per key.
+//!
+//! Unlike Elle, it reports these as anomalies rather than errors: elements that were never appended
+//! (`garbage-read`), acknowledged appends that disappear (`lost-append`), and elements appended twice
+//! (`duplicate-appends`). The reads of an indeterminate transaction count only if one of its appends was
+//! observed, because it may otherwise have been rolled back.
 
 use super::anomaly_log::AnomalyLog;
 use super::guarantee::{Guarantee, Inferred, check_guarantee};
@@ -27,10 +29,9 @@ use anomalies::Detector;
 use columns::Columns;
 use edges::Dependencies;
 
-/// Which algorithm answers.
 const ALGORITHM: &str = "list-append";
 
-/// Judges transactions that read lists and append to them.
+/// Checks transactions that read and append to lists.
 ///
 /// ```
 /// use checkers::jsonl::{self, TornTail};
@@ -50,7 +51,7 @@ const ALGORITHM: &str = "list-append";
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct ListAppend {
-    /// What should hold.
+    /// The guarantee to check.
     pub promise: Guarantee,
 }
 

@@ -1,4 +1,4 @@
-//! The order of versions of each key: the longest list that an answered transaction read.
+//! Derives each key's version order from the longest list that an `ok` transaction read.
 
 use std::collections::HashMap;
 
@@ -9,28 +9,29 @@ use crate::history::OpStatus;
 use crate::transactions::columns::{Grouped, group};
 use crate::transactions::history::NONE;
 
-/// The versions of all keys in order, and what is wrong with some.
+/// The version order of every key.
 #[derive(Debug, Default)]
 pub(super) struct Versions {
-    /// For each key where its versions begin in `order`.
+    /// The start of each key's versions in `order`.
     heads: Vec<u32>,
-    /// The elements of the longest read of each key; those that stand twice, twice.
+    /// The elements of each key's longest read, including repetitions.
     order: Vec<u32>,
-    /// For each version its first place in the order of its key, or [`NONE`].
+    /// Each version's first position in its key's order, or [`NONE`].
     pub(super) position: Vec<u32>,
-    /// For each key the longest read, or [`NONE`].
+    /// Each key's longest read, or [`NONE`].
     pub(super) longest: Vec<u32>,
-    /// The appends whose element is not in the order: key and version, by key.
+    /// The appends missing from the order, as `(key, version)` sorted by key.
     pub(super) unseen: Vec<(u32, u32)>,
-    /// Versions from here on were appended by nobody.
+    /// The first version number for elements that were read but never appended.
     pub(super) garbage: u32,
-    /// Elements that may have been appended more than once: the version, and the later append's.
+    /// The elements that may have been appended more than once, as the versions of the first and a later
+    /// append.
     pub(super) duplicates: Vec<(u32, u32)>,
-    /// What a longest read has that it must not have: where reads must be looked at one by one.
+    /// The invalid elements of the longest reads. Other reads need an individual check only for these.
     pub(super) bad: Vec<BadElement>,
 }
 
-/// A strange place in the order of a key.
+/// An invalid element in a key's version order.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BadElement {
     pub(super) key: u32,
@@ -38,35 +39,35 @@ pub(super) struct BadElement {
     pub(super) what: BadElementKind,
 }
 
-/// What is strange about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum BadElementKind {
-    /// Nobody appended the element.
+    /// No transaction appended the element.
     Garbage,
-    /// Who appended it failed.
+    /// The appending transaction failed.
     Failed,
-    /// It stands there more often than it was appended.
+    /// The element appears more often than it was appended.
     Repeated,
 }
 
 impl Versions {
-    /// The elements of the longest read of a key.
+    /// Returns the elements of the key's longest read.
     pub(super) fn order_of(&self, key: u32) -> &[u32] {
         &self.order[self.heads[key as usize] as usize..self.heads[key as usize + 1] as usize]
     }
 
-    /// The last version of a key.
+    /// Returns the key's last observed version.
     pub(super) fn tail(&self, key: u32) -> Option<u32> {
         let order = self.order_of(key);
         (0..order.len()).rev().find(|at| self.position[order[*at] as usize] == *at as u32).map(|at| order[at])
     }
 
-    /// Whether several may have appended the version, so that it has no one place.
+    /// Returns whether the version may have been appended more than once, which makes its position
+    /// ambiguous.
     pub(super) fn is_duplicate(&self, columns: &Columns<'_>, version: u32) -> bool {
         version < self.garbage && columns.versions[version as usize].writer == NONE
     }
 
-    /// Whether nobody appended the version.
+    /// Returns whether the version was never appended.
     pub(super) fn is_garbage(&self, version: u32) -> bool {
         version != NONE && version >= self.garbage
     }
@@ -75,7 +76,7 @@ impl Versions {
 /// Integers below this are looked up in a table.
 const SMALL: usize = 1 << 16;
 
-/// The versions of one key by value: small integers in a table, others by their bytes.
+/// Maps the values of one key to versions, with an array for small integers and a hash map for the rest.
 #[derive(Default)]
 struct Lookup<'h> {
     small: Vec<(u32, u32)>,
@@ -91,7 +92,7 @@ impl<'h> Lookup<'h> {
         }
     }
 
-    /// The version of this value; `make` says which if it is new.
+    /// Returns the version of `value`, calling `make` if the value is new.
     fn entry(&mut self, value: ValueRef<'h>, make: impl FnOnce() -> u32) -> u32 {
         match value.as_int().and_then(|n| usize::try_from(n).ok()).filter(|n| *n < SMALL) {
             Some(small) => {
@@ -109,8 +110,8 @@ impl<'h> Lookup<'h> {
     }
 }
 
-/// Finds the orders. Reads learn their last version and whether they are a prefix; appends of one value
-/// to one key get one version.
+/// Derives the version orders. Also sets `last` and `compatible` on each read, and merges appends of the
+/// same value to the same key into one version.
 pub(super) fn resolve(columns: &mut Columns<'_>) -> Versions {
     let keys = columns.keys.len();
     let appended = columns.versions.len();
@@ -124,7 +125,7 @@ pub(super) fn resolve(columns: &mut Columns<'_>) -> Versions {
     out.order.reserve(appended);
     let by_key = group(keys, columns.versions.iter().map(|version| version.key));
     let mut lookup = Lookup::default();
-    // For an append of a value that was appended before, the version that stands for both.
+    // Maps each repeated append to the version of the first.
     let mut same: HashMap<u32, u32, FastHash> = HashMap::default();
     out.heads.push(0);
     for key in 0..keys as u32 {
@@ -192,7 +193,7 @@ pub(super) fn resolve(columns: &mut Columns<'_>) -> Versions {
             }
         }
     }
-    // A second append after one that failed is a retry, and no doubt.
+    // An append that repeats a failed one is a retry, and is not ambiguous.
     out.duplicates.retain(|(known, _)| columns.versions[*known as usize].writer == NONE);
     if !same.is_empty() {
         for mop in &mut columns.mops {
@@ -222,7 +223,7 @@ pub(super) fn resolve(columns: &mut Columns<'_>) -> Versions {
     out
 }
 
-/// For each key its longest read, the first of those; [`NONE`] if all are empty.
+/// Returns the first longest read of each key, or [`NONE`] if all its reads are empty.
 fn longest_reads(columns: &Columns<'_>) -> Vec<u32> {
     let mut longest = vec![NONE; columns.keys.len()];
     for (number, read) in (0u32..).zip(&columns.reads) {
@@ -236,9 +237,9 @@ fn longest_reads(columns: &Columns<'_>) -> Vec<u32> {
 
 /// Several appends of one value.
 struct Copies {
-    /// How many may have happened.
+    /// The number of appends that did not fail.
     possible: u32,
-    /// The only one who may have written it; the first of those who failed if all did; else [`NONE`].
+    /// The only writer that did not fail, or the first writer if all failed, or else [`NONE`].
     writer: u32,
 }
 
@@ -259,7 +260,7 @@ fn copies(columns: &Columns<'_>, duplicates: &[(u32, u32)]) -> HashMap<u32, Copi
     copies
 }
 
-/// Compares every read with the longest of its key.
+/// Compares every read with its key's longest read.
 fn place_reads(columns: &mut Columns<'_>, versions: &Versions) {
     for at in 0..columns.reads.len() {
         let read = columns.reads[at];
@@ -277,10 +278,11 @@ fn place_reads(columns: &mut Columns<'_>, versions: &Versions) {
     }
 }
 
-/// The elements of reads that contradict the order of their key, by number of the read.
+/// The elements of each read that contradicts its key's version order, by read index.
 pub(super) type IncompatibleReads = HashMap<u32, Vec<u32>, FastHash>;
 
-/// Resolves what incompatible reads have seen; what nobody appended becomes a version without writer.
+/// Resolves the elements of incompatible reads to versions. An element that was never appended gets a
+/// version without a writer.
 pub(super) fn resolve_incompatible(columns: &mut Columns<'_>, versions: &mut Versions) -> IncompatibleReads {
     let numbers: Vec<u32> =
         (0u32..).zip(&columns.reads).filter(|(_, read)| !read.compatible).map(|(number, _)| number).collect();
@@ -314,7 +316,7 @@ pub(super) fn resolve_incompatible(columns: &mut Columns<'_>, versions: &mut Ver
     incompatible
 }
 
-/// Readers by the key whose last version they saw.
+/// Groups the reads that saw a key's last version by key. Covers only keys with unobserved appends.
 pub(super) fn readers_of_tails(columns: &Columns<'_>, versions: &Versions) -> Grouped {
     let keys = columns.keys.len();
     let mut concerned = vec![false; keys];
@@ -324,12 +326,13 @@ pub(super) fn readers_of_tails(columns: &Columns<'_>, versions: &Versions) -> Gr
     let tails: Vec<u32> = (0..keys as u32)
         .map(|key| if concerned[key as usize] { versions.tail(key).unwrap_or(NONE) } else { NONE })
         .collect();
-    // One beyond the last key takes all others.
+    // An extra group collects all other reads.
     group(
         keys + 1,
         columns.reads.iter().map(|read| {
             let key = read.key as usize;
-            // Of an element that stands there more than once, only the longest read is sure to be at the last.
+            // If the last element is a duplicate, only a full-length read is known to end at its last
+            // occurrence.
             let whole = || read.count as usize == versions.order_of(read.key).len();
             let at_tail = concerned[key]
                 && (!versions.is_duplicate(columns, read.last) || whole())

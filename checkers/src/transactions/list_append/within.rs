@@ -1,5 +1,5 @@
-//! What a transaction shows by itself: reads against its own earlier reads and appends, and against what it
-//! appends later; and lost updates, which are transactions that read and then append.
+//! Detects anomalies within one transaction, such as internal inconsistency and future reads, and lost
+//! updates.
 
 use std::collections::{HashMap, HashSet};
 
@@ -17,8 +17,7 @@ const FUTURE_READ: Anomaly = Anomaly::known("future-read");
 const LOST_UPDATE: Anomaly = Anomaly::known("lost-update");
 
 impl Detector<'_, '_> {
-    /// What one transaction shows by itself, and lost updates, which are transactions that read and then
-    /// appended.
+    /// Checks each transaction's reads against its own micro-operations, and reports lost updates.
     pub(super) fn within_transactions(&self, log: &mut AnomalyLog<'_>) {
         let keys = self.columns.keys.len();
         let mut touched = vec![KeyAccess::NOTHING; keys];
@@ -63,7 +62,7 @@ impl Detector<'_, '_> {
                         }
                         if known.first_read == NONE {
                             known.first_read = read;
-                            // What it read beside its own appends is what these were made on.
+                            // The rest of the read is the version that the transaction appended to.
                             if txn.fate == OpStatus::Ok && known.appended > 0 && !internal {
                                 self.record_update(&mut updaters, number, read);
                             }
@@ -85,13 +84,16 @@ impl Detector<'_, '_> {
         collisions.sort_unstable();
         for ((key, last), txns) in collisions {
             let calls: Vec<u32> = txns.iter().take(4).map(|txn| self.call(*txn)).collect();
-            let what =
-                if last == NONE { "nothing".to_owned() } else { format!("it up to {}", self.value(last)) };
+            let what = if last == NONE {
+                "an empty list".to_owned()
+            } else {
+                format!("the list up to {}", self.value(last))
+            };
             let key = self.key(key);
             log.record(LOST_UPDATE, Some(key.to_value()), &calls, |names| {
                 format!(
-                    "{} all read key {}, found {what}, their own appends apart, and appended to it: each but one \
-                     missed an update",
+                    "{} all read key {}, saw {what} apart from their own appends, and appended to it: \
+                     all but one missed an update",
                     names.join(", "),
                     quoted(key)
                 )
@@ -99,7 +101,7 @@ impl Detector<'_, '_> {
         }
     }
 
-    /// The transaction appended to what it read of a key.
+    /// Records that `txn` appended to the version that `read` returned.
     fn record_update(&self, updaters: &mut Updaters, txn: u32, read: u32) {
         let read = &self.columns.reads[read as usize];
         let slot = match read.last {
@@ -116,7 +118,7 @@ impl Detector<'_, '_> {
         }
     }
 
-    /// Whether the read has the version.
+    /// Returns whether the read contains the version.
     fn saw(&self, read: u32, version: u32, cache: &mut Contents) -> bool {
         let Some(found) = self.columns.reads.get(read as usize) else { return false };
         if found.compatible {
@@ -135,7 +137,7 @@ impl Detector<'_, '_> {
         let (key, value) = (self.key(read.key), self.value(version));
         log.record(FUTURE_READ, Some(key.to_value()), &[self.call(txn)], |names| {
             format!(
-                "{} read key {} as {}, with {value}, which it appended itself only afterwards",
+                "{} read key {} as {}, including {value}, before appending that element itself",
                 names[0],
                 quoted(key),
                 quoted(read.list)
@@ -143,10 +145,11 @@ impl Detector<'_, '_> {
         });
     }
 
-    /// Whether a read contradicts what its transaction had read or appended before.
+    /// Reports a read that contradicts its transaction's earlier reads or appends. Returns whether it
+    /// did.
     fn internal(&self, log: &mut AnomalyLog<'_>, txn: u32, known: &KeyAccess, read: u32) -> bool {
         let found = &self.columns.reads[read as usize];
-        // What was appended since the last read, the last first.
+        // The appends since the previous read, newest first.
         let mut appended = Vec::with_capacity(known.appends as usize);
         let mut at = known.last_append;
         while (appended.len() as u32) < known.appends
@@ -156,7 +159,7 @@ impl Detector<'_, '_> {
             at = self.own_before[at as usize];
         }
         let base = self.columns.reads.get(known.base as usize);
-        // All that it has appended is at the end, and before it what was there the last time.
+        // The list must end with all own appends, and the rest must match the previous read.
         let consistent = found.own == known.appended && base.is_none_or(|base| base.content == found.content);
         if !consistent {
             let key = self.key(found.key);
@@ -165,7 +168,7 @@ impl Detector<'_, '_> {
             expected.insert(0, base.map_or("…".to_owned(), |base| format!("all of {}", quoted(base.list))));
             log.record(INTERNAL, Some(key.to_value()), &[self.call(txn)], |names| {
                 format!(
-                    "{} read key {} as {}, but from what it had read and appended itself it should have seen {}",
+                    "{} read key {} as {}, but its own earlier reads and appends imply {}",
                     names[0],
                     quoted(key),
                     quoted(found.list),
@@ -176,7 +179,7 @@ impl Detector<'_, '_> {
         !consistent
     }
 
-    /// A read that ends with what its writer then appended to.
+    /// Reports a read that ends with another transaction's intermediate append (G1b).
     fn intermediate(&self, log: &mut AnomalyLog<'_>, read: &Read<'_>) {
         if read.last == NONE {
             return;
@@ -188,7 +191,8 @@ impl Detector<'_, '_> {
         let (key, value) = (self.key(read.key), self.value(read.last));
         log.record(G1B, Some(key.to_value()), &[self.call(read.txn), self.call(writer)], |names| {
             format!(
-                "{} read key {} as {}, which ends with {value}; but {} then appended more to that key",
+                "{} read key {} as {}, which ends with {value}, an intermediate state: {} appended to \
+                 that key again",
                 names[0],
                 quoted(key),
                 quoted(read.list),
@@ -198,27 +202,26 @@ impl Detector<'_, '_> {
     }
 }
 
-/// Who first read a version, or nothing of a key, and appended to it.
+/// The first transaction that read and then appended to each version or empty list.
 struct Updaters {
     versions: Vec<u32>,
     empty: Vec<u32>,
-    /// Those who did so in vain, with the first.
+    /// All such transactions for each `(key, version)` that has more than one.
     collisions: HashMap<(u32, u32), Vec<u32>, FastHash>,
 }
 
-/// What the transaction at hand did with a key so far.
+/// The current transaction's accesses to one key so far.
 #[derive(Clone, Copy)]
 struct KeyAccess {
     txn: u32,
-    /// Its last read of the key, and how many appends of its own came since.
+    /// The latest read. `appends` counts the appends since then.
     base: u32,
     appends: u32,
     last_append: u32,
-    /// Its first read.
     first_read: u32,
-    /// The longest of its reads.
+    /// The longest read.
     most_read: u32,
-    /// How often it appended.
+    /// The total number of appends.
     appended: u32,
 }
 
@@ -234,7 +237,7 @@ impl KeyAccess {
     };
 }
 
-/// The elements of the stray read that was asked for last.
+/// Caches the elements of the most recently used incompatible read.
 #[derive(Default)]
 struct Contents {
     read: Option<u32>,

@@ -1,47 +1,48 @@
-//! What each transaction did to each register as others see it: its first access if that was a read, and its
-//! last write.
+//! The external accesses of each transaction: for each register, its read before any write, and its
+//! final write.
 
 use crate::history::OpStatus;
 use crate::transactions::columns::{Grouped, group};
 use crate::transactions::history::{Mop, NONE, TxnHistory};
 
-/// A register that a transaction touched.
+/// One transaction's external access to one register.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Access {
     pub(super) txn: u32,
     pub(super) key: u32,
-    /// What it read there before it wrote; a node of the version graph, or [`NONE`] if it did not.
+    /// The version graph node that it read before writing, or [`NONE`].
     pub(super) read: u32,
-    /// What it wrote there last, or [`NONE`].
+    /// The version that it wrote last, or [`NONE`].
     pub(super) write: u32,
 }
 
 impl Access {
-    /// What the register held when the transaction came to it, as far as it tells.
+    /// Returns the version read, or else the version written.
     pub(super) fn first(&self) -> u32 {
         if self.read == NONE { self.write } else { self.read }
     }
-    /// What it left there.
+    /// Returns the version written, or else the version read.
     pub(super) fn last(&self) -> u32 {
         if self.write == NONE { self.read } else { self.write }
     }
 }
 
-/// All accesses, and who wrote what.
+/// All external accesses and the writer of each version.
 #[derive(Debug)]
 pub(super) struct Accesses {
-    /// In the order of transactions. Those of one without an answer only if some answered transaction read
-    /// one of its writes: otherwise it may never have happened.
+    /// The accesses in transaction order. An indeterminate transaction is included only if an `ok`
+    /// transaction read one of its writes.
     pub(super) all: Vec<Access>,
-    /// For each version the one transaction that may have written it, or one that failed to.
+    /// Each version's only possible writer. See [`sole_writers`].
     pub(super) sole: Vec<u32>,
-    /// For each version the one transaction that wrote it last to its key and took effect; else [`NONE`].
+    /// Each version's writer if it is unique, took effect and did not overwrite the version. Otherwise
+    /// [`NONE`].
     pub(super) writer: Vec<u32>,
-    /// For each version whether the transaction that wrote it wrote the key again.
+    /// For each version, whether its writer wrote the key again.
     pub(super) intermediate: Vec<bool>,
-    /// For each version whether it may have been written more than once.
+    /// For each version, whether it may have been written more than once.
     pub(super) doubled: Vec<bool>,
-    /// How many versions there are; the initial state of key *k* is node *versions + k*.
+    /// The number of versions. The initial state of key `k` is node `versions + k`.
     versions: u32,
 }
 
@@ -50,7 +51,7 @@ impl Accesses {
         let count = history.versions.len();
         let (sole, doubled) = sole_writers(history);
         let intermediate = intermediate(history, &sole);
-        // Transactions that took effect: answered, or seen.
+        // A transaction took effect if it is `ok` or was observed.
         let mut effective: Vec<bool> = history.txns.iter().map(|txn| txn.fate == OpStatus::Ok).collect();
         for (reader, txn) in (0u32..).zip(&history.txns) {
             if txn.fate != OpStatus::Ok {
@@ -81,7 +82,7 @@ impl Accesses {
     }
 
     fn collect(&mut self, history: &TxnHistory, effective: &[bool]) {
-        // Where in `all` the transaction at hand has the key.
+        // For each key, the index in `all` of its latest access.
         let mut at = vec![NONE; history.keys.len()];
         for (number, txn) in (0u32..).zip(&history.txns) {
             if !effective[number as usize] {
@@ -92,7 +93,8 @@ impl Accesses {
                 let key = mop.key();
                 let (read, write) = match mop {
                     Mop::Write { version, .. } => (NONE, *version),
-                    // A nil that was not answered is the question, and no answer.
+                    // In an indeterminate transaction, nil is the placeholder from the request rather
+                    // than a result.
                     Mop::ReadValue { version, .. } if txn.fate == OpStatus::Ok || *version != NONE => {
                         (if *version == NONE { self.versions + key } else { *version }, NONE)
                     }
@@ -111,32 +113,32 @@ impl Accesses {
         }
     }
 
-    /// How many nodes the version graph has.
+    /// Returns the number of nodes in the version graph.
     pub(super) fn nodes(&self, history: &TxnHistory) -> usize {
         self.versions as usize + history.keys.len()
     }
 
-    /// Whether the node is the initial state of a key.
+    /// Returns whether the node is the initial state of a key.
     pub(super) fn is_initial(&self, node: u32) -> bool {
         node >= self.versions
     }
 
-    /// The initial state of a key.
+    /// Returns the node for the initial state of `key`.
     pub(super) fn initial(&self, key: u32) -> u32 {
         self.versions + key
     }
 
-    /// Accesses by key, in the order of invocations.
+    /// Groups the accesses by key, in invocation order.
     pub(super) fn by_key(&self, keys: usize) -> Grouped {
         group(keys, self.all.iter().map(|access| access.key))
     }
 
-    /// Accesses by what they read; one group beyond the nodes has those that read nothing.
+    /// Groups the accesses by the node that they read. An extra group collects blind writes.
     pub(super) fn by_read(&self, nodes: usize) -> Grouped {
         group(nodes + 1, self.all.iter().map(|access| access.read.min(nodes as u32)))
     }
 
-    /// Whether a version may stand in the version graph: one that was written twice has no one place.
+    /// Returns whether the node can be ordered. A version that was written twice has no unique position.
     pub(super) fn is_certain(&self, node: u32) -> bool {
         self.is_initial(node) || !self.doubled[node as usize]
     }
@@ -157,8 +159,8 @@ fn intermediate(history: &TxnHistory, sole: &[u32]) -> Vec<bool> {
     intermediate
 }
 
-/// For each version the only transaction that may have written it; if all failed, the first of them. And
-/// whether there are several that may have.
+/// Returns each version's only possible writer, or its first writer if all failed. Also returns whether
+/// each version has several possible writers.
 fn sole_writers(history: &TxnHistory) -> (Vec<u32>, Vec<bool>) {
     let mut sole: Vec<u32> = history.versions.iter().map(|version| version.writer).collect();
     let mut doubled = vec![false; sole.len()];

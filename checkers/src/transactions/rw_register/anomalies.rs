@@ -1,4 +1,4 @@
-//! What is wrong with single reads and writes of registers, without any graph.
+//! Detects the register anomalies that need no dependency graph.
 
 use std::collections::HashMap;
 
@@ -16,7 +16,7 @@ const LOST_UPDATE: Anomaly = Anomaly::known("lost-update");
 const GARBAGE_READ: Anomaly = Anomaly::known("garbage-read");
 const DUPLICATE_WRITES: Anomaly = Anomaly::known("duplicate-writes");
 
-/// What all detectors look at.
+/// The shared input of the anomaly checks.
 pub(super) struct Detector<'s> {
     pub(super) history: &'s TxnHistory,
     pub(super) accesses: &'s Accesses,
@@ -36,7 +36,7 @@ impl Detector<'_> {
         }
     }
 
-    /// Everything.
+    /// Runs all checks.
     pub(super) fn all(&self, log: &mut AnomalyLog<'_>) {
         self.doubled(log);
         let mut state = vec![(NONE, NONE); self.history.keys.len()];
@@ -87,8 +87,8 @@ impl Detector<'_> {
             let known = &self.history.versions[*version as usize];
             self.record(log, DUPLICATE_WRITES, known.key, &[known.writer, *txn], |names| {
                 format!(
-                    "{} and {} both wrote {} to key {}: whose write a read saw cannot be told, so nothing was \
-                     concluded from it; write each value once",
+                    "{} and {} both wrote {} to key {}: reads of it are ambiguous and were not checked; \
+                     write each value once",
                     names[0],
                     names[1],
                     self.value(*version),
@@ -101,7 +101,7 @@ impl Detector<'_> {
     fn internal(&self, log: &mut AnomalyLog<'_>, txn: u32, key: u32, held: u32, read: u32) {
         self.record(log, INTERNAL, key, &[txn], |names| {
             format!(
-                "{} read key {} as {}, although it had itself read or written {} there just before",
+                "{} read key {} as {}, although it had just read or written {} there",
                 names[0],
                 self.key(key),
                 self.value(read),
@@ -115,8 +115,8 @@ impl Detector<'_> {
         if known.writer == NONE {
             return self.record(log, GARBAGE_READ, key, &[txn], |names| {
                 format!(
-                    "{} read key {} as {}, which nobody wrote. Unless it was there before the history began (--initial), no \
-                     execution at any isolation level explains that",
+                    "{} read key {} as {}, which no transaction wrote. No isolation level allows this, \
+                     unless the value predates the history (--initial)",
                     names[0],
                     self.key(key),
                     self.value(version)
@@ -130,7 +130,7 @@ impl Detector<'_> {
         if self.history.txns[writer as usize].fate == OpStatus::Fail {
             self.record(log, G1A, key, &[txn, writer], |names| {
                 format!(
-                    "{} read key {} as {}, which {} wrote; but that transaction failed",
+                    "{} read key {} as {}, which the failed transaction {} wrote",
                     names[0],
                     self.key(key),
                     self.value(version),
@@ -141,7 +141,7 @@ impl Detector<'_> {
         if writer != txn && self.accesses.intermediate[version as usize] {
             self.record(log, G1B, key, &[txn, writer], |names| {
                 format!(
-                    "{} read key {} as {}, which {} wrote and then overwrote itself",
+                    "{} read key {} as {}, an intermediate value that {} wrote and then overwrote",
                     names[0],
                     self.key(key),
                     self.value(version),
@@ -151,7 +151,7 @@ impl Detector<'_> {
         }
     }
 
-    /// Transactions that found the same value and then overwrote it: all but one did so in vain.
+    /// Reports transactions that read the same version and then overwrote it.
     fn lost_updates(&self, log: &mut AnomalyLog<'_>) {
         let nodes = self.accesses.nodes(self.history);
         let mut claimed = vec![NONE; nodes];
@@ -181,7 +181,7 @@ impl Detector<'_> {
             let some: Vec<u32> = txns.into_iter().take(4).collect();
             self.record(log, LOST_UPDATE, key, &some, |names| {
                 format!(
-                    "{} all read key {} as {} and then wrote it: each but one missed an update",
+                    "{} all read key {} as {} and then wrote it: all but one missed an update",
                     names.join(", "),
                     self.key(key),
                     self.value(node)

@@ -1,4 +1,4 @@
-//! Dependencies between transactions on registers, and why each holds.
+//! Infers and explains the dependencies of a register history.
 
 use super::accesses::Accesses;
 use super::versions::VersionGraph;
@@ -8,7 +8,6 @@ use crate::transactions::graph::{GraphBuilder, RW, WR, WW};
 use crate::transactions::history::{Mop, NONE, TxnHistory};
 use crate::value::Value;
 
-/// Dependencies of one history.
 pub(super) struct Dependencies<'s> {
     pub(super) history: &'s TxnHistory,
     pub(super) accesses: &'s Accesses,
@@ -16,12 +15,12 @@ pub(super) struct Dependencies<'s> {
 }
 
 impl Dependencies<'_> {
-    /// Who wrote the version of this node, if that is known.
+    /// Returns the writer of this node's version, or [`NONE`] if it is unknown.
     fn writer(&self, node: u32) -> u32 {
         self.accesses.writer.get(node as usize).copied().unwrap_or(NONE)
     }
 
-    /// All of them.
+    /// Builds the graph of all dependencies.
     pub(super) fn graph(&self) -> GraphBuilder {
         let mut graph = GraphBuilder::new(self.history.txns.len());
         let nodes = self.accesses.nodes(self.history);
@@ -42,7 +41,7 @@ impl Dependencies<'_> {
             writers.sort_unstable();
             writers.dedup();
             if own != NONE {
-                // Who read what it overwrote depends on the write as a reader first, as Elle has it.
+                // As in Elle, a transaction that read the version it overwrote gets only the wr edge.
                 for writer in writers.iter().filter(|writer| readers.binary_search(writer).is_err()) {
                     graph.edge(own, *writer, WW);
                 }
@@ -58,7 +57,7 @@ impl Dependencies<'_> {
         self.history.value(node)
     }
 
-    /// What the transaction read of the key before it wrote, as a node; and what it wrote last.
+    /// Returns the nodes of the transaction's external read and final write of `key`.
     fn access(&self, txn: u32, key: u32) -> (u32, u32) {
         let (mut read, mut write) = (NONE, NONE);
         for mop in self.history.mops_of(txn).iter().filter(|mop| mop.key() == key) {

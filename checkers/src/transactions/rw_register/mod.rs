@@ -1,10 +1,12 @@
-//! Registers that transactions read and write, every value written to a key at most once.
+//! The read-write register checker. Written values must be unique per key.
 //!
-//! After Elle (Kingsbury and Alvaro, VLDB 2020). Micro-operations are `["r", key, value]` and `["w", key, value]`.
-//! A read tells which write it saw, and little of the order of writes; options say from what else that may be
-//! inferred. Beyond Elle: a write without an answer takes part once somebody read it; reads of what nobody
-//! wrote (`garbage-read`) and values written twice (`duplicate-writes`) are anomalies; a circle of versions
-//! (`cyclic-versions`) loses the source that made it for that key alone.
+//! It follows Elle (Kingsbury and Alvaro, VLDB 2020). The micro-operations are `["r", key, value]` and
+//! `["w", key, value]`. A read identifies its writer but reveals little about the version order. The
+//! options of [`RwRegister`] enable further sources of that order.
+//!
+//! Unlike in Elle, an indeterminate write counts once it has been read. Reads of unwritten values
+//! (`garbage-read`) and values written twice (`duplicate-writes`) are anomalies. A source that makes the
+//! version order cyclic (`cyclic-versions`) is dropped only for the affected key.
 
 use super::anomaly_log::AnomalyLog;
 use super::guarantee::{Guarantee, Inferred, check_guarantee};
@@ -26,21 +28,21 @@ use accesses::Accesses;
 use anomalies::Detector;
 use edges::Dependencies;
 
-/// Which algorithm answers.
 const ALGORITHM: &str = "rw-register";
 
-/// Judges transactions that read and write registers.
+/// Checks transactions that read and write registers.
 #[derive(Clone, Debug, Default)]
 pub struct RwRegister {
-    /// What should hold.
+    /// The guarantee to check.
     pub promise: Guarantee,
-    /// A transaction that reads a version of a key and then writes the key has overwritten that version.
+    /// Assumes that writes follow reads: a transaction's write to a key follows the version that it
+    /// read.
     pub wfr_keys: bool,
-    /// Each key is sequentially consistent: a process never sees it go back.
+    /// Assumes that each key is sequentially consistent, so process order implies version order.
     pub sequential_keys: bool,
-    /// Each key is linearizable: what began later never sees it go back.
+    /// Assumes that each key is linearizable, so real-time order implies version order.
     pub linearizable_keys: bool,
-    /// An order of transactions that the database itself has told: position of the completion, and rank.
+    /// A commit order reported by the database, as pairs of completion position and rank.
     pub transaction_order: Vec<(usize, i64)>,
 }
 

@@ -1,7 +1,7 @@
-//! The order of versions of each register, from several sources, as far as it can be known.
+//! Infers a partial version order for each register from several sources.
 //!
-//! Each source is merged key by key unless the versions would then be in a circle, which is an anomaly of its
-//! own; what it says of that key is left out.
+//! The sources are merged one at a time. If a source makes a key's order cyclic, the cycle is reported
+//! as an anomaly and the source is ignored for that key.
 
 use super::RwRegister;
 use super::accesses::Accesses;
@@ -15,7 +15,7 @@ use crate::transactions::scc::components;
 
 const CYCLIC_VERSIONS: Anomaly = Anomaly::known("cyclic-versions");
 
-/// Which version of a key precedes which. Nodes are versions and initial states.
+/// The version order. Nodes are versions and initial states.
 #[derive(Debug)]
 pub(super) struct VersionGraph {
     pub(super) order: Adjacency,
@@ -43,9 +43,9 @@ pub(super) fn version_graph(
 ) -> VersionGraph {
     type Source = fn(&RwRegister, &TxnHistory, &Accesses, &mut Pairs<'_>);
     let sources: [(&str, bool, Source); 4] = [
-        ("the transaction order that was given", !options.transaction_order.is_empty(), given_order),
+        ("the given transaction order", !options.transaction_order.is_empty(), given_order),
         ("writes that follow reads in a transaction", options.wfr_keys, writes_follow_reads),
-        ("the order of each process", options.sequential_keys, sequential),
+        ("process order", options.sequential_keys, sequential),
         ("real time", options.linearizable_keys && !history.completions_only, linearizable),
     ];
     let nodes = accesses.nodes(history);
@@ -74,8 +74,8 @@ pub(super) fn version_graph(
         merged.append(new);
         merged_sources = with;
     }
-    // Every version comes after the initial state. Where another version comes before, whose writer is known,
-    // that follows from the two; it need not be said again.
+    // Every version follows the initial state. That edge is redundant if the version has a predecessor
+    // with a known writer.
     let mut follows = vec![false; nodes];
     for (from, to) in merged.from.iter().zip(&merged.to) {
         if !accesses.is_initial(*from) && accesses.writer[*from as usize] != NONE {
@@ -106,7 +106,7 @@ fn retain(edges: &mut Edges, kept: &[bool]) {
     edges.label.retain(|_| (kept[at], at += 1).0);
 }
 
-/// Pairs of versions, the first before the second.
+/// Collects version order edges, skipping ambiguous versions.
 struct Pairs<'a> {
     accesses: &'a Accesses,
     edges: Edges,
@@ -120,7 +120,7 @@ impl Pairs<'_> {
     }
 }
 
-/// A transaction that reads a version and then writes another overwrites it.
+/// Orders the version that a transaction read before the version that it wrote.
 fn writes_follow_reads(_: &RwRegister, _: &TxnHistory, accesses: &Accesses, pairs: &mut Pairs<'_>) {
     for access in &accesses.all {
         if access.read != NONE && access.write != NONE && !accesses.is_initial(access.read) {
@@ -129,10 +129,10 @@ fn writes_follow_reads(_: &RwRegister, _: &TxnHistory, accesses: &Accesses, pair
     }
 }
 
-/// A process never sees a key go back.
+/// Orders the versions of a key as each process accessed them.
 fn sequential(_: &RwRegister, history: &TxnHistory, accesses: &Accesses, pairs: &mut Pairs<'_>) {
     let next = next_of_process(&history.txns);
-    // Where the accesses of each transaction begin.
+    // The start of each transaction's accesses.
     let mut begins = vec![0u32; history.txns.len() + 1];
     for access in &accesses.all {
         begins[access.txn as usize + 1] += 1;
@@ -144,7 +144,7 @@ fn sequential(_: &RwRegister, history: &TxnHistory, accesses: &Accesses, pairs: 
     for next in next.iter().filter(|next| **next != NONE) {
         first[*next as usize] = false;
     }
-    // The last access of each key by the process at hand.
+    // The current process's last access to each key.
     let mut last = vec![(NONE, NONE); history.keys.len()];
     for start in 0..history.txns.len() as u32 {
         if !first[start as usize] || history.txns[start as usize].fate != OpStatus::Ok {
@@ -164,12 +164,12 @@ fn sequential(_: &RwRegister, history: &TxnHistory, accesses: &Accesses, pairs: 
     }
 }
 
-/// What a transaction left precedes what one found that began after the first had completed. Only those that
-/// touch the key, and of those only such that no third lies between.
+/// Orders a transaction's last version of a key before the first version of any transaction invoked
+/// after it completed. Omits edges that a third transaction in between implies.
 fn linearizable(_: &RwRegister, history: &TxnHistory, accesses: &Accesses, pairs: &mut Pairs<'_>) {
     let by_key = accesses.by_key(history.keys.len());
     let mut completions: Vec<(u32, u32)> = Vec::new();
-    // Completed accesses, by completion: position, and what was left.
+    // The frontier of completed accesses, as completion position and last version.
     let mut before: Vec<(u32, u32)> = Vec::new();
     for key in 0..history.keys.len() as u32 {
         let rows = by_key.of(key);
@@ -199,7 +199,7 @@ fn linearizable(_: &RwRegister, history: &TxnHistory, accesses: &Accesses, pairs
     }
 }
 
-/// The order of transactions that the database itself has told.
+/// Orders writes by the commit order that the database reported.
 fn given_order(options: &RwRegister, history: &TxnHistory, accesses: &Accesses, pairs: &mut Pairs<'_>) {
     let by_key = accesses.by_key(history.keys.len());
     let mut given = options.transaction_order.clone();
@@ -220,7 +220,7 @@ fn given_order(options: &RwRegister, history: &TxnHistory, accesses: &Accesses, 
     }
 }
 
-/// The keys, sorted, whose versions would be in a circle with the new edges.
+/// Reports the keys whose version order would be cyclic with the `new` edges, and returns them sorted.
 fn cyclic_keys(
     history: &TxnHistory,
     accesses: &Accesses,
@@ -234,7 +234,7 @@ fn cyclic_keys(
     all.from = merged.from.iter().chain(&new.from).copied().collect();
     all.to = merged.to.iter().chain(&new.to).copied().collect();
     all.label = vec![WW; all.from.len()];
-    // Nothing precedes the initial state, so an edge into it makes a circle with everything after it.
+    // Nothing precedes the initial state, so any edge into it forms a cycle.
     let initial: Vec<usize> = (0..all.to.len()).filter(|at| accesses.is_initial(all.to[*at])).collect();
     for at in initial {
         all.push(all.to[at], all.from[at], WW);
@@ -266,8 +266,8 @@ fn cyclic_keys(
             .collect();
         log.record(CYCLIC_VERSIONS, Some(history.keys[key as usize].clone()), &calls, |_| {
             format!(
-                "going by {sources}, the values {} of key {} each precede the others; if a single key need not be \
-                 that consistent here, do not ask for that source",
+                "according to {sources}, the values {} of key {} form a cycle; if the database does not \
+                 guarantee that order for a single key, disable the option that assumes it",
                 values.join(", "),
                 quoted_value(&history.keys[key as usize]),
             )

@@ -1,4 +1,4 @@
-//! Counters that answer, and counters that do not.
+//! Tests for plain counters and fetch-and-add counters.
 
 use checkers::linearizability::special::counter::{self, Counter};
 use checkers::linearizability::special::fetch_and_add::{self, FetchAndAdd};
@@ -6,7 +6,7 @@ use checkers::linearizability::special::fetch_and_add::{self, FetchAndAdd};
 use super::{Object, Op, Tally, cases, possible, simulate, tighten};
 use crate::simulate::Random;
 
-/// Whether it reads, and what it was told.
+/// Whether the operation is a read, and the value that it returned.
 pub(super) type TestOp = (bool, Option<i64>);
 
 pub(super) struct Counting {
@@ -80,7 +80,7 @@ fn counters_agree_with_brute_force() {
 }
 
 #[test]
-fn counters_that_answer_agree_with_brute_force() {
+fn fetch_and_add_agrees_with_brute_force() {
     agree(1, true);
     agree(2, true);
 }

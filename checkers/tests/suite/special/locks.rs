@@ -1,4 +1,4 @@
-//! Mutexes and fenced locks.
+//! Tests for mutexes and fenced locks.
 
 use checkers::linearizability::special::fenced_lock::{self, FencedLockOp};
 use checkers::linearizability::special::mutex::{self, MutexOp};
@@ -6,14 +6,14 @@ use checkers::linearizability::special::mutex::{self, MutexOp};
 use super::{Object, Op, Tally, cases, possible, simulate, tighten};
 use crate::simulate::Random;
 
-/// Process, whether it acquires, and the token that it got.
+/// The process, whether the operation is an acquire, and the token returned.
 pub(super) type TestOp = (u32, bool, Option<i64>);
 
 #[derive(Default)]
 pub(super) struct Lock {
     pub(super) held: bool,
     pub(super) token: i64,
-    /// Processes that acquired and were told so, or asked to release and were not.
+    /// The processes that have acquired the lock and not yet requested a release.
     pub(super) inside: Vec<usize>,
     pub(super) broken: u64,
 }
@@ -49,7 +49,7 @@ pub(super) fn history(seed: u64, broken: u64, most: u64) -> Vec<Op<TestOp>> {
     let mut ops = simulate(&mut Lock { broken, ..Lock::default() }, &mut random, most, 8);
     let times = random.below(8);
     tighten(&mut ops, &mut random, times);
-    // An operation that was waiting for ever is answered all the same.
+    // Mutation: complete an operation that never completed.
     if random.percent(25) {
         let end = ops.len() as u32 * 2;
         let waiting: Vec<usize> = (0..ops.len()).filter(|&at| !ops[at].0.answered()).collect();
@@ -70,7 +70,7 @@ fn mutexes_agree_with_brute_force() {
         let ops = history(seed, if seed % 4 == 0 { 10 } else { 0 }, 10);
         let typed: Vec<MutexOp> =
             ops.iter().map(|&(span, (process, acquires, _))| MutexOp { span, process, acquires }).collect();
-        // Anybody may release.
+        // Any process may release the lock.
         let truth = possible(false, &ops, |held, (_, acquires, _)| (held != acquires).then_some(*acquires));
         tally.compare(&mutex::check(&typed), truth, &ops);
     }

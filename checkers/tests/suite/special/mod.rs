@@ -1,5 +1,5 @@
-//! The near-linear checkers against a brute force, on small histories that are valid by construction
-//! and then spoiled a little.
+//! Tests the specialized linearizability checkers against brute force, on small valid histories with
+//! random mutations.
 
 use std::collections::HashSet;
 use std::fmt::Debug;
@@ -17,7 +17,7 @@ mod queues;
 mod registers;
 mod sets;
 
-/// How many cases a comparison has.
+/// Returns the number of random histories per test.
 pub fn cases() -> u64 {
     if std::env::var_os("STORMGLASS_NIGHTLY").is_some() { 100_000 } else { 5_000 }
 }
@@ -25,7 +25,7 @@ pub fn cases() -> u64 {
 /// An operation of a small history.
 pub type Op<O> = (Span, O);
 
-/// Whether some order of the answered operations and some of the others is possible.
+/// Returns whether the completed operations and some subset of the others have a legal order.
 pub fn possible<S: Clone + Eq + Hash, O>(
     initial: S,
     ops: &[Op<O>],
@@ -55,24 +55,24 @@ pub fn possible<S: Clone + Eq + Hash, O>(
     false
 }
 
-/// What a simulated object does.
+/// A simulated object.
 pub trait Object {
     type Op: Clone + Debug;
-    /// What a process asks for next.
+    /// Generates the next request of a process.
     fn request(&mut self, random: &mut Random, process: usize) -> Self::Op;
-    /// Takes effect, and answers. False if it cannot yet.
+    /// Applies the operation and stores its response. Returns false if the operation is blocked.
     fn act(&mut self, op: &mut Self::Op, process: usize) -> bool;
-    /// The answer never came.
+    /// Erases the response of an indeterminate operation.
     fn lost(&mut self, _op: &mut Self::Op) {}
 }
 
-/// Up to `most` operations by up to four processes, in the order of their invocations.
+/// Generates up to `most` operations by up to four concurrent processes, in invocation order.
 pub fn simulate<T: Object>(object: &mut T, random: &mut Random, most: u64, lost: u64) -> Vec<Op<T::Op>> {
     let count = 1 + random.below(most) as usize;
     let mut ops: Vec<Op<T::Op>> = Vec::new();
     let mut free: Vec<usize> = (0..1 + random.below(4) as usize).collect();
     let mut next_process = free.len();
-    // Operation, process, whether it has acted.
+    // The operation, its process, and whether it has taken effect.
     let mut running: Vec<(usize, usize, bool)> = Vec::new();
     let mut now = 0;
     let mut idle = 0;
@@ -112,7 +112,7 @@ pub fn simulate<T: Object>(object: &mut T, random: &mut Random, most: u64, lost:
     ops
 }
 
-/// Makes some operations shorter: where an invocation stands just before a return, they change places.
+/// Removes some overlaps by swapping an invocation with the completion that directly follows it.
 pub fn tighten<O>(ops: &mut [Op<O>], random: &mut Random, times: u64) {
     for _ in 0..times {
         let at = random.below(ops.len() as u64 * 2) as u32;
@@ -128,7 +128,7 @@ pub fn tighten<O>(ops: &mut [Op<O>], random: &mut Random, times: u64) {
     ops.sort_by_key(|op| op.0.call);
 }
 
-/// How often each answer was right.
+/// The number of results of each kind.
 #[derive(Debug, Default)]
 pub struct Tally {
     pub valid: u64,
@@ -137,7 +137,7 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Compares one answer with the truth.
+    /// Asserts that a result agrees with brute force, and counts it.
     pub fn compare<O: Debug>(&mut self, answer: &Special, truth: bool, ops: &[Op<O>]) {
         match answer {
             Special::Valid => {
@@ -153,7 +153,7 @@ impl Tally {
         }
     }
 
-    /// Both answers were frequent.
+    /// Asserts that both verdicts were common.
     pub fn assert_balanced(&self) {
         let all = self.valid + self.invalid + self.declined;
         println!("{self:?}");
@@ -161,7 +161,7 @@ impl Tally {
     }
 }
 
-/// The evidence names operations of the history, few of them.
+/// Asserts that the evidence quotes a small number of operations, all from the history.
 fn assert_evidence<O: Debug>(found: &Contradiction, ops: &[Op<O>]) {
     assert!(!found.operations.is_empty(), "{}", lines(ops));
     for call in &found.operations {

@@ -1,4 +1,4 @@
-//! The models' histories by their near-linear checkers and by the search alone: one verdict.
+//! Tests that the specialized checkers and the general search reach the same verdict.
 
 use checkers::linearizability::special::fifo_queue::QueueAct;
 use checkers::linearizability::special::set::SetAct;
@@ -10,7 +10,7 @@ use super::sets::Grow;
 use super::{Op, cases, counters, locks, queues, sets};
 use crate::text::lines;
 
-/// Function, argument, result; who, if that matters.
+/// An operation's function, argument and result, and its process if the model needs one.
 type Recorded = (&'static str, Value, Value, Option<u32>);
 
 fn history<O>(ops: &[Op<O>], record: impl Fn(&O) -> Recorded) -> History {
@@ -28,7 +28,8 @@ fn history<O>(ops: &[Op<O>], record: impl Fn(&O) -> Recorded) -> History {
     History::new(events.into_iter().map(|(_, event)| event)).unwrap()
 }
 
-/// How often the near-linear checker answered, and with which verdicts.
+/// Asserts that the verdicts agree, that both occur, and that the specialized checker decides most
+/// histories.
 fn agree<M: Model + Clone>(model: M, histories: impl Iterator<Item = History>) {
     let (mut special, mut valid, mut invalid) = (0, 0, 0);
     for history in histories {
@@ -48,13 +49,13 @@ fn agree<M: Model + Clone>(model: M, histories: impl Iterator<Item = History>) {
     assert!(special > (valid + invalid) / 2 && valid > 0 && invalid > 0, "{special} {valid} {invalid}");
 }
 
-/// Small ones, and some of a thousand operations.
+/// Returns seeds and sizes: mostly small histories, and a few with up to a thousand operations.
 fn sizes() -> impl Iterator<Item = (u64, u64)> {
     (0..cases() / 5).map(|seed| (seed, 9)).chain((0..cases() / 600).map(|seed| (seed + 1_000_000, 1_000)))
 }
 
 #[test]
-fn queues_by_either_way() {
+fn queue_checkers_agree_with_search() {
     let record = |(act, element): &queues::TestOp| match act {
         QueueAct::Enqueue => ("enqueue", Value::from(*element as i64), Value::Nil, None),
         QueueAct::Dequeue => ("dequeue", Value::Nil, Value::from(*element as i64), None),
@@ -71,7 +72,7 @@ fn queues_by_either_way() {
 }
 
 #[test]
-fn locks_by_either_way() {
+fn lock_checkers_agree_with_search() {
     let record = |(process, acquires, token): &locks::TestOp| {
         let f = if *acquires { "acquire" } else { "release" };
         (f, Value::Nil, token.map_or(Value::Nil, Value::from), Some(*process))
@@ -84,7 +85,7 @@ fn locks_by_either_way() {
 }
 
 #[test]
-fn sets_by_either_way() {
+fn set_checkers_agree_with_search() {
     let record = |(act, element): &(SetAct, u64)| {
         let element = Value::from(*element as i64);
         match act {
@@ -105,7 +106,7 @@ fn sets_by_either_way() {
 }
 
 #[test]
-fn counters_by_either_way() {
+fn counter_checkers_agree_with_search() {
     for answers in [false, true] {
         let record = move |(reads, returned): &counters::TestOp| {
             let f = match (reads, answers) {

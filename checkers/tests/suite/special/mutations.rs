@@ -1,4 +1,4 @@
-//! One lie in a large true history: it is found, and the evidence names it.
+//! Mutates one response in a large valid history. The checker must find it and quote it.
 
 use std::collections::VecDeque;
 
@@ -17,13 +17,13 @@ use super::sets::{Grow, Growing, Set};
 use super::{Object, Op, simulate};
 use crate::simulate::Random;
 
-/// Some thousand operations; `lost` percent without an answer.
+/// Generates between `most / 2` and `most` operations, of which `lost` percent are indeterminate.
 fn large<T: Object>(make: impl Fn(u64) -> T, most: u64, lost: u64) -> Vec<Op<T::Op>> {
     let mut histories = (1..).map(|seed| simulate(&mut make(seed), &mut Random(seed * 7919), most, lost));
     histories.find(|ops| ops.len() as u64 > most / 2).unwrap()
 }
 
-/// The first operation behind nine tenths of the history that is like this.
+/// Returns the first completed operation in the last tenth of the history that matches.
 fn late<O>(ops: &[Op<O>], mut is: impl FnMut(&Op<O>) -> bool) -> usize {
     (ops.len() * 9 / 10..ops.len()).find(|&at| ops[at].0.answered() && is(&ops[at])).unwrap()
 }
@@ -38,7 +38,7 @@ fn names(answer: &Special, mutations: &[u32]) {
 }
 
 #[test]
-fn elements_that_change_places_are_found() {
+fn swapped_dequeues_are_invalid() {
     let queue = |seed| Queue { holds: VecDeque::new(), unique: 0, ordered: true, any: Random(seed) };
     let mut ops = large(queue, 20_000, 0);
     let check = |ops: &[Op<(QueueAct, u64)>]| {
@@ -55,7 +55,7 @@ fn elements_that_change_places_are_found() {
 }
 
 #[test]
-fn an_element_that_was_overlooked_is_found() {
+fn missed_set_element_is_invalid() {
     let mut ops = large(|_| Set::default(), 20_000, 1);
     ops.retain(|(span, (act, _))| span.answered() || matches!(act, SetAct::Add | SetAct::Remove));
     let check = |ops: &[Op<(SetAct, u64)>]| {
@@ -76,7 +76,7 @@ fn an_element_that_was_overlooked_is_found() {
 }
 
 #[test]
-fn a_read_that_lacks_an_element_is_found() {
+fn read_missing_an_element_is_invalid() {
     let mut ops = large(|_| Growing::default(), 1_000, 1);
     ops.retain(|(span, op)| span.answered() || matches!(op, Grow::Add(_)));
     let check = |ops: &[Op<Grow>]| {
@@ -101,7 +101,7 @@ fn a_read_that_lacks_an_element_is_found() {
 }
 
 #[test]
-fn a_count_too_high_is_found() {
+fn wrong_count_is_invalid() {
     let mut ops = large(|_| Counting { count: 0, by: 1, answers: false }, 20_000, 1);
     ops.retain(|(span, (reads, _))| span.answered() || !reads);
     let check = |ops: &[Op<(bool, Option<i64>)>]| {
@@ -122,7 +122,7 @@ fn a_count_too_high_is_found() {
 }
 
 #[test]
-fn a_token_out_of_order_is_found() {
+fn out_of_order_token_is_invalid() {
     let ops = large(|_| Lock::default(), 20_000, 0);
     let check = |ops: &[Op<(u32, bool, Option<i64>)>]| {
         let typed: Vec<FencedLockOp> = ops

@@ -1,4 +1,4 @@
-//! Queues, ordered and not, of unique elements.
+//! Tests for FIFO and unordered queues with unique elements.
 
 use std::collections::VecDeque;
 
@@ -67,12 +67,12 @@ fn step(ordered: bool, state: &[u64], (act, element): &TestOp) -> Vec<Vec<u64>> 
     }
 }
 
-/// As `possible`, for steps with a choice: each choice is an operation of its own.
+/// Extends [`possible`] to nondeterministic dequeues.
 fn truth(ordered: bool, ops: &[Op<TestOp>]) -> bool {
     if ordered {
         return possible(Vec::new(), ops, |state: &Vec<u64>, op| step(true, state, op).pop());
     }
-    // Without order, an unanswered dequeue is told what it took: all assignments are tried.
+    // In an unordered queue, an indeterminate dequeue may have taken any element. Try every assignment.
     let unknown: Vec<usize> = (0..ops.len()).filter(|&at| ops[at].1.0 == QueueAct::Unknown).collect();
     let elements: Vec<u64> =
         ops.iter().filter(|op| op.1.0 == QueueAct::Enqueue).map(|op| op.1.1).chain([0]).collect();
@@ -89,7 +89,7 @@ fn truth(ordered: bool, ops: &[Op<TestOp>]) -> bool {
 pub(super) fn history(seed: u64, ordered: bool, lost: u64, most: u64) -> Vec<Op<TestOp>> {
     let mut random = Random(seed.wrapping_mul(0x5851_f42d_4c95_7f2d));
     let any = Random(seed);
-    // What is simulated without order is often wrong for a queue.
+    // Simulating an unordered queue often produces FIFO violations.
     let mut queue =
         Queue { holds: VecDeque::new(), unique: 0, ordered: ordered && !seed.is_multiple_of(4), any };
     let mut ops = simulate(&mut queue, &mut random, most, lost);
@@ -127,7 +127,7 @@ fn agree(ordered: bool, lost: u64) -> Tally {
 }
 
 #[test]
-fn answered_queues_agree_with_brute_force() {
+fn fully_completed_queues_agree_with_brute_force() {
     let tally = agree(true, 0);
     assert!(tally.declined < cases() / 20, "{tally:?}");
 }
@@ -145,7 +145,7 @@ fn unordered_queues_agree_with_brute_force() {
 }
 
 #[test]
-fn an_element_that_is_passed_over_is_named() {
+fn evidence_names_the_skipped_element() {
     let op = |call, act, element| QueueOp {
         span: checkers::linearizability::special::Span { call, ret: call + 1 },
         act,

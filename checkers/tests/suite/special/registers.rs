@@ -1,4 +1,4 @@
-//! Registers with unique values, with cas, failed cas, and no answers.
+//! Tests for registers, including CAS, failed CAS and indeterminate operations.
 
 use checkers::linearizability::special::register::{Act, INITIAL, RegisterOp, check, explain};
 use checkers::linearizability::special::{Span, Special};
@@ -12,7 +12,7 @@ struct Register {
     unique: u64,
     cas: bool,
     failed: bool,
-    /// 0: values are unique.
+    /// The number of distinct values, or 0 for unique values.
     values: u64,
 }
 
@@ -107,13 +107,13 @@ fn agree(register: Register, most: u64) -> Tally {
     tally
 }
 
-/// Everything that was answered, but failed cas, stands in the order; it keeps real time, and each
-/// operation is possible where it stands.
+/// Asserts that `order` is legal, respects real time, and has every completed operation except failed
+/// CAS.
 fn is_an_order(ops: &[RegisterOp], order: &[u32]) {
     let placed: Vec<&RegisterOp> = order.iter().map(|&at| &ops[at as usize]).collect();
     let mut state = INITIAL;
     for (at, op) in placed.iter().enumerate() {
-        state = step(&state, &(op.act, op.value, op.from)).expect("each is possible");
+        state = step(&state, &(op.act, op.value, op.from)).expect("every operation is legal");
         let overtaken = placed[at..].iter().find(|later| later.span.precedes(op.span));
         assert_eq!(overtaken, None);
     }
@@ -137,14 +137,14 @@ fn cas_agrees_with_brute_force() {
 }
 
 #[test]
-fn failed_cas_that_tell_agree_with_brute_force() {
+fn failed_cas_agrees_with_brute_force() {
     let tally = agree(Register { cas: true, failed: true, ..UNIQUE }, 10);
     println!("{tally:?}");
-    assert!(tally.declined < cases() / 50, "too much is left undecided: {tally:?}");
+    assert!(tally.declined < cases() / 50, "too many undecided histories: {tally:?}");
 }
 
 #[test]
-fn repeated_values_are_not_accepted() {
+fn repeated_values_are_declined_or_decided_correctly() {
     let mut tally = Tally::default();
     for seed in 0..cases() {
         let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
@@ -157,7 +157,7 @@ fn repeated_values_are_not_accepted() {
 }
 
 #[test]
-fn the_argument_is_the_one_that_a_person_would_give() {
+fn stale_read_evidence_explains_the_overlap() {
     let op = |call, ret, act, value| RegisterOp { span: Span { call, ret }, act, value, from: 0 };
     let stale =
         [op(0, 1, Act::Write, 5), op(2, 3, Act::Write, 6), op(4, 5, Act::Read, 6), op(6, 7, Act::Read, 5)];

@@ -1,4 +1,4 @@
-//! Sets, and ids.
+//! Tests for sets and grow-only sets.
 
 use std::collections::BTreeSet;
 
@@ -97,7 +97,7 @@ pub(super) struct Growing {
     pub(super) added: u64,
 }
 
-/// An element, or what a read returned.
+/// An operation on a grow-only set.
 #[derive(Clone, Debug)]
 pub(super) enum Grow {
     Add(u64),
@@ -141,7 +141,7 @@ pub(super) fn growing(seed: u64, most: u64) -> Vec<Op<Grow>> {
 }
 
 #[test]
-fn growing_sets_agree_with_brute_force() {
+fn grow_only_sets_agree_with_brute_force() {
     let mut tally = Tally::default();
     for seed in 0..cases() {
         let ops = growing(seed, 10);

@@ -1,10 +1,8 @@
-//! A refutation by cases: of two writes of a key one was first; if it was this one, a cycle, if it was the
-//! other, a cycle too.
+//! Refutation by cases: both orders of two writes to a key lead to a cycle.
 //!
-//! For a few transactions alone, after the search has refuted them. Whatever follows from what is known is
-//! put down first; where that does not suffice, a pair is chosen, and each of its two orders must be
-//! refuted by itself. The pairs are tried until the proof needs as few levels of cases as possible
-//! (iterative deepening).
+//! This runs only on a small set of transactions that the search has already refuted. It first derives
+//! all forced orders. If they do not conflict, it picks a pair of writes and refutes each order
+//! separately. Iterative deepening minimizes the nesting of cases.
 
 use std::collections::BTreeSet;
 
@@ -12,49 +10,49 @@ use super::dag::Dag;
 use super::polygraph::{Chain, Polygraph};
 use super::solve::Forced;
 
-/// Levels of cases at most; a person follows no more than eight cases.
+/// The maximum nesting depth. A proof with more than eight cases is too hard to follow.
 const MAX_DEPTH: usize = 3;
 
-/// Looks at nodes of the graph, for the whole proof.
+/// The maximum number of node visits for a proof.
 const MAX_VISITS: u64 = 20_000_000;
 
 /// An order of two chains of writes.
 #[derive(Clone, Debug)]
 pub(super) enum Step {
-    /// The other way round there would be a cycle.
+    /// The opposite order would close a cycle.
     Follows(Forced),
-    /// A case: it is supposed.
+    /// The assumption of a case.
     Assumed { key: u32, before: Chain, after: Chain },
 }
 
-/// A part of the proof: what follows, and how it ends.
+/// A part of the proof: the derived steps and the conclusion.
 #[derive(Debug)]
 pub(super) struct Case {
-    /// What follows from what was before, in this order: numbers of [`Proof::steps`].
+    /// The derived steps in order, as indexes into [`Proof::steps`].
     pub follows: Vec<u32>,
     pub end: End,
 }
 
-/// How a part of a proof ends.
+/// The conclusion of a case.
 #[derive(Debug)]
 pub(super) enum End {
-    /// A pair that can have neither order.
+    /// Both orders of a pair close a cycle.
     Neither(Forced, Forced),
-    /// Two cases, each with what it supposes: a number of [`Proof::steps`].
+    /// Two subcases, each with its assumption as an index into [`Proof::steps`].
     Cases(Box<[(u32, Case); 2]>),
 }
 
-/// A proof that no order of the writes has no cycle.
+/// A proof that every order of the writes has a cycle.
 #[derive(Debug)]
 pub(super) struct Proof {
     pub steps: Vec<Step>,
     pub all: Case,
 }
 
-/// A pair of chains: the key, and which of the graph's chains.
+/// A key and two indexes into [`Polygraph::chains`].
 type Pair = (u32, usize, usize);
 
-/// Seeks a proof; none may be found although there is one.
+/// Searches for a proof. The search is bounded, so `None` does not mean that there is no proof.
 pub(super) fn prove(graph: &Polygraph) -> Option<Proof> {
     let mut pairs: Vec<Pair> = Vec::new();
     for (key, chains) in &graph.keys {
@@ -86,7 +84,7 @@ struct Prover<'g> {
 }
 
 impl Prover<'_> {
-    /// A refutation of what the graph has become, with so many levels of cases. The graph is left as it was.
+    /// Refutes the current graph with at most `depth` nested case splits, then restores the graph.
     fn case(&mut self, mut pairs: Vec<Pair>, depth: usize) -> Option<Case> {
         let mut added = Vec::new();
         let case = self.refute(&mut pairs, depth, &mut added);
@@ -154,7 +152,7 @@ impl Prover<'_> {
         Some((step, case?))
     }
 
-    /// Why one chain is before another, if the other way round there would be a cycle.
+    /// Returns a forced order if putting `after` first would close a cycle.
     fn forced(&mut self, key: u32, before: Chain, after: Chain) -> Option<Forced> {
         let [follows, missed] = self.graph.edges_of(&after, &before);
         let mut path = self.dag.path(follows.1, follows.0, usize::MAX);
@@ -165,7 +163,7 @@ impl Prover<'_> {
         Some(Forced { key, before, after, path, uses })
     }
 
-    /// Adds a step and its edges; no cycle is closed, since that was looked at.
+    /// Adds a step and its edges. The caller has checked that they close no cycle.
     fn put(&mut self, step: Step, before: Chain, after: Chain, added: &mut Vec<(u32, u32)>) -> u32 {
         let number = self.steps.len() as u32;
         self.steps.push(step);
@@ -186,8 +184,8 @@ impl Prover<'_> {
     }
 }
 
-/// Leaves out what is not needed: steps that no cycle uses, and cases of which one alone is a refutation.
-/// Also the steps that are used, those of the part among them.
+/// Removes unused steps and case splits whose assumption is not needed. Returns the simplified case and
+/// all steps that it uses.
 fn simplify(steps: &[Step], case: Case) -> (Case, BTreeSet<u32>) {
     let Case { mut follows, end } = case;
     let (end, mut needed) = match end {
@@ -211,7 +209,7 @@ fn simplify(steps: &[Step], case: Case) -> (Case, BTreeSet<u32>) {
             }
         }
     };
-    // Steps use only those before them.
+    // A step depends only on earlier steps.
     for at in follows.iter().rev() {
         if needed.contains(at)
             && let Some(Step::Follows(forced)) = steps.get(*at as usize)
@@ -245,10 +243,10 @@ mod tests {
         }
     }
 
-    /// Reads, of a key from a transaction, and written keys.
+    /// A transaction's reads as `(key, writer)`, and the keys that it writes.
     type Plan = (Vec<(u64, u64)>, Vec<u64>);
 
-    /// A few transactions that read what any other wrote.
+    /// Generates a few transactions that read from random writers.
     fn any(random: &mut Random) -> Vec<Plan> {
         let count = 5 + random.below(4);
         let writes: Vec<Vec<u64>> =
@@ -260,7 +258,8 @@ mod tests {
         (0..count).map(|txn| (read(txn).into_iter().collect(), writes[txn as usize].clone())).collect()
     }
 
-    /// Two pairs of writes of which no two orders go together, with a little left out or added.
+    /// Generates two pairs of writes for which all four combinations of orders conflict, with small
+    /// random changes.
     fn crossed(random: &mut Random) -> Vec<Plan> {
         let mut plan: Vec<Plan> =
             [vec![0, 2], vec![0, 3], vec![1, 4], vec![1, 5]].map(|writes| (Vec::new(), writes)).to_vec();
@@ -277,7 +276,7 @@ mod tests {
         plan
     }
 
-    /// All of them at the same time.
+    /// Builds a history in which all transactions are concurrent.
     fn history(plan: &[Plan]) -> History {
         let value = |txn: u64, key: u64| Value::Int((txn * 10 + key) as i64 + 1);
         let mop = |f: &str, key: u64, value| Value::list([f.into(), Value::Int(key as i64), value]);
@@ -299,7 +298,7 @@ mod tests {
         (one.first, one.last) == (other.first, other.last)
     }
 
-    /// Every step of a way is an edge that is known, or of a pair that was put down before.
+    /// Asserts that every edge of the path is in the graph or comes from an earlier step.
     fn follows(graph: &Polygraph, scope: &[(u32, u32)], forced: &Forced) {
         let ends = graph.edges_of(&forced.after, &forced.before).map(|(first, second)| (second, first));
         let path = &forced.path;
@@ -312,7 +311,7 @@ mod tests {
 
     fn verify(graph: &Polygraph, steps: &[Step], case: &Case, mut scope: Vec<(u32, u32)>) -> usize {
         for at in &case.follows {
-            let Step::Follows(forced) = &steps[*at as usize] else { panic!("supposed out of place") };
+            let Step::Follows(forced) = &steps[*at as usize] else { panic!("expected a derived step") };
             follows(graph, &scope, forced);
             scope.extend(graph.edges_of(&forced.before, &forced.after));
         }
@@ -326,7 +325,7 @@ mod tests {
             End::Cases(both) => {
                 let assumed = both.each_ref().map(|(at, _)| match &steps[*at as usize] {
                     Step::Assumed { before, after, .. } => (*before, *after),
-                    Step::Follows(forced) => panic!("{forced:?} is not supposed"),
+                    Step::Follows(forced) => panic!("{forced:?} is not an assumption"),
                 });
                 assert!(same(&assumed[0].0, &assumed[1].1) && same(&assumed[0].1, &assumed[1].0));
                 let parts = both.iter().zip(assumed).map(|((_, part), (before, after))| {
@@ -339,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_has_true_edges_alone_and_is_found_where_the_search_refutes() {
+    fn proofs_are_sound_and_found_whenever_the_search_refutes() {
         let mut random = Random(5);
         let (mut by_cases, mut at_once, mut unproved) = (0, 0, 0);
         for round in 0..6_000 {

@@ -1,27 +1,26 @@
-//! A graph without cycles that grows and shrinks, with a topological order kept up to date.
+//! A directed acyclic graph that maintains a topological order as edges are added and removed.
 //!
-//! The algorithm of Pearce and Kelly (ACM JEA 2006): an edge that agrees with the order costs nothing;
-//! one that does not moves only what lies between its ends.
+//! It uses the algorithm of Pearce and Kelly (ACM JEA 2006). An edge that agrees with the current order
+//! is free. Any other edge reorders only the nodes between its endpoints.
 
 use std::collections::{BinaryHeap, VecDeque};
 
 use super::super::super::history::NONE;
 
-/// See the module.
 pub(crate) struct Dag {
     out: Vec<Vec<(u32, u32)>>,
     into: Vec<Vec<u32>>,
-    /// The place of each node in the order.
+    /// Each node's position in the topological order.
     pub position: Vec<u32>,
     mark: Vec<u32>,
     from: Vec<(u32, u32)>,
     marks: u32,
-    /// Nodes looked at, ever.
+    /// The total number of node visits.
     pub steps: u64,
 }
 
 impl Dag {
-    /// The graph of these edges, each of which bears no label; ties in the order go by `hint`. `None` if
+    /// Builds a graph from unlabeled edges, using `hint` to break ties in the order. Returns `None` if
     /// there is a cycle.
     pub fn new(nodes: usize, edges: &[(u32, u32)], hint: &[u32]) -> Option<Self> {
         let mut out: Vec<Vec<(u32, u32)>> = vec![Vec::new(); nodes];
@@ -53,13 +52,13 @@ impl Dag {
         (placed as usize == nodes).then_some(Dag { out, into, position, mark, from, marks: 0, steps: 0 })
     }
 
-    /// What is before a node, by number.
+    /// Returns the predecessor of `node` at index `at`.
     pub fn before(&self, node: u32, at: usize) -> Option<u32> {
         self.into[node as usize].get(at).copied()
     }
 
-    /// The shortest way from one node to another: its nodes, both ends included, and the labels of its
-    /// edges. None either if there is none among the nearest `limit` nodes.
+    /// Returns the nodes, including both ends, and the edge labels of the shortest path. Returns `None`
+    /// if no path is found within `limit` node visits.
     pub fn path(&mut self, start: u32, end: u32, limit: usize) -> Option<(Vec<u32>, Vec<u32>)> {
         if start == end {
             return Some((vec![start], Vec::new()));
@@ -123,7 +122,8 @@ impl Dag {
     /// Adds an edge.
     ///
     /// # Errors
-    /// It closes a cycle, and is not added: the nodes on the way back, and the labels of its edges.
+    /// If the edge would close a cycle, it is not added. The error has the nodes and edge labels of the
+    /// path from `second` to `first`.
     pub fn add(&mut self, first: u32, second: u32, label: u32) -> Result<(), (Vec<u32>, Vec<u32>)> {
         if first == second {
             return Err((vec![first], Vec::new()));
@@ -168,7 +168,7 @@ impl Dag {
         }
     }
 
-    /// Takes back the edge added last of those that are left.
+    /// Removes an edge. Edges must be removed in the reverse order of their addition.
     pub fn undo(&mut self, first: u32, second: u32) {
         self.out[first as usize].pop();
         self.into[second as usize].pop();
@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn edges_keep_the_order_and_cycles_are_told() {
+    fn maintains_order_and_reports_cycles() {
         let hint: Vec<u32> = (0..6).collect();
         let mut dag = Dag::new(6, &[(0, 1), (4, 5)], &hint).unwrap();
         dag.add(5, 0, 7).unwrap();

@@ -1,9 +1,8 @@
-//! Choices that have nothing to do with each other are made apart.
+//! Splits the choices into independent groups and searches each separately.
 //!
-//! Take the graph of all that is known with both orders of every pair that is left to choose. A cycle that
-//! some choice closes lies in one of its strongly connected components; so whether there is a choice without
-//! a cycle is a question about each component alone. A part that needs exponential time then does not keep
-//! the others from an answer.
+//! Consider the graph of the known edges plus both orders of every undecided pair. Any cycle that a
+//! choice can close lies within one strongly connected component of that graph, so the components are
+//! independent. One that needs exponential time does not prevent a result for the others.
 
 use super::super::super::history::NONE;
 use super::super::cycle::{Predecessors, components};
@@ -11,22 +10,22 @@ use super::super::meter::Meter;
 use super::dag::Dag;
 use super::search::{Choice, SearchOutcome, search};
 
-/// How the search of all groups ended.
+/// The outcome of searching all groups.
 pub(super) enum GroupsOutcome {
-    /// All of them have an order.
+    /// Every group has an acyclic order.
     Found,
-    /// One has none; the nodes of all cycles that showed it.
+    /// One group has no acyclic order. Contains the nodes of all cycles encountered.
     None(Vec<u32>),
-    /// Some are open, and why.
+    /// Some groups are undecided, for this reason.
     Open(String),
 }
 
-/// What became of the groups.
+/// The progress of the search.
 #[derive(Default)]
 pub(super) struct Groups {
-    /// How many there are.
+    /// The number of groups.
     pub total: u64,
-    /// Those without an answer, as numbers of choices.
+    /// The undecided groups, as lists of choice indexes.
     pub open: Vec<Vec<u32>>,
 }
 
@@ -69,7 +68,7 @@ impl Predecessors for Both<'_> {
     }
 }
 
-/// The choices of each group, the smallest group first.
+/// Returns the choice indexes of each group, smallest group first.
 fn groups(dag: &Dag, choices: &[Choice]) -> Vec<Vec<u32>> {
     let both = Both::new(dag, choices);
     let found = components(&both);
@@ -79,7 +78,7 @@ fn groups(dag: &Dag, choices: &[Choice]) -> Vec<Vec<u32>> {
     }
     let mut groups = vec![Vec::new(); found.len()];
     for (number, choice) in (0u32..).zip(choices) {
-        // Each order leads from one chain to the other, so all ends are in one component.
+        // The two orders link the chains in both directions, so all endpoints are in one component.
         let group = group_of[choice.yes[0].0 as usize];
         if let Some(group) = groups.get_mut(group as usize) {
             group.push(number);
@@ -90,8 +89,7 @@ fn groups(dag: &Dag, choices: &[Choice]) -> Vec<Vec<u32>> {
     groups
 }
 
-/// Searches group after group. Each gets an equal part of what is left of the budget, and what it does not
-/// need is for the others.
+/// Searches each group with an equal share of the remaining budget. Unused steps go to the other groups.
 pub(super) fn search_all(
     choices: &[Choice],
     dag: &mut Dag,
@@ -125,7 +123,7 @@ pub(super) fn search_all(
                 SearchOutcome::Found => {}
                 SearchOutcome::None(nodes) => return GroupsOutcome::None(nodes),
                 SearchOutcome::Stopped(reason) => {
-                    // The end of a part is the end of the whole, in the eyes of whoever gave the budget.
+                    // Report the caller's step limit rather than this group's share.
                     why = if own.left() == 0 { meter.ended() } else { reason };
                     open.push(group);
                 }

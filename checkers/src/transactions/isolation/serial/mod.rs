@@ -13,5 +13,5 @@ pub(crate) use dag::Dag;
 pub(crate) use polygraph::{ExtraOrder, Kind};
 pub(crate) use solve::{decide, is_trivially_serializable};
 
-/// Labels from here on are of pairs that were forced before any choice; below they are literals.
+/// The first edge label for forced pairs. Smaller labels are literals of the search.
 const FORCED: u32 = 1 << 31;

@@ -1,80 +1,79 @@
-//! What is known of a serial order or of snapshots, and which pairs of writes are left to decide.
+//! The known dependencies and the pairs of writes whose order is undecided.
 //!
-//! A polygraph (Papadimitriou, JACM 1979): for two writes of a key one is first, and then whoever
-//! read the first is before the second. As in Cobra (OSDI 2020) what reads a version and writes the
-//! next is one chain with it, which leaves fewer pairs. For snapshot isolation a transaction is two
-//! moments, its snapshot and its commit (Viper, EuroSys 2023): whoever follows another begins after
-//! its commit, whoever misses a write takes its snapshot before that commit. Then the history is
-//! possible if and only if some choice leaves no cycle (Cerone and Gotsman, PODC 2016).
+//! In a polygraph (Papadimitriou, JACM 1979), one of any two writes to a key comes first, and its
+//! readers precede the second write. As in Cobra (OSDI 2020), read-modify-write sequences are merged
+//! into chains, which leaves fewer pairs.
+//!
+//! For snapshot isolation, a transaction has two nodes: its snapshot and its commit (Viper, EuroSys
+//! 2023). A transaction that depends on another takes its snapshot after that commit. One that misses a
+//! write takes its snapshot before that commit. The history is valid if and only if some choice of
+//! orders is acyclic (Cerone and Gotsman, PODC 2016).
 
 use super::super::super::history::NONE;
 use super::super::committed::{Committed, INIT};
 use crate::history::OpStatus;
 
-/// What is to be explained.
+/// The kind of execution to search for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// One transaction after the other.
+    /// Serializability.
     Serial,
-    /// Snapshots.
+    /// Snapshot isolation.
     Snapshot,
 }
 
-/// What an explanation must respect beside reads.
+/// The order that an execution must respect in addition to data dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ExtraOrder {
-    /// Nothing.
     None,
-    /// The order of each session.
     Sessions,
-    /// What was answered before another began, and sessions.
+    /// Both real-time order and session order.
     RealTime,
 }
 
-/// A helping node of the graph.
+/// An auxiliary node, which reduces the number of edges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Aux {
-    /// Everybody who read what this node wrote to the key, but for the one who wrote the next version.
+    /// All readers of this version, except the one that wrote the next version.
     Readers { writer: u32, key: u32 },
-    /// A moment.
+    /// A point in real time.
     Moment,
 }
 
-/// Versions of a key each of which is known to be right after the one before.
+/// A run of versions of a key that are known to be consecutive.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Chain {
     pub first: u32,
     pub last: u32,
-    /// The graph's node for the readers of the last version; [`NONE`] without any.
+    /// The auxiliary node for the readers of the last version, or [`NONE`] if it has no readers.
     pub readers: u32,
 }
 
-/// What no choice can explain.
+/// A violation that does not depend on any choice.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum DirectViolation {
-    /// Two transactions each wrote on top of the same version.
+    /// Two transactions updated the same version.
     Update { key: u32, base: u32, one: u32, other: u32 },
     /// A transaction read two versions of a key.
     Reread { key: u32, reader: u32, one: u32, other: u32 },
 }
 
-/// See the module.
 pub(crate) struct Polygraph {
     pub kind: Kind,
-    /// How many nodes the graph has: transactions' moments first, then [`Aux`].
+    /// The number of nodes. Transaction nodes come first, then [`Aux`] nodes.
     pub nodes: usize,
     pub aux: Vec<Aux>,
     pub edges: Vec<(u32, u32)>,
-    /// Chains of a key whose order is not known: key, and which of `chains`.
+    /// The keys with unordered chains, each with its range in `chains`.
     pub keys: Vec<(u32, std::ops::Range<usize>)>,
     pub chains: Vec<Chain>,
-    /// Where to put a node if nothing else says it.
+    /// An estimate of each node's time, used to break ties in the topological order.
     pub hint: Vec<u32>,
     first_aux: u32,
 }
 
 impl Polygraph {
-    /// The node at which a transaction takes its snapshot.
+    /// Returns the node at which a transaction takes its snapshot.
     pub fn begin(&self, node: u32) -> u32 {
         match self.kind {
             Kind::Serial => node,
@@ -82,7 +81,7 @@ impl Polygraph {
         }
     }
 
-    /// The node at which it commits.
+    /// Returns the node at which a transaction commits.
     pub fn commit(&self, node: u32) -> u32 {
         match self.kind {
             Kind::Serial => node,
@@ -90,7 +89,7 @@ impl Polygraph {
         }
     }
 
-    /// The transaction of a node of the graph, or what else it is.
+    /// Maps a graph node to its transaction, or to `Err` if it is auxiliary.
     pub fn txn_or_aux(&self, at: u32) -> Result<u32, Aux> {
         if at >= self.first_aux {
             return Err(self.aux[(at - self.first_aux) as usize]);
@@ -101,7 +100,7 @@ impl Polygraph {
         })
     }
 
-    /// The edges that say that a chain is before another.
+    /// Returns the ww and rw edges that order one chain before another.
     pub fn edges_of(&self, before: &Chain, after: &Chain) -> [(u32, u32); 2] {
         let follows = (self.commit(before.last), self.begin(after.first));
         let missed =
@@ -116,10 +115,10 @@ impl Polygraph {
         self.nodes as u32 - 1
     }
 
-    /// Of all that takes part.
+    /// Builds the polygraph of the committed transactions.
     ///
     /// # Errors
-    /// Something that no choice can explain.
+    /// Fails if it finds a lost update or a non-repeatable read.
     pub fn new(
         committed: &Committed<'_>,
         kind: Kind,
@@ -167,8 +166,7 @@ impl Polygraph {
         Ok(graph)
     }
 
-    /// Real time in as many edges as there are events: a row of moments, after each of which
-    /// begins what began later.
+    /// Encodes real-time order in O(events) edges, using a chain of [`Aux::Moment`] nodes.
     fn time(&mut self, committed: &Committed<'_>) {
         let mut events: Vec<(u32, bool, u32)> = Vec::new();
         for node in 0..committed.len() as u32 {
@@ -202,7 +200,7 @@ impl Polygraph {
     fn versions(&mut self, committed: &Committed<'_>) -> Result<(), DirectViolation> {
         let keys = committed.history.keys.len();
         let writes = committed.writes.len();
-        // Which of the writes is right after another, and before.
+        // For each write, the writer of the next version and whether the previous version is known.
         let mut next = vec![NONE; writes];
         let mut has_before = vec![false; writes];
         let mut first: Vec<u32> = vec![NONE; keys];
@@ -275,7 +273,7 @@ impl Polygraph {
                     continue;
                 }
                 let mut last = *node;
-                // A ring of reads is a cycle of edges as well; here it must only end.
+                // Bound the loop in case the reads form a cycle. The edges expose that cycle later.
                 let mut steps = 0;
                 while next[at(last, key)] != NONE && steps <= of_key(key as usize).len() {
                     let following = next[at(last, key)];

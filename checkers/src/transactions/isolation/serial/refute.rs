@@ -1,4 +1,4 @@
-//! A refutation made small, and put into words.
+//! Shrinks a refutation and converts it to evidence.
 
 use super::super::super::history::NONE;
 use super::super::committed::{Committed, INIT};
@@ -13,13 +13,13 @@ use super::solve::{Attempt, Forced, Refuted, SearchStats, attempt, needed};
 use crate::checker::Budget;
 use crate::evidence::Finding;
 
-/// Steps of one attempt at something smaller, and how many attempts there are.
+/// The step limit for one shrinking attempt, and the maximum number of attempts.
 const STEPS: u64 = 2_000_000;
 const ATTEMPTS: usize = 600;
 
-/// A refutation as evidence. A history of some of the transactions, in which reads from the others
-/// are left out, has an explanation if the whole has one: so transactions go one by one while the
-/// rest is still refuted.
+/// Builds the finding for a refutation, removing transactions as long as the rest is still refuted. This
+/// is sound: if a history is valid, so is any subset of its transactions without the reads from the
+/// others.
 pub(super) fn finding(
     describe: &Describer<'_>,
     committed: &Committed<'_>,
@@ -37,7 +37,7 @@ pub(super) fn finding(
     to_finding(describe, committed, level, (kind, extra_order), &refuted)
 }
 
-/// The transactions of a refutation.
+/// Returns the transactions that a refutation uses.
 fn involved(committed: &Committed<'_>, refuted: &Refuted) -> Vec<u32> {
     let of_path = |graph: &Polygraph, path: &[u32]| -> Vec<u32> {
         path.iter()
@@ -92,7 +92,7 @@ impl Shrinker<'_> {
     }
 
     fn search<'a>(&self, committed: &Committed<'a>, mut nodes: Vec<u32>) -> Option<(Committed<'a>, Refuted)> {
-        // What was read from may be what it takes, a few steps back.
+        // The refutation may also need the writers that these transactions read from, a few levels deep.
         let mut found = self.refutes(committed, &nodes);
         for _ in 0..8 {
             if found.is_some() || nodes.len() > 20_000 {
@@ -136,19 +136,19 @@ impl Shrinker<'_> {
     }
 }
 
-/// How many steps a person reads.
+/// The maximum number of steps in a finding.
 const MAX_STEPS_SHOWN: usize = 40;
 
-/// From so many transactions on no proof by cases is sought.
+/// A proof by cases is attempted only up to this many transactions.
 const MAX_TXNS_FOR_CASES: usize = 200;
 
-/// What is left out in the middle of an argument, whose end says what is wrong.
+/// Omits the middle of a long proof. The end is kept because it states the contradiction.
 fn shortened(mut steps: Vec<String>, limit: usize) -> Vec<String> {
     if steps.len() > limit {
         let rest = steps.split_off(steps.len() - limit / 2);
         let left_out = steps.len() - limit / 2;
         steps.truncate(limit / 2);
-        steps.push(format!("… {left_out} steps of the same kind …"));
+        steps.push(format!("… {left_out} similar steps omitted …"));
         steps.extend(rest);
     }
     steps
@@ -169,7 +169,7 @@ fn to_finding(
         Refuted::Direct(violation) => text.violation(violation),
         Refuted::Known { graph, cycle } => {
             let mut path = cycle.clone();
-            // Starting at a helping node would lose the edge that leads through it.
+            // Starting at an auxiliary node would lose the edge that passes through it.
             path.rotate_left(cycle.iter().position(|at| graph.txn_or_aux(*at).is_ok()).unwrap_or(0));
             path.extend(path.first().copied());
             let steps = text.path(graph, &path);
@@ -194,7 +194,7 @@ fn to_finding(
                 }
             };
             let sentence = format!(
-                "not {level}: of {} and {}, which both wrote key {}, {what}",
+                "not {level}: {} and {} both wrote key {}, and {what}",
                 explain.name(pair[0]),
                 explain.name(pair[1]),
                 describe.key(key)
@@ -213,9 +213,9 @@ fn to_finding(
             let mut steps: Vec<String> =
                 needed(forced, &roots).into_iter().map(|at| text.forced(graph, &forced[at])).collect();
             steps.extend(forced.last().map(|opposite| text.forced(graph, opposite)));
-            steps.push(format!("but just as well {}: a contradiction", text.forced(graph, last)));
+            steps.push(format!("but also {}: a contradiction", text.forced(graph, last)));
             let sentence = format!(
-                "not {level}: of {} and {}, which both wrote key {}, {}",
+                "not {level}: {} and {} both wrote key {}, and {}",
                 explain.name(last.before.last),
                 explain.name(last.after.first),
                 describe.key(last.key),
@@ -232,8 +232,8 @@ fn to_finding(
         Refuted::Searched { involved, conflicts } => {
             let few = involved.len().min(64);
             let sentence = format!(
-                "not {level}: no order of the writes of these {} transactions explains what they read; all \
-                 were tried, with {conflicts} dead ends",
+                "not {level}: no write order explains the reads of these {} transactions; an exhaustive \
+                 search hit {conflicts} conflicts",
                 committed.len().min(involved.len().max(1))
             );
             let nodes = if committed.len() <= 64 { &all[..] } else { &involved[..few] };
@@ -241,7 +241,7 @@ fn to_finding(
             for node in nodes {
                 for read in committed.reads_of(*node) {
                     steps.push(format!(
-                        "{} read {} of {}",
+                        "{} read {} from {}",
                         explain.name(*node),
                         explain.wrote(read.from, read.key),
                         explain.name(read.from)
@@ -254,10 +254,10 @@ fn to_finding(
     }
 }
 
-/// Steps of a proof by cases that a person reads.
+/// The maximum number of steps in a finding with a proof by cases.
 const MAX_CASE_STEPS_SHOWN: usize = 80;
 
-/// How many cases a proof has.
+/// Returns the number of leaf cases.
 fn cases(case: &Case) -> usize {
     match &case.end {
         End::Neither(..) => 1,
@@ -265,7 +265,7 @@ fn cases(case: &Case) -> usize {
     }
 }
 
-/// The key and the two writers that a proof is about.
+/// Returns the key and the two writers of the proof's outermost pair.
 fn first_pair(proof: &Proof) -> (u32, [u32; 2]) {
     let (key, before, after) = match &proof.all.end {
         End::Neither(forced, _) => (forced.key, forced.before, forced.after),
@@ -288,14 +288,14 @@ impl ProofText<'_, '_> {
         format!("neither can be first: {}", Shape::of_both(self.explain, self.extra_order, graph, both))
     }
 
-    /// A proof by cases, if one is found.
+    /// Searches for a proof by cases.
     fn proof(&self) -> Option<(Polygraph, Proof)> {
         let graph = Polygraph::new(self.explain.committed, self.kind, self.extra_order).ok()?;
         let proof = prove(&graph)?;
         Some((graph, proof))
     }
 
-    /// The steps of a part of a proof, each with the case that it is in.
+    /// Appends the steps of a case to `steps`, each prefixed with the case number.
     fn case(&self, graph: &Polygraph, proof: &Proof, case: &Case, number: &str, steps: &mut Vec<String>) {
         let within = if number.is_empty() { String::new() } else { format!("case {number}: ") };
         for at in &case.follows {
@@ -307,7 +307,7 @@ impl ProofText<'_, '_> {
             End::Neither(forced, opposite) => {
                 steps.push(format!("{within}{}", self.forced(graph, forced)));
                 let opposite = self.forced(graph, opposite);
-                steps.push(format!("{within}but just as well {opposite}: a contradiction"));
+                steps.push(format!("{within}but also {opposite}: a contradiction"));
             }
             End::Cases(both) => {
                 for (nth, (assumed, part)) in both.iter().enumerate() {
@@ -318,7 +318,7 @@ impl ProofText<'_, '_> {
                     };
                     if let Step::Assumed { key, before, after } = &proof.steps[*assumed as usize] {
                         steps.push(format!(
-                            "case {inner}: if {} is before {}",
+                            "case {inner}: if {} precedes {}",
                             self.chain(before, *key, true),
                             self.chain(after, *key, false)
                         ));
@@ -376,7 +376,7 @@ impl ProofText<'_, '_> {
             })
             .collect();
         steps.push(format!(
-            "whichever of them is second must have seen the other's write of key {}",
+            "whichever committed second should have seen the other's write to key {}",
             explain.describe.key(key)
         ));
         explain.finding("lost-update", sentence, &[base, one, other], Some(key), steps)
@@ -393,22 +393,23 @@ impl ProofText<'_, '_> {
         let missed = path.last() == Some(&after.readers) && after.readers != NONE;
         let consequence = if missed {
             format!(
-                "the readers of {} would be before {}",
+                "the readers of {} would precede {}",
                 self.chain(after, *key, true),
                 self.explain.name(before.first)
             )
         } else {
-            format!("{} would be before {}", self.explain.name(after.last), self.explain.name(before.first))
+            format!("{} would precede {}", self.explain.name(after.last), self.explain.name(before.first))
         };
         let why = self.path(graph, path);
-        let why = if why.is_empty() { "that is one and the same".to_owned() } else { why.join(", and ") };
+        let why =
+            if why.is_empty() { "they are the same transaction".to_owned() } else { why.join(", and ") };
         let cycle = Shape::of(self.explain, self.extra_order, graph, path);
         format!(
-            "{first} is before {second}: the other way round {consequence}; but {why}, which closes the cycle {cycle}"
+            "{first} precedes {second}: otherwise {consequence}; but {why}, which closes the cycle {cycle}"
         )
     }
 
-    /// A sentence for each edge of a way that says something.
+    /// Explains each edge of a path that connects different transactions.
     fn path(&self, graph: &Polygraph, path: &[u32]) -> Vec<String> {
         let mut steps = Vec::new();
         let mut previous = NONE;
@@ -428,7 +429,7 @@ impl ProofText<'_, '_> {
             && previous != NONE
         {
             steps.push(format!(
-                "{} read {} of {}",
+                "{} read {} from {}",
                 self.explain.name(previous),
                 self.explain.wrote(writer, key),
                 self.explain.name(writer)
@@ -441,7 +442,7 @@ impl ProofText<'_, '_> {
         let explain = self.explain;
         let (one, other) = (explain.name(first), explain.name(second));
         match through {
-            Some(Aux::Moment) => return format!("{one} was answered before {other} began"),
+            Some(Aux::Moment) => return format!("{one} completed before {other} began"),
             Some(Aux::Readers { writer, key }) => {
                 let version = explain.wrote(writer, key);
                 return format!(
@@ -453,10 +454,10 @@ impl ProofText<'_, '_> {
         }
         let committed = explain.committed;
         if self.extra_order == ExtraOrder::None && committed.in_session_before(first, second) {
-            // Sessions do not count here: the reason is another.
+            // This level ignores session order, so the edge must have another cause.
             let saw = committed.reads_of(second).iter().find(|read| read.from == first);
             if let Some(read) = saw {
-                return format!("{other} saw {} of {one}", explain.wrote(first, read.key));
+                return format!("{other} read {} from {one}", explain.wrote(first, read.key));
             }
         } else if let Some(why) = explain.cause(first, second) {
             return why;
@@ -464,7 +465,7 @@ impl ProofText<'_, '_> {
         let shared = committed.writes_of(first).iter().find(|write| committed.writes_key(second, write.key));
         match shared {
             Some(write) => format!("{one} wrote key {} before {other}", explain.describe.key(write.key)),
-            None => format!("{one} is before {other}"),
+            None => format!("{one} precedes {other}"),
         }
     }
 }

@@ -1,44 +1,43 @@
-//! Choosing an order for each pair that is left: conflict-driven search with a graph as its theory.
+//! Orders the undecided pairs by conflict-driven clause learning, with graph acyclicity as the theory.
 //!
-//! The usual parts of a modern SAT solver (Marques-Silva and Sakallah 1999; Chaff 2001): a choice
-//! that closes a cycle is a clause over the choices on the cycle, resolved back to the first unique
-//! implication point. A pair is tried first as the order of the graph already has it, which
-//! closes no cycle by itself.
+//! The design follows modern SAT solvers (Marques-Silva and Sakallah 1999; Chaff 2001). A cycle yields a
+//! conflict clause over the choices on it, which is resolved to the first unique implication point. Each
+//! pair is first tried in the direction of the current topological order, because that edge alone cannot
+//! close a cycle.
 
 use super::super::super::history::NONE;
 use super::super::meter::Meter;
 use super::FORCED;
 use super::dag::Dag;
 
-/// A pair to decide: the edges if it is true, and if it is false.
+/// An undecided pair, with the edges for each of its two orders.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Choice {
     pub yes: [(u32, u32); 2],
     pub no: [(u32, u32); 2],
 }
 
-/// How a search ended.
 pub(crate) enum SearchOutcome {
-    /// A choice for all pairs has no cycle.
+    /// Some assignment is acyclic.
     Found,
-    /// None has one; the nodes of all cycles that showed it.
+    /// Every assignment has a cycle. Contains the nodes of all cycles encountered.
     None(Vec<u32>),
-    /// The budget ended.
+    /// The budget ran out.
     Stopped(String),
 }
 
-/// A choice and its direction: twice the number, and one more if it is false.
+/// A literal: twice the index of the choice, plus one if it is negated.
 type Lit = u32;
 
 struct Search<'s> {
     choices: &'s [Choice],
     dag: &'s mut Dag,
-    /// For each literal whether it is true.
+    /// Whether each literal is true.
     truth: Vec<bool>,
     level: Vec<u32>,
     reason: Vec<u32>,
     trail: Vec<Lit>,
-    /// How many edges there were before each literal of the trail.
+    /// The length of `edges` before each literal on the trail.
     edges_before: Vec<u32>,
     edges: Vec<(u32, u32)>,
     levels: Vec<u32>,
@@ -49,13 +48,13 @@ struct Search<'s> {
     bump: f64,
     heap: Heap,
     seen: Vec<bool>,
-    /// Nodes of the graph that took part in a conflict.
+    /// Whether each graph node was part of a conflict.
     involved: Vec<bool>,
     bytes: usize,
     conflicts: u64,
 }
 
-/// Searches until an answer or the end of the budget. `conflicts` counts dead ends.
+/// Searches until it has a result or the budget runs out. Adds the number of conflicts to `conflicts`.
 pub(crate) fn search(
     choices: &[Choice],
     dag: &mut Dag,
@@ -131,7 +130,7 @@ impl Search<'_> {
         }
     }
 
-    /// The graph is as it was.
+    /// Removes all edges that the search added.
     fn undo_all(&mut self) {
         while let Some((first, second)) = self.edges.pop() {
             self.dag.undo(first, second);
@@ -154,7 +153,7 @@ impl Search<'_> {
         self.trail.push(lit);
     }
 
-    /// Follows all consequences; the clause that failed, all of whose literals are false.
+    /// Adds the edges of new literals and propagates unit clauses. Returns the conflict clause, if any.
     fn propagate(&mut self) -> Option<Vec<Lit>> {
         while self.head < self.trail.len() {
             let lit = self.trail[self.head];
@@ -183,7 +182,8 @@ impl Search<'_> {
         None
     }
 
-    /// Looks at the clauses that watch a literal which became false.
+    /// Updates the clauses that watch `lit`, which has become false. Returns the conflict clause, if
+    /// any.
     fn watched(&mut self, lit: Lit) -> Option<Vec<Lit>> {
         let mut watchers = std::mem::take(&mut self.watched_by[lit as usize]);
         let mut kept = 0;
@@ -322,7 +322,7 @@ impl Search<'_> {
     }
 }
 
-/// The choices that are left, the most active first; of equals the one that came first.
+/// A max-heap of choices by activity. The lower index wins ties.
 struct Heap {
     items: Vec<u32>,
     position: Vec<u32>,

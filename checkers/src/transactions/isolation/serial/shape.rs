@@ -1,10 +1,10 @@
-//! A cycle of transactions in one line, in Adya's notation: `T1 -rw-> T2 -rw-> T1 (write skew)`.
+//! Formats a cycle on one line in Adya's notation: `T@4 -rw-> T@6 -rw-> T@4 (write skew)`.
 
 use super::super::explain::Explain;
 use super::polygraph::{Aux, ExtraOrder, Polygraph};
 use super::solve::Forced;
 
-/// A longer cycle is shortened in the middle.
+/// The maximum number of transactions shown for a cycle.
 const MAX_SHOWN: usize = 8;
 
 /// Each transaction's name with the kind of its edge to the next.
@@ -40,7 +40,7 @@ impl Shape {
                 _ if committed.writes_of(from).iter().any(|write| committed.writes_key(to, write.key)) => {
                     "ww"
                 }
-                // An earlier element of a list that was read.
+                // `to` read a list that contains an earlier append by `from`.
                 _ => "wr",
             };
             edges.push((name(explain, from), kind));
@@ -48,7 +48,7 @@ impl Shape {
         Shape(edges)
     }
 
-    /// Both orders of two writes, each with the cycle that it closes; a write skew comes first.
+    /// Formats the cycle that each order of two writes closes. A write skew is listed first.
     pub(super) fn of_both(
         explain: &Explain<'_, '_>,
         extra_order: ExtraOrder,
@@ -68,7 +68,9 @@ impl Shape {
 
 impl std::fmt::Display for Shape {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Some((first, _)) = self.0.first() else { return f.write_str("a transaction before itself") };
+        let Some((first, _)) = self.0.first() else {
+            return f.write_str("a transaction that precedes itself");
+        };
         for (name, kind) in self.0.iter().take(MAX_SHOWN) {
             write!(f, "{name} -{kind}-> ")?;
         }

@@ -1,4 +1,4 @@
-//! From known order to an answer: forced pairs first, then choices.
+//! Solves a polygraph by deriving the forced pairs and then searching over the rest.
 
 use super::super::super::history::NONE;
 use super::super::committed::Committed;
@@ -13,59 +13,68 @@ use super::polygraph::{Chain, DirectViolation, ExtraOrder, Kind, Polygraph};
 use super::refute;
 use super::search::Choice;
 
-/// Why one chain is before another: the other way round there would be a cycle.
+/// An order between two chains whose opposite would close a cycle.
 #[derive(Clone, Debug)]
 pub(super) struct Forced {
     pub key: u32,
     pub before: Chain,
     pub after: Chain,
-    /// The way back that closes the cycle, and the forced pairs that it uses.
+    /// The path that would close the cycle. `uses` has the labels of the forced pairs on it.
     pub path: Vec<u32>,
     pub uses: Vec<u32>,
 }
 
-/// Why there is no explanation.
+/// The reason no valid execution exists.
 pub(super) enum Refuted {
-    /// Two wrote on top of one version.
     Direct(DirectViolation),
-    /// What is known is a cycle already.
-    Known { graph: Polygraph, cycle: Vec<u32> },
-    /// A pair is forced both ways.
-    Forced { graph: Polygraph, forced: Vec<Forced>, last: Forced },
-    /// The search found no choice; the transactions that it met.
-    Searched { involved: Vec<u32>, conflicts: u64 },
+    /// The known edges already form a cycle.
+    Known {
+        graph: Polygraph,
+        cycle: Vec<u32>,
+    },
+    /// A pair is forced in both directions.
+    Forced {
+        graph: Polygraph,
+        forced: Vec<Forced>,
+        last: Forced,
+    },
+    /// The search was exhausted. `involved` has the transactions in its conflicts.
+    Searched {
+        involved: Vec<u32>,
+        conflicts: u64,
+    },
 }
 
-/// How an attempt ended.
+/// The outcome of [`attempt`].
 pub(super) enum Attempt {
     Proved,
     Refuted(Box<Refuted>),
     Stopped(String),
 }
 
-/// What was established, for whoever reads the judgement.
+/// The progress of the solver, as reported in the check result.
 #[derive(Default)]
 pub(crate) struct SearchStats {
-    /// Pairs of writes that follow from what was seen.
+    /// The number of forced pairs of writes.
     pub forced: u64,
-    /// Pairs left to choice.
+    /// The number of pairs left to the search.
     pub choices: u64,
-    /// Dead ends of the search.
     pub conflicts: u64,
-    /// Into how many groups that have nothing to do with each other the pairs fall.
+    /// The number of independent groups of pairs.
     pub groups: u64,
-    /// How many of them are open, and of the largest the nodes, keys and pairs.
+    /// The number of undecided groups. `largest` has the nodes, keys and pair count of the largest.
     pub open: u64,
     pub largest: (Vec<u32>, Vec<u32>, u64),
-    /// Keys with so many writes of unknown order that they were left out.
+    /// The keys that were skipped because they have too many unordered writes.
     pub too_large: Vec<u32>,
 }
 
 impl SearchStats {
-    /// What was established before the budget ended.
+    /// Describes the progress made before the budget ran out.
     fn summary(&self, describe: &Describer<'_>, committed: &Committed<'_>) -> String {
         let mut text = format!(
-            "sessions, reads and {} forced pairs of writes have no cycle, {} pairs were left to choose, {} choices              came to a dead end",
+            "sessions, reads and {} forced pairs of writes have no cycle; the search over the remaining \
+             {} pairs hit {} conflicts",
             self.forced, self.choices, self.conflicts
         );
         let named = |names: Vec<String>, all: usize| {
@@ -77,7 +86,7 @@ impl SearchStats {
         };
         if self.groups > 1 {
             text += &format!(
-                "; of {} groups of pairs that do not depend on each other {} have an order",
+                "; {1} of {0} independent groups of pairs have a valid order",
                 self.groups,
                 self.groups - self.open
             );
@@ -86,24 +95,27 @@ impl SearchStats {
         if self.open > 0 {
             let names = nodes.iter().take(MAX_NAMED).map(|node| describe.txn(committed.txn[*node as usize]));
             text += &format!(
-                "; open {} {pairs} pairs of writes of key {} by {} transactions ({})",
-                if self.open == 1 { "are" } else { "are, in the largest of the others," },
+                "; the {} group has {pairs} pairs of writes to key {} by {} transactions ({})",
+                if self.open == 1 { "undecided" } else { "largest undecided" },
                 keys(of_keys),
                 nodes.len(),
                 named(names.collect(), nodes.len())
             );
         }
         if !self.too_large.is_empty() {
-            text += &format!("; the order of the writes of key {} was not sought", keys(&self.too_large));
+            text += &format!(
+                "; key {} was skipped because it has too many unordered writes",
+                keys(&self.too_large)
+            );
         }
         text
     }
 }
 
-/// How many keys and transactions of an open group are named.
+/// The maximum number of keys and transactions listed for an undecided group.
 const MAX_NAMED: usize = 4;
 
-/// Decides one of these levels.
+/// Decides a variant of snapshot isolation or serializability.
 pub(crate) fn decide(
     describe: &Describer<'_>,
     committed: &Committed<'_>,
@@ -125,20 +137,20 @@ pub(crate) fn decide(
     (decision, stats)
 }
 
-/// Whether what is known at once, without any choice, is a serial order that keeps sessions. Of lists that is
-/// usual, since their reads show the order of versions.
+/// Returns whether the known edges alone give a serial order that respects sessions. This is common for
+/// lists, whose reads reveal the version order.
 pub(crate) fn is_trivially_serializable(committed: &Committed<'_>) -> bool {
     let Ok(graph) = Polygraph::new(committed, Kind::Serial, ExtraOrder::Sessions) else { return false };
-    // Single writes that nobody saw may come in any order.
+    // Single writes that were never read can be in any order.
     let free = |chain: &Chain| chain.first == chain.last && chain.readers == NONE;
     graph.keys.iter().all(|(_, chains)| graph.chains[chains.clone()].iter().all(free))
         && Dag::new(graph.nodes, &graph.edges, &graph.hint).is_some()
 }
 
-/// How many nodes a test of one pair looks at: what it misses is left to the search.
+/// The maximum number of node visits when testing one pair. The search finds any cycle that this misses.
 const MAX_VISITS: usize = 256;
 
-/// Rounds of forcing at most; each forces what the one before made visible.
+/// The maximum number of forcing rounds. Each round builds on the edges of the previous one.
 const ROUNDS: usize = 6;
 
 pub(super) fn attempt(
@@ -205,7 +217,7 @@ pub(super) fn attempt(
         GroupsOutcome::None(nodes) => {
             let mut involved: Vec<u32> =
                 nodes.iter().filter_map(|node| graph.txn_or_aux(*node).ok()).collect();
-            // A dead end leans on what was forced before it.
+            // Conflicts can depend on the forced pairs.
             for pair in forced.iter().take(100_000) {
                 involved.extend([pair.before.last, pair.after.first]);
             }
@@ -216,7 +228,7 @@ pub(super) fn attempt(
     }
 }
 
-/// Of the largest open group the transactions at the ends of its chains, the keys, and how many pairs.
+/// Returns the chain endpoints, keys and pair count of the largest undecided group.
 fn largest(graph: &Polygraph, undecided: &[(u32, u32)], groups: &Groups) -> (Vec<u32>, Vec<u32>, u64) {
     let Some(group) = groups.open.iter().max_by_key(|group| group.len()) else {
         return Default::default();
@@ -238,7 +250,7 @@ fn largest(graph: &Polygraph, undecided: &[(u32, u32)], groups: &Groups) -> (Vec
     (nodes, keys, group.len() as u64)
 }
 
-/// The shortest cycle of what is known.
+/// Returns a short cycle among the known edges.
 fn known_cycle(graph: &Polygraph) -> Vec<u32> {
     struct Known(Vec<Vec<u32>>);
     impl cycle::Predecessors for Known {
@@ -258,7 +270,7 @@ fn known_cycle(graph: &Polygraph) -> Vec<u32> {
     let found = cycle::components(&known);
     match found.iter().min_by_key(|component| component.len()) {
         Some(component) => cycle::shortest(&known, component),
-        // A node before itself.
+        // The only remaining possibility is a self-loop.
         None => graph.edges.iter().find(|(a, b)| a == b).map(|(a, _)| vec![*a]).unwrap_or_default(),
     }
 }
@@ -268,17 +280,17 @@ enum Stop {
     Both(Box<Forced>),
 }
 
-/// Bytes that a pair costs that is left to choose, until its search begins.
+/// The memory that an undecided pair needs before its search starts.
 const BYTES_PER_PAIR: usize = 48;
 
-/// Tries each pair both ways against what is known.
+/// Finds forced pairs by testing both orders of each pair against the known edges.
 struct Forcing {
     graph: Polygraph,
     dag: Dag,
     forced: Vec<Forced>,
     undecided: Vec<(u32, u32)>,
     bytes: usize,
-    /// Keys that were left out, and why. What the others refute is refuted.
+    /// The keys skipped for lack of memory. A refutation from the other keys is still sound.
     too_large: Vec<u32>,
     memory_error: Option<String>,
 }
@@ -293,7 +305,7 @@ impl Forcing {
             for (number, (key, range)) in keys.iter().enumerate() {
                 let count = range.len();
                 if round == 0 {
-                    // A pair that is left to choose costs much more than its entry here.
+                    // An undecided pair needs much more memory than its table entry.
                     match meter.may_hold(self.bytes + count * count * BYTES_PER_PAIR / 2) {
                         Ok(()) => {
                             self.bytes += count * count;
@@ -336,7 +348,7 @@ impl Forcing {
         result
     }
 
-    /// `table[a * count + b]`: chain `a` is before chain `b`.
+    /// Forces the pairs of one key. `table[a * count + b]` is true if chain `a` precedes chain `b`.
     fn key(
         &mut self,
         key: u32,
@@ -380,7 +392,7 @@ impl Forcing {
         Ok(())
     }
 
-    /// The way back if `before` were before `after`.
+    /// Returns the path that would close a cycle if `before` preceded `after`.
     fn contradiction(&mut self, before: &Chain, after: &Chain, limit: usize) -> Option<(Vec<u32>, Vec<u32>)> {
         let [follows, missed] = self.graph.edges_of(before, after);
         let path = self.dag.path(follows.1, follows.0, limit);
@@ -406,8 +418,7 @@ impl Forcing {
     }
 }
 
-/// The forced pairs that some use, and those that they use, in an order in which each follows from
-/// the ones before.
+/// Returns the forced pairs that `roots` transitively depend on, in derivation order.
 pub(super) fn needed(forced: &[Forced], roots: &[u32]) -> Vec<usize> {
     let mut needed = std::collections::BTreeSet::new();
     let mut left: Vec<u32> = roots.to_vec();
