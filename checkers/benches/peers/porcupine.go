@@ -1,10 +1,10 @@
-// Judges a history of registers with Porcupine: the peer of the bench `peers`.
+// Checks a register history with Porcupine, for the `peers` bench.
 //
 //	porcupine FILE
 //
-// The file is in the format that `stormglass` calls histgen: JSON lines of r, w and cas with keys. It prints `Ok`,
-// `Illegal` or `Unknown`. A failed cas found another value than the one it asked for; what is never
-// answered may take effect at any time, or never.
+// FILE is in the histgen format: JSON lines with keyed r, w and cas operations. The output is `Ok`,
+// `Illegal` or `Unknown`. A failed cas means that the register did not hold the expected value. An
+// indeterminate operation may take effect at any later time, or never.
 package main
 
 import (
@@ -25,14 +25,14 @@ type event struct {
 	V    json.RawMessage `json:"v"`
 }
 
-type asked struct {
+type request struct {
 	f        string
 	key      int
 	from, to int
 }
 
-// Of an operation that was never answered, known is false.
-type answered struct {
+// known is false for an indeterminate operation.
+type response struct {
 	known, failed bool
 	value         int
 }
@@ -42,7 +42,7 @@ var registers = porcupine.Model{
 		byKey := map[int][]porcupine.Operation{}
 		var order []int
 		for _, operation := range history {
-			key := operation.Input.(asked).key
+			key := operation.Input.(request).key
 			if _, seen := byKey[key]; !seen {
 				order = append(order, key)
 			}
@@ -56,7 +56,7 @@ var registers = porcupine.Model{
 	},
 	Init: func() interface{} { return 0 },
 	Step: func(state, input, output interface{}) (bool, interface{}) {
-		value, in, out := state.(int), input.(asked), output.(answered)
+		value, in, out := state.(int), input.(request), output.(response)
 		switch in.f {
 		case "r":
 			return !out.known || out.value == value, value
@@ -79,7 +79,7 @@ var registers = porcupine.Model{
 
 func number(text json.RawMessage) int {
 	var n int
-	// null is what a register holds at first, 0.
+	// null decodes to 0, the initial value.
 	_ = json.Unmarshal(text, &n)
 	return n
 }
@@ -104,7 +104,7 @@ func main() {
 		now++
 		switch e.Type {
 		case "invoke":
-			in := asked{f: e.F, key: e.K}
+			in := request{f: e.F, key: e.K}
 			if e.F == "cas" {
 				var pair [2]int
 				_ = json.Unmarshal(e.V, &pair)
@@ -114,7 +114,7 @@ func main() {
 			}
 			open[e.P] = len(history)
 			history = append(history, porcupine.Operation{
-				ClientId: e.P, Input: in, Call: now, Output: answered{}, Return: int64(1) << 62,
+				ClientId: e.P, Input: in, Call: now, Output: response{}, Return: int64(1) << 62,
 			})
 		case "ok", "fail":
 			at, there := open[e.P]
@@ -122,8 +122,8 @@ func main() {
 				continue
 			}
 			delete(open, e.P)
-			out := answered{known: true, failed: e.Type == "fail"}
-			if history[at].Input.(asked).f == "r" {
+			out := response{known: true, failed: e.Type == "fail"}
+			if history[at].Input.(request).f == "r" {
 				out.value = number(e.V)
 			}
 			history[at].Output, history[at].Return = out, now
