@@ -29,6 +29,7 @@
 //! | [`say`] | words for people |
 
 pub mod agent;
+pub mod backend;
 pub mod cli;
 pub mod clock;
 pub mod commands;
@@ -49,4 +50,6 @@ pub mod say;
 pub mod serve;
 pub mod suite;
 pub mod surroundings;
-pub mod world;
+
+#[doc(hidden)]
+pub use crate::compat::faults::root::*;

@@ -229,7 +229,7 @@ mod tests {
             names.sort_unstable();
             names.dedup();
             assert_eq!(names.len(), class.varieties().len());
-            assert!(names.iter().all(|name| super::super::Aim::named(name).is_none()));
+            assert!(names.iter().all(|name| super::super::NodeSelector::named(name).is_none()));
         }
     }
 }

@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::aim::Aim;
 use super::class::FaultClass;
 use super::grudge::Grudge;
 use super::kinds::disk::{DiskFault, LOSE_NAMES};
 use super::kinds::membership::Change;
+use super::selector::NodeSelector;
 use super::shape::PartitionKind;
 use crate::clock::{self, ClockFault};
 use crate::disk::{Damage, DiskConditions, NameRule};
@@ -31,13 +31,13 @@ pub enum Fault {
     },
     /// SIGKILL and restart.
     Kill {
-        aim: Aim,
+        aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
     },
     /// SIGSTOP and SIGCONT.
     Pause {
-        aim: Aim,
+        aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
     },
@@ -45,7 +45,7 @@ pub enum Fault {
     Network {
         /// The variety.
         kind: String,
-        aim: Aim,
+        aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// What the links do.
@@ -53,7 +53,7 @@ pub enum Fault {
     },
     /// Little time to run.
     Slow {
-        aim: Aim,
+        aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// The share of time that is left, above 0 and below 1.
@@ -61,7 +61,7 @@ pub enum Fault {
     },
     /// SIGTERM, SIGKILL if that takes too long, and restart.
     Terminate {
-        aim: Aim,
+        aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// How long it may take.
@@ -69,7 +69,7 @@ pub enum Fault {
     },
     /// SIGKILL, restart, and again.
     CrashLoop {
-        aim: Aim,
+        aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// How long a server may live each time.
@@ -79,7 +79,7 @@ pub enum Fault {
     Limit {
         /// The variety.
         kind: String,
-        aim: Aim,
+        aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// What it may have.
@@ -87,7 +87,7 @@ pub enum Fault {
     },
     /// A wall clock that is wrong.
     Clock {
-        aim: Aim,
+        aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// How it is wrong.
@@ -97,7 +97,7 @@ pub enum Fault {
     Disk {
         /// The variety.
         kind: String,
-        aim: Aim,
+        aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// What happens to it.
@@ -105,7 +105,7 @@ pub enum Fault {
     },
     /// Death at a named place of the program, and restart.
     Failpoint {
-        aim: Aim,
+        aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// The place, as the target names it.
@@ -113,7 +113,7 @@ pub enum Fault {
     },
     /// Members that leave and come back.
     Membership {
-        aim: Aim,
+        aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
         /// What happens to them.
@@ -122,7 +122,7 @@ pub enum Fault {
 }
 
 /// Reads the same field of whatever fault strikes nodes.
-macro_rules! struck {
+macro_rules! node_field {
     ($fault:expr, $field:ident) => {
         match $fault {
             Fault::Partition { .. } => None,
@@ -192,23 +192,23 @@ impl Fault {
     }
 
     /// How the struck nodes were chosen; `None` for partitions.
-    pub fn aim(&self) -> Option<Aim> {
-        struck!(self, aim).copied()
+    pub fn selector(&self) -> Option<NodeSelector> {
+        node_field!(self, aim).copied()
     }
 
     /// The struck nodes, where they are known; `None` for partitions too.
     pub fn nodes(&self) -> Option<&[String]> {
-        struck!(self, nodes)?.as_deref()
+        node_field!(self, nodes)?.as_deref()
     }
 
     /// Whether it depends on who is primary when it begins.
-    pub fn asks_for_primaries(&self) -> bool {
+    pub fn depends_on_primaries(&self) -> bool {
         match self {
             Fault::Partition { kind, grudge } => {
                 grudge.is_none()
                     && PartitionKind::named(kind).is_some_and(PartitionKind::depends_on_primaries)
             }
-            _ => self.aim().is_some_and(Aim::asks_for_primaries),
+            _ => self.selector().is_some_and(NodeSelector::depends_on_primaries),
         }
     }
 
@@ -234,7 +234,7 @@ impl Fault {
 
     /// Whether it does nothing to a node whose server is down.
     pub fn needs_servers(&self) -> bool {
-        let is_of_the_machine = matches!(
+        let acts_on_machine = matches!(
             self,
             Fault::Partition { .. }
                 | Fault::Network { .. }
@@ -242,7 +242,7 @@ impl Fault {
                 // The one that is added is down until then.
                 | Fault::Membership { change: Change::Add, .. }
         );
-        !is_of_the_machine
+        !acts_on_machine
     }
 
     /// Whether it would change anything. Amounts that round to nothing, and files that people write, may
@@ -251,7 +251,7 @@ impl Fault {
     /// # Errors
     /// What is wrong with its parameters.
     pub fn check(&self) -> Result<(), String> {
-        let (is_something, why) = match self {
+        let (has_effect, why) = match self {
             Fault::Network { conditions, .. } => {
                 conditions.check().map_err(|error| error.to_string())?;
                 (!conditions.is_calm(), "the links would be as they are")
@@ -262,7 +262,7 @@ impl Fault {
             Fault::Limit { limits, .. } => (*limits != Limits::default(), "nothing is limited"),
             Fault::Clock { clock, .. } => {
                 clock::check(*clock).map_err(|reason| format!("`clock:{}`: {reason}", self.kind()))?;
-                (!is_right(clock), "the clock would stay right")
+                (!is_no_op(clock), "the clock would stay right")
             }
             Fault::Disk { disk: DiskFault::Damage(damage), .. } => {
                 let files = damage.files();
@@ -278,7 +278,7 @@ impl Fault {
             }
             _ => (true, ""),
         };
-        if is_something {
+        if has_effect {
             Ok(())
         } else {
             Err(format!("`{}:{}` does nothing: {why}", self.class(), self.kind()))
@@ -288,14 +288,14 @@ impl Fault {
     /// The same fault on these nodes.
     #[must_use]
     pub fn on(mut self, found: Vec<String>) -> Self {
-        if let Some(nodes) = struck!(&mut self, nodes) {
+        if let Some(nodes) = node_field!(&mut self, nodes) {
             *nodes = Some(found);
         }
         self
     }
 }
 
-fn is_right(clock: &ClockFault) -> bool {
+fn is_no_op(clock: &ClockFault) -> bool {
     match clock {
         ClockFault::Offset { offset_ms: 0 }
         | ClockFault::Jump { by_ms: 0, .. }
@@ -315,7 +315,7 @@ mod tests {
 
     #[test]
     fn a_fault_that_changes_nothing_is_refused() {
-        let complaint = |fault: &str| -> Option<String> {
+        let error_of = |fault: &str| -> Option<String> {
             let fault: Fault = serde_json::from_str(fault).expect(fault);
             fault.check().err()
         };
@@ -330,8 +330,8 @@ mod tests {
             ),
             (r#"{"class":"network","kind":"loss","aim":"one","conditions":{}}"#, "as they are"),
         ] {
-            let complaint = complaint(nothing).unwrap_or_default();
-            assert!(complaint.contains(why), "{nothing}: {complaint}");
+            let error = error_of(nothing).unwrap_or_default();
+            assert!(error.contains(why), "{nothing}: {error}");
         }
         for (impossible, why) in [
             (
@@ -343,10 +343,10 @@ mod tests {
                 "`a**` is no glob",
             ),
         ] {
-            let complaint = complaint(impossible).unwrap_or_default();
-            assert!(complaint.contains(why), "{impossible}: {complaint}");
+            let error = error_of(impossible).unwrap_or_default();
+            assert!(error.contains(why), "{impossible}: {error}");
         }
-        assert_eq!(complaint(r#"{"class":"slow","aim":"one","share":0.5}"#), None);
-        assert_eq!(complaint(r#"{"class":"clock","aim":"one","clock":{"kind":"freeze"}}"#), None);
+        assert_eq!(error_of(r#"{"class":"slow","aim":"one","share":0.5}"#), None);
+        assert_eq!(error_of(r#"{"class":"clock","aim":"one","clock":{"kind":"freeze"}}"#), None);
     }
 }

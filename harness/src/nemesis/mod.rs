@@ -5,28 +5,31 @@
 //! | [`spec`] | what `--faults` understands |
 //! | [`class`], [`kinds`] | classes of faults, and the varieties of each |
 //! | [`fault`] | a fault with its target and parameters |
-//! | [`aim`] | whom it strikes |
+//! | [`selector`] | whom it strikes |
 //! | [`grudge`], [`shape`] | partitions: who refuses whose messages, and the shapes of that |
 //! | [`schedule`] | which fault, when, for how long; pure, seeded, stored |
 //! | [`profile`] | storms with a name |
-//! | [`storm`] | carries a schedule out, with evidence |
+//! | [`runner`] | carries a schedule out, with evidence |
 
-pub mod aim;
 pub mod class;
 pub mod fault;
 pub mod grudge;
 pub mod kinds;
 pub mod profile;
+pub mod runner;
 pub mod schedule;
+pub mod selector;
 pub mod shape;
 pub mod spec;
-pub mod storm;
 
-pub use aim::Aim;
 pub use class::FaultClass;
 pub use fault::Fault;
 pub use grudge::Grudge;
+pub use runner::FaultRunner;
 pub use schedule::{Schedule, ScheduleOptions, Trigger};
+pub use selector::NodeSelector;
 pub use shape::PartitionKind;
-pub use spec::{FaultSpec, Pattern, Strike};
-pub use storm::Storm;
+pub use spec::{FaultSpec, NodeFaultSpec, Pattern};
+
+#[doc(hidden)]
+pub use crate::compat::faults::nemesis::*;

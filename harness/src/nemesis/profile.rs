@@ -3,7 +3,7 @@
 use clap::ValueEnum;
 
 use super::class::FaultClass;
-use super::spec::{FaultSpec, Strike};
+use super::spec::{FaultSpec, NodeFaultSpec};
 
 /// A storm that somebody has thought about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -24,25 +24,25 @@ impl Profile {
     /// Its faults.
     pub fn faults(self) -> Vec<FaultSpec> {
         use FaultClass::{Clock, Disk, Kill, Network, Pause, Slow, Terminate};
-        let strikes = |classes: &[FaultClass]| -> Vec<FaultSpec> {
-            classes.iter().map(|class| FaultSpec::Strike(Strike::any(*class))).collect()
+        let specs = |classes: &[FaultClass]| -> Vec<FaultSpec> {
+            classes.iter().map(|class| FaultSpec::Strike(NodeFaultSpec::any(*class))).collect()
         };
         let with_partition = |classes: &[FaultClass]| {
             let mut faults = vec![FaultSpec::AnyPartition];
-            faults.extend(strikes(classes));
+            faults.extend(specs(classes));
             faults
         };
         match self {
-            Profile::Gentle => strikes(&[Network, Slow, Terminate]),
+            Profile::Gentle => specs(&[Network, Slow, Terminate]),
             Profile::Default => with_partition(&[Kill, Pause]),
             Profile::Brutal => every_class(),
             Profile::Clock => with_partition(&[Kill, Clock]),
-            Profile::Disk => strikes(&[Kill, Disk]),
+            Profile::Disk => specs(&[Kill, Disk]),
         }
     }
 
     /// How much more often faults come than with the plain interval.
-    pub const fn haste(self) -> f64 {
+    pub const fn frequency_factor(self) -> f64 {
         match self {
             Profile::Gentle => 0.5,
             Profile::Brutal => 2.0,
@@ -68,7 +68,7 @@ impl Profile {
 pub fn every_class() -> Vec<FaultSpec> {
     let spec = |class: FaultClass| match class {
         FaultClass::Partition => FaultSpec::AnyPartition,
-        _ => FaultSpec::Strike(Strike::any(class)),
+        _ => FaultSpec::Strike(NodeFaultSpec::any(class)),
     };
     FaultClass::ALL.into_iter().map(spec).collect()
 }

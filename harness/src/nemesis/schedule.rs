@@ -11,11 +11,11 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::aim::Aim;
 use super::class::FaultClass;
 use super::fault::Fault;
 use super::grudge::GrudgeError;
 use super::kinds::membership::Change;
+use super::selector::NodeSelector;
 use super::shape::PartitionKind;
 use super::spec::{FaultSpec, Pattern};
 
@@ -32,7 +32,7 @@ const REDRAWS: usize = 100;
 /// Stream of the seed for patterns; those of the classes are small numbers.
 const PATTERN_STREAM: u64 = 50;
 /// Stream of the seed for whom faults strike instead of those that are down.
-const SPARING_STREAM: u64 = 51;
+const RESELECTION_STREAM: u64 = 51;
 /// How long after the cut a pattern kills, ms.
 const PATTERN_KILLS_AFTER_MS: u64 = 30;
 /// How long those servers are down, ms.
@@ -230,7 +230,7 @@ impl Schedule {
                 let mut draw = || spec.draw_from(nodes, options.clients, &points, &mut rng);
                 let fault = (0..REDRAWS).map(|_| draw()).find(|fault| {
                     let is_possible = !options.impossible.contains(&(fault.class(), fault.kind()));
-                    is_possible && (options.has_primaries || !fault.asks_for_primaries())
+                    is_possible && (options.has_primaries || !fault.depends_on_primaries())
                 });
                 let fault = fault.unwrap_or_else(draw);
                 points.retain(|point| *point != fault.kind());
@@ -253,13 +253,13 @@ impl Schedule {
         // Nobody is elected while all is well: who brings primaries down must not wait if others do.
         let others_wait = steps.iter().any(|step| step.after.is_some() && !step.fault.brings_down());
         if options.after == Some(Trigger::NewPrimary) && others_wait {
-            let falls = steps.iter_mut().filter(|step| step.fault.brings_down());
-            falls.for_each(|step| step.after = None);
+            let outages = steps.iter_mut().filter(|step| step.fault.brings_down());
+            outages.for_each(|step| step.after = None);
         }
         steps.sort_by_key(|step| step.at_ms);
-        spare_the_fallen(&mut steps, nodes, seed);
-        if let Some(most) = options.most_at_once {
-            steps = thin_out(steps, most);
+        avoid_down_nodes(&mut steps, nodes, seed);
+        if let Some(max) = options.most_at_once {
+            steps = limit_concurrency(steps, max);
         }
         for (id, step) in steps.iter_mut().enumerate() {
             step.id = id as u64;
@@ -335,7 +335,7 @@ impl Schedule {
                 }
                 Fault::Partition { .. } => {}
                 fault => {
-                    if let Err(reason) = validate_strike(fault, nodes).and_then(|()| fault.check()) {
+                    if let Err(reason) = validate_nodes(fault, nodes).and_then(|()| fault.check()) {
                         return bad(reason);
                     }
                     if let Fault::Membership { change: Change::Add, nodes, .. } = fault
@@ -352,9 +352,9 @@ impl Schedule {
     }
 }
 
-fn validate_strike(fault: &Fault, nodes: &[String]) -> Result<(), String> {
-    match (fault.nodes(), fault.aim()) {
-        (None, Some(aim)) if !aim.is_found_at_the_time() => {
+fn validate_nodes(fault: &Fault, nodes: &[String]) -> Result<(), String> {
+    match (fault.nodes(), fault.selector()) {
+        (None, Some(aim)) if !aim.is_resolved_at_injection() => {
             Err(format!("aim `{aim}` needs `nodes`; only those found when the fault begins have none"))
         }
         (None, _) => Ok(()),
@@ -369,9 +369,9 @@ fn validate_strike(fault: &Fault, nodes: &[String]) -> Result<(), String> {
 /// Whom a pattern kills after this cut.
 fn pattern_kill(pattern: Pattern, cut: &Fault) -> Option<Fault> {
     match (pattern, cut) {
-        (Pattern::Coup, _) => Some(Fault::Kill { aim: Aim::Followers, nodes: None }),
+        (Pattern::Coup, _) => Some(Fault::Kill { aim: NodeSelector::Followers, nodes: None }),
         (Pattern::HalfOpen, Fault::Partition { grudge: Some(grudge), .. }) => {
-            Some(Fault::Kill { aim: Aim::One, nodes: Some(grudge.smaller_side()) })
+            Some(Fault::Kill { aim: NodeSelector::One, nodes: Some(grudge.smaller_side()) })
         }
         (Pattern::HalfOpen, _) => None,
     }
@@ -379,24 +379,24 @@ fn pattern_kill(pattern: Pattern, cut: &Fault) -> Option<Fault> {
 
 /// Only what is possible at the time shall be drawn: a fault whose nodes all have their servers down for
 /// another one strikes others.
-fn spare_the_fallen(steps: &mut [Step], nodes: &[String], seed: u64) {
+fn avoid_down_nodes(steps: &mut [Step], nodes: &[String], seed: u64) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    rng.set_stream(SPARING_STREAM);
+    rng.set_stream(RESELECTION_STREAM);
     for at in 0..steps.len() {
         let (before, now) = steps.split_at_mut(at);
         let Some(step) = now.first_mut() else { return };
-        let Some(aimed_at) = step.fault.nodes().filter(|_| step.fault.needs_servers()) else { continue };
+        let Some(selected) = step.fault.nodes().filter(|_| step.fault.needs_servers()) else { continue };
         let still = before.iter().filter(|other| other.at_ms + other.for_ms > step.at_ms);
-        let fallen: Vec<&String> = still
+        let down: Vec<&String> = still
             .filter(|other| other.fault.brings_down())
             .flat_map(|other| other.fault.nodes().unwrap_or_default())
             .collect();
-        if aimed_at.iter().any(|node| !fallen.contains(&node)) {
+        if selected.iter().any(|node| !down.contains(&node)) {
             continue;
         }
-        let standing: Vec<&String> = nodes.iter().filter(|node| !fallen.contains(node)).collect();
+        let up: Vec<&String> = nodes.iter().filter(|node| !down.contains(node)).collect();
         let mut others: Vec<String> =
-            standing.choose_multiple(&mut rng, aimed_at.len()).map(|&node| node.clone()).collect();
+            up.choose_multiple(&mut rng, selected.len()).map(|&node| node.clone()).collect();
         if !others.is_empty() {
             others.sort();
             step.fault = step.fault.clone().on(others);
@@ -405,11 +405,11 @@ fn spare_the_fallen(steps: &mut [Step], nodes: &[String], seed: u64) {
 }
 
 /// Leaves out steps that would begin while as many as are allowed are in force.
-fn thin_out(steps: Vec<Step>, most: usize) -> Vec<Step> {
+fn limit_concurrency(steps: Vec<Step>, max: usize) -> Vec<Step> {
     let mut kept: Vec<Step> = Vec::new();
     for step in steps {
-        let in_force = kept.iter().filter(|other| other.at_ms + other.for_ms > step.at_ms).count();
-        if in_force < most {
+        let active_faults = kept.iter().filter(|other| other.at_ms + other.for_ms > step.at_ms).count();
+        if active_faults < max {
             kept.push(step);
         }
     }
@@ -560,7 +560,7 @@ mod tests {
         let options = ScheduleOptions { has_primaries: false, ..options(&["partition", "kill", "clock"]) };
         for seed in 0..50 {
             let schedule = Schedule::draw(&options, &nodes(5), seed);
-            assert!(schedule.steps.iter().all(|step| !step.fault.asks_for_primaries()));
+            assert!(schedule.steps.iter().all(|step| !step.fault.depends_on_primaries()));
         }
     }
 
@@ -570,8 +570,8 @@ mod tests {
         for seed in 0..200 {
             let schedule = Schedule::draw(&options(&["kill:one", "pause:one"]), &nodes(3), seed);
             for (at, step) in schedule.steps.iter().enumerate() {
-                let in_force = schedule.steps[..at].iter().filter(|s| s.at_ms + s.for_ms > step.at_ms);
-                for kill in in_force.filter(|other| other.fault.brings_down()) {
+                let active_faults = schedule.steps[..at].iter().filter(|s| s.at_ms + s.for_ms > step.at_ms);
+                for kill in active_faults.filter(|other| other.fault.brings_down()) {
                     met += 1;
                     assert_ne!(kill.fault.nodes(), step.fault.nodes(), "seed {seed}, step {}", step.id);
                 }

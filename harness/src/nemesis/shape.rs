@@ -94,7 +94,7 @@ impl PartitionKind {
     }
 
     /// The fewest nodes with which this shape cuts anything.
-    pub const fn least_nodes(self) -> usize {
+    pub const fn min_nodes(self) -> usize {
         match self {
             PartitionKind::MajoritiesRing | PartitionKind::MinorityThird => 4,
             PartitionKind::Bridge
@@ -301,10 +301,10 @@ mod tests {
             let whole = PartitionKind::Swizzle.draw(&nodes, 4, &mut rng).unwrap();
             let moves = moves("swizzle", &whole, Duration::from_secs(4), &mut rng);
             let cut: Vec<usize> = moves.iter().map(|(_, grudge)| grudge.smaller_side().len()).collect();
-            let most = *cut.iter().max().unwrap();
+            let max = *cut.iter().max().unwrap();
             assert_eq!(cut[0], 1);
-            assert_eq!(cut.len(), 2 * most - 1, "{cut:?}");
-            assert_eq!(&moves[most - 1].1, &whole);
+            assert_eq!(cut.len(), 2 * max - 1, "{cut:?}");
+            assert_eq!(&moves[max - 1].1, &whole);
             assert!(
                 moves.is_sorted_by_key(|(at, _)| *at) && moves.last().unwrap().0 < Duration::from_secs(4)
             );

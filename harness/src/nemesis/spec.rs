@@ -7,15 +7,18 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use thiserror::Error;
 
-use super::aim::Aim;
 use super::class::{FaultClass, Variety};
 use super::fault::Fault;
 use super::grudge::Grudge;
 use super::kinds::disk::DiskFault;
 use super::kinds::membership::Change;
 use super::kinds::{clock, disk, limit, membership, network};
+use super::selector::NodeSelector;
 use super::shape::PartitionKind;
 use crate::cli::nearest::did_you_mean;
+
+#[doc(hidden)]
+pub use crate::compat::faults::spec::*;
 
 /// What `--faults` asks for: a class, perhaps narrowed, or a pattern of several.
 #[derive(Clone, Debug, PartialEq)]
@@ -27,14 +30,14 @@ pub enum FaultSpec {
     /// This very grudge.
     Custom(Grudge),
     /// A fault that strikes nodes.
-    Strike(Strike),
+    Strike(NodeFaultSpec),
     /// A pattern of partition and kill.
     Pattern(Pattern),
 }
 
 /// A fault that strikes nodes, as far as it was narrowed.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Strike {
+pub struct NodeFaultSpec {
     /// The class.
     pub class: FaultClass,
     /// The variety, or the name of a failpoint.
@@ -44,7 +47,7 @@ pub struct Strike {
     /// Which files of a disk, as a glob, if not all.
     pub files: Option<String>,
     /// Whom it strikes.
-    pub aim: Option<Aim>,
+    pub aim: Option<NodeSelector>,
 }
 
 /// Two faults that belong together.
@@ -133,7 +136,7 @@ impl FromStr for FaultSpec {
         }
         let (rest, files) = disk::split_files(text);
         let (rest, aim) = match rest.split_once('@') {
-            Some((rest, aim)) => (rest, Some(aim_named(aim)?)),
+            Some((rest, aim)) => (rest, Some(parse_selector(aim)?)),
             None => (rest.as_str(), None),
         };
         let (rest, amount) = match rest.split_once('=') {
@@ -153,21 +156,21 @@ impl FromStr for FaultSpec {
         if class == FaultClass::Partition {
             return partition(text, kind, amount.is_some() || aim.is_some() || files.is_some());
         }
-        let mut strike = Strike { aim, ..Strike::any(class) };
+        let mut spec = NodeFaultSpec { aim, ..NodeFaultSpec::any(class) };
         if let Some(kind) = kind {
-            strike.narrow(kind)?;
+            spec.narrow(kind)?;
         }
         if let Some(amount) = amount {
-            strike.amount = Some(strike.read_amount(text, amount)?);
+            spec.amount = Some(spec.read_amount(text, amount)?);
         }
         if let Some(files) = files {
-            let variety = strike.kind.as_deref().filter(|_| class == FaultClass::Disk);
-            if let Some(reason) = disk::refuse_files(variety, files) {
+            let variety = spec.kind.as_deref().filter(|_| class == FaultClass::Disk);
+            if let Some(reason) = disk::files_error(variety, files) {
                 return Err(FaultError::Amount { given: text.to_owned(), reason });
             }
-            strike.files = Some(files.to_owned());
+            spec.files = Some(files.to_owned());
         }
-        Ok(FaultSpec::Strike(strike))
+        Ok(FaultSpec::Strike(spec))
     }
 }
 
@@ -182,20 +185,20 @@ fn partition(text: &str, kind: Option<&str>, more: bool) -> Result<FaultSpec, Fa
     found.map(FaultSpec::Partition).ok_or_else(|| FaultError::unknown("shape of partition", kind, &known))
 }
 
-fn aim_named(name: &str) -> Result<Aim, FaultError> {
-    let known: Vec<&str> = Aim::ALL.iter().map(|aim| aim.name()).collect();
-    Aim::named(name).ok_or_else(|| FaultError::unknown("aim", name, &known))
+fn parse_selector(name: &str) -> Result<NodeSelector, FaultError> {
+    let known: Vec<&str> = NodeSelector::ALL.iter().map(|aim| aim.name()).collect();
+    NodeSelector::named(name).ok_or_else(|| FaultError::unknown("aim", name, &known))
 }
 
-impl Strike {
+impl NodeFaultSpec {
     /// A class as a whole.
     pub const fn any(class: FaultClass) -> Self {
-        Strike { class, kind: None, amount: None, files: None, aim: None }
+        NodeFaultSpec { class, kind: None, amount: None, files: None, aim: None }
     }
 
     /// Takes what follows the colon: a variety, an aim, or the name of a failpoint.
     fn narrow(&mut self, word: &str) -> Result<(), FaultError> {
-        if let Some(aim) = Aim::named(word) {
+        if let Some(aim) = NodeSelector::named(word) {
             self.aim = Some(aim);
             return Ok(());
         }
@@ -206,7 +209,7 @@ impl Strike {
             return Ok(());
         }
         let names = varieties.iter().map(|variety| variety.name);
-        let known: Vec<&str> = names.chain(Aim::ALL.iter().map(|aim| aim.name())).collect();
+        let known: Vec<&str> = names.chain(NodeSelector::ALL.iter().map(|aim| aim.name())).collect();
         let what = if varieties.is_empty() { "aim" } else { "variety" };
         Err(FaultError::unknown(format!("{what} of {}", self.class), word, &known))
     }
@@ -251,7 +254,7 @@ impl Strike {
             None => kinds.choose(rng).copied().unwrap_or_default().to_owned(),
         };
         let amount = self.amount;
-        let mut aimed = |any: fn(&mut ChaCha8Rng) -> Aim| {
+        let mut select = |any: fn(&mut ChaCha8Rng) -> NodeSelector| {
             let aim = self.aim.unwrap_or_else(|| any(rng));
             (aim, aim.draw(nodes, rng))
         };
@@ -259,60 +262,60 @@ impl Strike {
             // Asked for by their own variants.
             FaultClass::Partition => FaultSpec::AnyPartition.draw(nodes, rng),
             FaultClass::Kill => {
-                let (aim, nodes) = aimed(Aim::any);
+                let (aim, nodes) = select(NodeSelector::any);
                 Fault::Kill { aim, nodes }
             }
             FaultClass::Pause => {
-                let (aim, nodes) = aimed(Aim::any);
+                let (aim, nodes) = select(NodeSelector::any);
                 Fault::Pause { aim, nodes }
             }
             FaultClass::Network => {
-                let (aim, nodes) = aimed(Aim::any);
+                let (aim, nodes) = select(NodeSelector::any);
                 let conditions = network::draw(&kind, amount, rng);
                 Fault::Network { kind, aim, nodes, conditions }
             }
             FaultClass::Slow => {
-                let (aim, nodes) = aimed(Aim::any);
+                let (aim, nodes) = select(NodeSelector::any);
                 Fault::Slow { aim, nodes, share: amount.unwrap_or_else(|| rng.random_range(0.02..=0.3)) }
             }
             FaultClass::Terminate => {
-                let (aim, nodes) = aimed(Aim::any);
+                let (aim, nodes) = select(NodeSelector::any);
                 Fault::Terminate { aim, nodes, grace_ms: amount.map_or(2000, |ms| ms.abs() as u64) }
             }
             FaultClass::CrashLoop => {
-                let (aim, nodes) = aimed(Aim::any);
+                let (aim, nodes) = select(NodeSelector::any);
                 let up_ms = amount.map_or_else(|| rng.random_range(5..=300), |ms| ms.abs() as u64);
                 Fault::CrashLoop { aim, nodes, up_ms }
             }
             FaultClass::Limit => {
-                let (aim, nodes) = aimed(Aim::any_few);
+                let (aim, nodes) = select(NodeSelector::any_minority);
                 let limits = limit::draw(&kind, amount, rng);
                 Fault::Limit { kind, aim, nodes, limits }
             }
             FaultClass::Clock => {
-                let (aim, nodes) = aimed(Aim::any);
+                let (aim, nodes) = select(NodeSelector::any);
                 Fault::Clock { aim, nodes, clock: clock::draw(&kind, amount, rng) }
             }
             FaultClass::Disk => {
                 let disk = disk::draw(&kind, amount, self.files.as_deref(), rng);
                 let any = match &disk {
                     // Amnesia or damage of a majority is more than any system can bear.
-                    DiskFault::Damage(_) => Aim::any_few,
-                    _ => Aim::any,
+                    DiskFault::Damage(_) => NodeSelector::any_minority,
+                    _ => NodeSelector::any,
                 };
                 let aim = self.aim.unwrap_or_else(|| any(rng));
                 Fault::Disk { kind, aim, nodes: aim.draw(nodes, rng), disk }
             }
             FaultClass::Failpoint => {
-                let (aim, nodes) = aimed(Aim::any);
+                let (aim, nodes) = select(NodeSelector::any);
                 Fault::Failpoint { aim, nodes, point: kind }
             }
             FaultClass::Membership => {
                 let change = membership::named(&kind);
-                let (aim, aimed_at) = aimed(|_| Aim::One);
+                let (aim, selected) = select(|_| NodeSelector::One);
                 // One is left out, and always the same.
                 let left_out = || nodes.last().map(|last| vec![last.clone()]);
-                let nodes = if change == Change::Add { left_out() } else { aimed_at };
+                let nodes = if change == Change::Add { left_out() } else { selected };
                 Fault::Membership { aim, nodes, change }
             }
         }
@@ -326,7 +329,7 @@ impl FaultSpec {
             FaultSpec::AnyPartition | FaultSpec::Partition(_) | FaultSpec::Custom(_) => {
                 vec![FaultClass::Partition]
             }
-            FaultSpec::Strike(strike) => vec![strike.class],
+            FaultSpec::Strike(spec) => vec![spec.class],
             FaultSpec::Pattern(_) => vec![FaultClass::Partition, FaultClass::Kill],
         }
     }
@@ -336,26 +339,26 @@ impl FaultSpec {
         match self {
             FaultSpec::Partition(kind) => Some((FaultClass::Partition, kind.name().to_owned())),
             FaultSpec::Custom(_) => Some((FaultClass::Partition, CUSTOM.to_owned())),
-            FaultSpec::Strike(strike) => {
-                let of_class = strike.class.varieties().is_empty() && strike.class != FaultClass::Failpoint;
+            FaultSpec::Strike(spec) => {
+                let of_class = spec.class.varieties().is_empty() && spec.class != FaultClass::Failpoint;
                 let kind = match of_class {
-                    true => strike.aim.map(|aim| aim.name().to_owned()),
-                    false => strike.kind.clone(),
+                    true => spec.aim.map(|aim| aim.name().to_owned()),
+                    false => spec.kind.clone(),
                 };
-                kind.map(|kind| (strike.class, kind))
+                kind.map(|kind| (spec.class, kind))
             }
             FaultSpec::AnyPartition | FaultSpec::Pattern(_) => None,
         }
     }
 
     /// The fewest nodes with which it makes sense.
-    pub fn least_nodes(&self) -> usize {
+    pub fn min_nodes(&self) -> usize {
         match self {
-            FaultSpec::AnyPartition | FaultSpec::Pattern(_) => PartitionKind::One.least_nodes(),
-            FaultSpec::Partition(kind) => kind.least_nodes(),
-            FaultSpec::Strike(Strike { class: FaultClass::Network, .. }) => 2,
+            FaultSpec::AnyPartition | FaultSpec::Pattern(_) => PartitionKind::One.min_nodes(),
+            FaultSpec::Partition(kind) => kind.min_nodes(),
+            FaultSpec::Strike(NodeFaultSpec { class: FaultClass::Network, .. }) => 2,
             // With two the other would have to agree to its own solitude.
-            FaultSpec::Strike(Strike { class: FaultClass::Membership, .. }) => 3,
+            FaultSpec::Strike(NodeFaultSpec { class: FaultClass::Membership, .. }) => 3,
             FaultSpec::Custom(_) | FaultSpec::Strike(_) => 1,
         }
     }
@@ -378,7 +381,7 @@ impl FaultSpec {
         match self {
             FaultSpec::AnyPartition => {
                 // The primary is where the interesting state is; it is cut off twice as often.
-                let legal = |kind: &PartitionKind| kind.is_drawn() && nodes.len() >= kind.least_nodes();
+                let legal = |kind: &PartitionKind| kind.is_drawn() && nodes.len() >= kind.min_nodes();
                 let mut kinds: Vec<_> = PartitionKind::ALL.into_iter().filter(legal).collect();
                 kinds.push(PartitionKind::Primaries);
                 let kind = kinds.choose(rng).copied().unwrap_or(PartitionKind::One);
@@ -390,13 +393,13 @@ impl FaultSpec {
             FaultSpec::Custom(grudge) => {
                 Fault::Partition { kind: CUSTOM.to_owned(), grudge: Some(grudge.clone()) }
             }
-            FaultSpec::Strike(strike) if strike.class == FaultClass::Failpoint => {
-                strike.draw(nodes, failpoints, rng)
+            FaultSpec::Strike(spec) if spec.class == FaultClass::Failpoint => {
+                spec.draw(nodes, failpoints, rng)
             }
-            FaultSpec::Strike(strike) => {
-                let fair = strike.class.varieties().iter().filter(|variety| variety.fair);
+            FaultSpec::Strike(spec) => {
+                let fair = spec.class.varieties().iter().filter(|variety| variety.fair);
                 let kinds: Vec<&str> = fair.map(|variety| variety.name).collect();
-                strike.draw(nodes, &kinds, rng)
+                spec.draw(nodes, &kinds, rng)
             }
             FaultSpec::Pattern(Pattern::Coup) => {
                 FaultSpec::Partition(PartitionKind::Primaries).draw(nodes, rng)
@@ -417,19 +420,19 @@ mod tests {
 
     #[test]
     fn a_fault_is_a_class_a_kind_an_amount_and_an_aim() {
-        let strike = |text: &str| match text.parse() {
-            Ok(FaultSpec::Strike(strike)) => strike,
+        let spec = |text: &str| match text.parse() {
+            Ok(FaultSpec::Strike(spec)) => spec,
             other => panic!("{text}: {other:?}"),
         };
-        let strobe = strike("clock:strobe=200ms@primaries");
+        let strobe = spec("clock:strobe=200ms@primaries");
         assert_eq!((strobe.kind.as_deref(), strobe.amount), (Some("strobe"), Some(200.0)));
-        assert_eq!(strobe.aim, Some(Aim::Primaries));
-        assert_eq!(strike("kill:primaries"), strike("kill@primaries"));
-        assert_eq!(strike("slow=10%").amount, Some(0.1));
-        let flip = strike("disk:flip(**/*@1.log)=3@one");
+        assert_eq!(strobe.aim, Some(NodeSelector::Primaries));
+        assert_eq!(spec("kill:primaries"), spec("kill@primaries"));
+        assert_eq!(spec("slow=10%").amount, Some(0.1));
+        let flip = spec("disk:flip(**/*@1.log)=3@one");
         assert_eq!(
             (flip.files.as_deref(), flip.amount, flip.aim),
-            (Some("**/*@1.log"), Some(3.0), Some(Aim::One))
+            (Some("**/*@1.log"), Some(3.0), Some(NodeSelector::One))
         );
         let drawn = FaultSpec::Strike(flip).draw(&["n1".to_owned()], &mut ChaCha8Rng::seed_from_u64(1));
         let flip = DiskFault::Damage(Damage::Flip { files: "**/*@1.log".to_owned(), bits: 3 });
@@ -463,7 +466,7 @@ mod tests {
         let nodes: Vec<String> = (1..=5).map(|i| format!("n{i}")).collect();
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         for class in FaultClass::ALL.into_iter().filter(|class| *class != FaultClass::Partition) {
-            let any = FaultSpec::Strike(Strike::any(class));
+            let any = FaultSpec::Strike(NodeFaultSpec::any(class));
             for _ in 0..200 {
                 let fault = any.draw_from(&nodes, 1, &["here"], &mut rng);
                 assert_eq!(fault.class(), class);

@@ -13,63 +13,67 @@ use nix::errno::Errno;
 use serde_json::{Value as Json, json};
 
 use super::census::Identity;
-use super::process::Hold;
+use super::process::ProcessHandle;
 use crate::clock::{Clock, ClockError, ClockFault, Reading};
 
 /// How often we look whether the first process has executed another program.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How much longer than a search for further processes it is until the next one.
-const SEARCH_PAUSE: u32 = 100;
+const SCAN_PAUSE_FACTOR: u32 = 100;
 /// How often we search for processes that appear while we take hold of others.
-const SEARCHES: usize = 5;
+const MAX_SCANS: usize = 5;
 /// How long it may take until a clock can be told from a right one.
-const TELLING_LIMIT: Duration = Duration::from_millis(200);
+const OBSERVE_TIMEOUT: Duration = Duration::from_millis(200);
 /// From one reading to the next it is a little longer each time, so that they do not keep step with a
 /// clock that flips.
-const READ_AGAIN: Duration = Duration::from_micros(137);
+const READ_BACKOFF: Duration = Duration::from_micros(137);
 
 /// Whose turn it is to take hold of a node's processes: of two who do it at the same moment one would lose
 /// them, and whoever looked after clocks that are right again may still be at it.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Turn(Arc<Mutex<()>>);
+pub(super) struct AttachLock(Arc<Mutex<()>>);
 
 /// The clocks of a server's processes. All are right when this is dropped.
 pub(super) struct ServerClock {
     shared: Arc<Shared>,
-    keeper: Option<Thread>,
+    monitor: Option<Thread>,
 }
 
 struct Shared {
-    server: Hold,
+    server: ProcessHandle,
     is_over: AtomicBool,
     /// Locked while processes are taken hold of.
-    turn: Turn,
+    attach_lock: AttachLock,
     clocks: Mutex<Clocks>,
 }
 
 #[derive(Default)]
 struct Clocks {
-    held: Vec<Arc<Clock>>,
+    attached: Vec<Arc<Clock>>,
     /// The one that the others follow, if they are to be wrong.
     leader: Option<Arc<Clock>>,
 }
 
 impl ServerClock {
     /// The clocks of a server, right so far.
-    pub(super) fn new(server: Hold, turn: Turn) -> Self {
+    pub(super) fn new(server: ProcessHandle, attach_lock: AttachLock) -> Self {
         let (is_over, clocks) = (AtomicBool::new(false), Mutex::default());
-        ServerClock { shared: Arc::new(Shared { server, is_over, turn, clocks }), keeper: None }
+        ServerClock { shared: Arc::new(Shared { server, is_over, attach_lock, clocks }), monitor: None }
     }
 
     /// The clocks of a server whose first process has been started with this one, which is wrong.
     ///
     /// # Errors
     /// When there can be no further thread.
-    pub(super) fn wrong_from_the_start(server: Hold, turn: Turn, clock: Clock) -> Result<Self, ClockError> {
-        let mut all = ServerClock::new(server, turn);
+    pub(super) fn with_faulty_clock(
+        server: ProcessHandle,
+        attach_lock: AttachLock,
+        clock: Clock,
+    ) -> Result<Self, ClockError> {
+        let mut all = ServerClock::new(server, attach_lock);
         let clock = Arc::new(clock);
-        *all.shared.clocks() = Clocks { held: vec![Arc::clone(&clock)], leader: Some(clock) };
-        all.keep()?;
+        *all.shared.clocks() = Clocks { attached: vec![Arc::clone(&clock)], leader: Some(clock) };
+        all.start_monitor()?;
         Ok(all)
     }
 
@@ -78,16 +82,16 @@ impl ServerClock {
     /// # Errors
     /// When the server is not shown what it should be; also when nobody could tell the difference from a
     /// right clock.
-    pub(super) fn go_wrong(&mut self, fault: ClockFault) -> Result<Json, ClockError> {
-        let mut result = self.shared.go_wrong(fault);
-        for _ in 1..SEARCHES {
+    pub(super) fn inject(&mut self, fault: ClockFault) -> Result<Json, ClockError> {
+        let mut result = self.shared.inject(fault);
+        for _ in 1..MAX_SCANS {
             // It may execute another program at this very moment.
             if matches!(result, Err(ClockError::Replaced { .. })) {
-                result = self.shared.go_wrong(fault);
+                result = self.shared.inject(fault);
             }
         }
         let seen = result?;
-        self.keep()?;
+        self.start_monitor()?;
         Ok(seen)
     }
 
@@ -95,14 +99,14 @@ impl ServerClock {
     ///
     /// # Errors
     /// When one is not found right.
-    pub(super) fn mend(self) -> Result<Json, ClockError> {
+    pub(super) fn heal(self) -> Result<Json, ClockError> {
         // First, so that nobody is made to follow it any more.
         self.shared.clocks().leader = None;
-        let _turn = lock(&self.shared.turn.0);
-        let held = self.shared.clocks().held.clone();
+        let _guard = lock(&self.shared.attach_lock.0);
+        let attached = self.shared.clocks().attached.clone();
         // All of them, before anything can go wrong with one.
-        let mended: Vec<_> = held.iter().map(|clock| clock.mend()).collect();
-        mended.into_iter().try_for_each(passing_over_the_gone)?;
+        let restored: Vec<_> = attached.iter().map(|clock| clock.mend()).collect();
+        restored.into_iter().try_for_each(ignore_exited)?;
         self.shared.read_all(Reading::is_as_expected)
     }
 
@@ -110,17 +114,17 @@ impl ServerClock {
     pub(super) fn offset_ns(&self) -> i64 {
         let first = self.shared.server.pid();
         let clocks = self.shared.clocks();
-        clocks.held.iter().find(|clock| clock.is_shown_to(first)).map_or(0, |clock| clock.offset_ns())
+        clocks.attached.iter().find(|clock| clock.is_shown_to(first)).map_or(0, |clock| clock.offset_ns())
     }
 
     /// Sees to it from now on that every process is shown the wrong time.
-    fn keep(&mut self) -> Result<(), ClockError> {
-        if self.keeper.is_none() {
+    fn start_monitor(&mut self) -> Result<(), ClockError> {
+        if self.monitor.is_none() {
             let shared = Arc::clone(&self.shared);
-            let keeper = std::thread::Builder::new().name("clock-keeper".to_owned());
-            let keeper = keeper.spawn(move || shared.keep());
+            let monitor = std::thread::Builder::new().name("clock-monitor".to_owned());
+            let monitor = monitor.spawn(move || shared.monitor());
             let no_thread = |_| ClockError::System { action: "start a thread", source: Errno::EAGAIN };
-            self.keeper = Some(keeper.map_err(no_thread)?.thread().clone());
+            self.monitor = Some(monitor.map_err(no_thread)?.thread().clone());
         }
         Ok(())
     }
@@ -132,8 +136,8 @@ impl Drop for ServerClock {
         let clocks = std::mem::take(&mut *self.shared.clocks());
         drop(clocks);
         // It is not waited for: it may be held up by a thread that does not stop.
-        if let Some(keeper) = &self.keeper {
-            keeper.unpark();
+        if let Some(monitor) = &self.monitor {
+            monitor.unpark();
         }
     }
 }
@@ -143,71 +147,71 @@ impl Shared {
         lock(&self.clocks)
     }
 
-    fn go_wrong(&self, fault: ClockFault) -> Result<Json, ClockError> {
-        let _turn = lock(&self.turn.0);
-        self.take_all()?;
+    fn inject(&self, fault: ClockFault) -> Result<Json, ClockError> {
+        let _guard = lock(&self.attach_lock.0);
+        self.attach_all()?;
         let pid = self.server.pid();
-        let held = self.clocks().held.clone();
-        let leader = held.first().ok_or(ClockError::Gone { pid })?;
+        let attached = self.clocks().attached.clone();
+        let leader = attached.first().ok_or(ClockError::Gone { pid })?;
         leader.go_wrong(fault)?;
         self.clocks().leader = Some(Arc::clone(leader));
-        held[1..].iter().map(|other| other.follow(leader)).try_for_each(passing_over_the_gone)?;
+        attached[1..].iter().map(|other| other.follow(leader)).try_for_each(ignore_exited)?;
         let seen = self.read_all(|reading| reading.is_as_expected() && reading.tells_from_right())?;
         if self.is_shown_to(pid) { Ok(seen) } else { Err(ClockError::Replaced { pid }) }
     }
 
-    fn keep(&self) {
-        let mut search_again = Instant::now();
+    fn monitor(&self) {
+        let mut next_scan = Instant::now();
         while !self.is_over.load(SeqCst) && self.server.is_running() {
             let is_wrong = self.clocks().leader.is_some();
-            if is_wrong && (Instant::now() >= search_again || !self.is_shown_to(self.server.pid())) {
-                let _turn = lock(&self.turn.0);
+            if is_wrong && (Instant::now() >= next_scan || !self.is_shown_to(self.server.pid())) {
+                let _guard = lock(&self.attach_lock.0);
                 let began = Instant::now();
-                if let Err(error) = self.take_all() {
+                if let Err(error) = self.attach_all() {
                     tracing::debug!(%error, "a clock that is to be wrong");
                 }
-                search_again = Instant::now() + began.elapsed() * SEARCH_PAUSE;
+                next_scan = Instant::now() + began.elapsed() * SCAN_PAUSE_FACTOR;
             }
-            std::thread::park_timeout(LOOK_EVERY);
+            std::thread::park_timeout(POLL_INTERVAL);
         }
     }
 
     fn is_shown_to(&self, pid: i32) -> bool {
-        self.clocks().held.iter().any(|clock| clock.is_shown_to(pid))
+        self.clocks().attached.iter().any(|clock| clock.is_shown_to(pid))
     }
 
     /// The processes that are shown the machine's time, or that of somebody before us.
-    fn strangers(&self) -> Vec<Identity> {
-        let mut family = self.server.family();
-        family.retain(|member| !self.is_shown_to(member.pid));
-        family
+    fn unattached(&self) -> Vec<Identity> {
+        let mut processes = self.server.processes();
+        processes.retain(|member| !self.is_shown_to(member.pid));
+        processes
     }
 
     /// Takes hold of every process that is not shown one of our clocks. If those are wrong, so is the new
     /// one.
-    fn take_all(&self) -> Result<(), ClockError> {
-        self.clocks().held.retain(|clock| clock.is_held());
-        let mut trouble = None;
-        for _ in 0..SEARCHES {
-            let strangers = self.strangers();
+    fn attach_all(&self) -> Result<(), ClockError> {
+        self.clocks().attached.retain(|clock| clock.is_held());
+        let mut last_error = None;
+        for _ in 0..MAX_SCANS {
+            let unattached = self.unattached();
             // When it is over, everybody looks like one.
-            if strangers.is_empty() || self.is_over.load(SeqCst) {
+            if unattached.is_empty() || self.is_over.load(SeqCst) {
                 return Ok(());
             }
-            trouble = None;
-            for stranger in strangers {
-                match self.take(stranger.pid) {
+            last_error = None;
+            for process in unattached {
+                match self.attach(process.pid) {
                     // It has executed another program meanwhile, and is looked at again.
                     Ok(()) | Err(ClockError::Gone { .. } | ClockError::Replaced { .. }) => {}
-                    Err(error) if stranger.pid == self.server.pid() => return Err(error),
-                    Err(error) => trouble = Some(error),
+                    Err(error) if process.pid == self.server.pid() => return Err(error),
+                    Err(error) => last_error = Some(error),
                 }
             }
         }
-        trouble.map_or(Ok(()), Err)
+        last_error.map_or(Ok(()), Err)
     }
 
-    fn take(&self, pid: i32) -> Result<(), ClockError> {
+    fn attach(&self, pid: i32) -> Result<(), ClockError> {
         let clock = Arc::new(Clock::attach(pid)?);
         let mut clocks = self.clocks();
         // Otherwise it is dropped, and right.
@@ -215,8 +219,8 @@ impl Shared {
             if let Some(leader) = &clocks.leader {
                 clock.follow(leader)?;
             }
-            let at = if pid == self.server.pid() { 0 } else { clocks.held.len() };
-            clocks.held.insert(at, clock);
+            let at = if pid == self.server.pid() { 0 } else { clocks.attached.len() };
+            clocks.attached.insert(at, clock);
         }
         Ok(())
     }
@@ -224,21 +228,21 @@ impl Shared {
     /// Reads all clocks in their processes' places until each is `found` as it should be, and says what the
     /// first one shows.
     fn read_all(&self, found: impl Fn(&Reading) -> bool) -> Result<Json, ClockError> {
-        let deadline = Instant::now() + TELLING_LIMIT;
-        let held = self.clocks().held.clone();
+        let deadline = Instant::now() + OBSERVE_TIMEOUT;
+        let attached = self.clocks().attached.clone();
         let mut first = None;
-        for clock in held {
+        for clock in attached {
             match read_until(&clock, deadline, &found) {
                 Ok(reading) => first = first.or(Some(reading)),
-                Err(error) => passing_over_the_gone(Err(error))?,
+                Err(error) => ignore_exited(Err(error))?,
             }
         }
         let pid = self.server.pid();
         if !self.server.is_running() {
             return Err(ClockError::Gone { pid });
         }
-        let family = self.server.family();
-        let processes = family.iter().filter(|member| self.is_shown_to(member.pid)).count();
+        let processes = self.server.processes();
+        let processes = processes.iter().filter(|member| self.is_shown_to(member.pid)).count();
         let ms = |ns: i64| ns as f64 / 1e6;
         let mut seen = json!({"pid": pid, "processes": processes});
         // None is left if each has executed another program, which has the machine's time.
@@ -257,7 +261,7 @@ fn read_until(
     deadline: Instant,
     found: impl Fn(&Reading) -> bool,
 ) -> Result<Reading, ClockError> {
-    let mut pause = READ_AGAIN;
+    let mut pause = READ_BACKOFF;
     loop {
         let reading = clock.read()?;
         if found(&reading) {
@@ -266,18 +270,18 @@ fn read_until(
         if Instant::now() >= deadline {
             let (expected_ns, offset_ns) = (reading.expected_ns[0], reading.offset_ns);
             return Err(if reading.is_as_expected() {
-                ClockError::Unnoticeable { after_ms: TELLING_LIMIT.as_millis() }
+                ClockError::Unnoticeable { after_ms: OBSERVE_TIMEOUT.as_millis() }
             } else {
                 ClockError::NoEffect { expected_ns, offset_ns }
             });
         }
         std::thread::sleep(pause);
-        pause += READ_AGAIN;
+        pause += READ_BACKOFF;
     }
 }
 
 /// Processes may end at any time, and execute other programs, which are looked at later.
-fn passing_over_the_gone(result: Result<(), ClockError>) -> Result<(), ClockError> {
+fn ignore_exited(result: Result<(), ClockError>) -> Result<(), ClockError> {
     match result {
         Err(ClockError::Gone { .. } | ClockError::Replaced { .. }) => Ok(()),
         result => result,

@@ -11,10 +11,13 @@ use thiserror::Error;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::node::{Answer, Look, Loss, Node, NodeError, Task};
+use super::node::{Answer, Node, NodeError, NodeLoss, ServerState, Task};
+
+#[doc(hidden)]
+pub use crate::compat::faults::cluster::*;
 
 /// How often a starting server is asked.
-const ASK_EVERY: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a cluster may take until it has a primary that its nodes know.
 const PRIMARY_LIMIT: Duration = Duration::from_secs(20);
 
@@ -54,7 +57,7 @@ pub enum StartError {
 }
 
 /// A node's seat in the cluster.
-pub struct Seat {
+pub struct NodeHandle {
     /// Where it is reached.
     pub address: NodeAddress,
     /// The same as the node itself has it, where its server listens.
@@ -73,7 +76,7 @@ pub struct Cluster {
     options: TargetOptions,
     addresses: Vec<NodeAddress>,
     names: Vec<String>,
-    seats: Vec<Seat>,
+    nodes: Vec<NodeHandle>,
     /// When each server was last started; whoever waits for a start watches this.
     starts: watch::Sender<BTreeMap<String, Instant>>,
     /// Nodes that join a running cluster when they are started.
@@ -82,11 +85,11 @@ pub struct Cluster {
 
 impl Cluster {
     /// A cluster on these nodes, nothing started yet.
-    pub fn new(target: Arc<dyn Target>, options: TargetOptions, seats: Vec<Seat>) -> Self {
-        let addresses: Vec<NodeAddress> = seats.iter().map(|seat| seat.address.clone()).collect();
+    pub fn new(target: Arc<dyn Target>, options: TargetOptions, nodes: Vec<NodeHandle>) -> Self {
+        let addresses: Vec<NodeAddress> = nodes.iter().map(|handle| handle.address.clone()).collect();
         let names = addresses.iter().map(|address| address.name.to_string()).collect();
         let (starts, joining) = (watch::Sender::default(), Mutex::default());
-        Cluster { target, options, addresses, names, seats, starts, joining }
+        Cluster { target, options, addresses, names, nodes, starts, joining }
     }
 
     /// The names of the nodes, in order.
@@ -114,7 +117,7 @@ impl Cluster {
     /// # Errors
     /// As [`Node::perform`]; also when there is no such node.
     pub async fn perform(&self, name: &str, task: Task) -> Result<Answer, NodeError> {
-        let answer = self.seat(name)?.node.perform(task).await?;
+        let answer = self.handle(name)?.node.perform(task).await?;
         Ok(match answer {
             Answer::Done(Json::Object(mut seen)) => {
                 seen.insert("node".to_owned(), name.into());
@@ -128,8 +131,8 @@ impl Cluster {
     ///
     /// # Errors
     /// When the node does not tell.
-    pub async fn look(&self, name: &str) -> Result<Look, NodeError> {
-        self.seat(name)?.look().await
+    pub async fn server_state(&self, name: &str) -> Result<ServerState, NodeError> {
+        self.handle(name)?.server_state().await
     }
 
     /// Starts every server, and waits until each answers and one is primary, where the system has one.
@@ -154,10 +157,10 @@ impl Cluster {
             if statuses.iter().any(|(_, status)| status.as_ref().is_ok_and(|s| s.primary)) {
                 return Ok(());
             }
-            for seat in &self.seats {
-                let look = seat.look().await?;
-                if let Some(status) = look.end {
-                    return Err(seat.died_at_start(&status).await.into());
+            for handle in &self.nodes {
+                let state = handle.server_state().await?;
+                if let Some(status) = state.end {
+                    return Err(handle.died_at_start(&status).await.into());
                 }
             }
             if Instant::now() >= deadline {
@@ -170,7 +173,7 @@ impl Cluster {
                     .collect();
                 return Err(ClusterError::NoPrimary { states: states.join("; ") });
             }
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -180,56 +183,56 @@ impl Cluster {
     /// # Errors
     /// When it does not come up, for a reason of ours or of its own.
     pub async fn start(&self, name: &str) -> Result<Json, StartError> {
-        let seat = self.seat(name)?;
-        let already_running = !self.start_unless_running(name, seat).await?;
+        let handle = self.handle(name)?;
+        let already_running = !self.start_unless_running(name, handle).await?;
         // Only now: what it needs may have been long on its way there.
         let began = Instant::now();
         loop {
-            let answer = self.target.status(&seat.address).await;
-            let look = seat.look().await?;
+            let answer = self.target.status(&handle.address).await;
+            let state = handle.server_state().await?;
             let waited = began.elapsed();
-            if let Some(mistake) = self.target.misconfigured() {
-                return Err(seat.error(mistake).into());
+            if let Some(reason) = self.target.misconfigured() {
+                return Err(handle.error(reason).into());
             }
-            match (&look.end, &answer) {
-                (Some(end), _) if look.ended_by_us => {
-                    return Ok(json!({"node": name, "pid": look.pid, "ended_while_starting": end}));
+            match (&state.end, &answer) {
+                (Some(end), _) if state.ended_by_us => {
+                    return Ok(json!({"node": name, "pid": state.pid, "ended_while_starting": end}));
                 }
-                (Some(end), _) => return Err(StartError::Server(seat.died_at_start(end).await)),
+                (Some(end), _) => return Err(StartError::Server(handle.died_at_start(end).await)),
                 (None, Ok(_)) if already_running => {
-                    return Ok(json!({"node": name, "pid": look.pid, "already_running": true}));
+                    return Ok(json!({"node": name, "pid": state.pid, "already_running": true}));
                 }
                 (None, Ok(_)) => {
                     let ready_ms = waited.as_millis() as u64;
-                    return Ok(json!({"node": name, "pid": look.pid, "answers_after_ms": ready_ms}));
+                    return Ok(json!({"node": name, "pid": state.pid, "answers_after_ms": ready_ms}));
                 }
                 // Whoever has stopped it will see to it.
-                (None, Err(_)) if look.stopped => {
-                    return Ok(json!({"node": name, "pid": look.pid, "stopped": true}));
+                (None, Err(_)) if state.stopped => {
+                    return Ok(json!({"node": name, "pid": state.pid, "stopped": true}));
                 }
                 (None, Err(reason)) if waited >= self.target.ready_within() => {
                     let seconds = self.target.ready_within().as_secs();
                     let what = format!("the server did not answer within {seconds} s ({reason})");
-                    return Err(StartError::Server(seat.with_log(&what).await));
+                    return Err(StartError::Server(handle.with_log(&what).await));
                 }
-                (None, Err(_)) => tokio::time::sleep(ASK_EVERY).await,
+                (None, Err(_)) => tokio::time::sleep(POLL_INTERVAL).await,
             }
         }
     }
 
     /// Whether it had to be started.
-    async fn start_unless_running(&self, name: &str, seat: &Seat) -> Result<bool, StartError> {
+    async fn start_unless_running(&self, name: &str, handle: &NodeHandle) -> Result<bool, StartError> {
         // A target is asked for a process only when there will be one: it takes note of each start.
-        if seat.look().await?.running {
+        if handle.server_state().await?.running {
             return Ok(false);
         }
         let began = Instant::now();
-        let process = self.process(name, seat).await.map_err(|error| {
-            let error = seat.error(error.reason);
+        let process = self.process(name, handle).await.map_err(|error| {
+            let error = handle.error(error.reason);
             // Whoever joins needs the consent of the others.
             if self.joins(name) { StartError::Server(error) } else { StartError::Ours(error) }
         })?;
-        match seat.node.perform(Task::Start(process)).await? {
+        match handle.node.perform(Task::Start(process)).await? {
             Answer::Done(_) => {
                 self.starts.send_modify(|starts| {
                     starts.insert(name.to_owned(), began);
@@ -237,7 +240,7 @@ impl Cluster {
                 Ok(true)
             }
             Answer::Nothing(_) => Ok(false),
-            Answer::Cannot(reason) => Err(seat.error(reason).into()),
+            Answer::Cannot(reason) => Err(handle.error(reason).into()),
         }
     }
 
@@ -246,7 +249,7 @@ impl Cluster {
     }
 
     /// Whether a node joins a running cluster when it is started, rather than founding one.
-    pub fn let_join(&self, name: &str, joins: bool) {
+    pub fn set_joining(&self, name: &str, joins: bool) {
         let mut joining = self.joining.lock().unwrap_or_else(PoisonError::into_inner);
         if joins {
             joining.insert(name.to_owned());
@@ -267,9 +270,9 @@ impl Cluster {
         let _ = self.starts.subscribe().changed().await;
     }
 
-    async fn process(&self, name: &str, seat: &Seat) -> Result<ProcessSpec, OptionError> {
+    async fn process(&self, name: &str, handle: &NodeHandle) -> Result<ProcessSpec, OptionError> {
         let joins = self.joins(name);
-        let (address, all, data) = (&seat.bound, &self.addresses, &seat.data_dir);
+        let (address, all, data) = (&handle.bound, &self.addresses, &handle.data_dir);
         match self.target.membership().filter(|_| joins) {
             Some(membership) => membership.joining_process(address, all, data, &self.options).await,
             None => self.target.process(address, all, data, &self.options),
@@ -281,8 +284,8 @@ impl Cluster {
     /// # Errors
     /// Why it does not.
     pub async fn status(&self, name: &str) -> Result<NodeStatus, String> {
-        let seat = self.seat(name).map_err(|error| error.to_string())?;
-        self.target.status(&seat.address).await
+        let handle = self.handle(name).map_err(|error| error.to_string())?;
+        self.target.status(&handle.address).await
     }
 
     /// What each node says of itself, all asked at once.
@@ -295,12 +298,12 @@ impl Cluster {
     }
 
     /// Completes when the host or container of a node is lost, with the node's name.
-    pub(crate) async fn lost(&self) -> (&str, Loss) {
-        if self.seats.is_empty() {
+    pub(crate) async fn lost(&self) -> (&str, NodeLoss) {
+        if self.nodes.is_empty() {
             return std::future::pending().await;
         }
         let (loss, at, _) =
-            futures_util::future::select_all(self.seats.iter().map(|seat| seat.node.lost())).await;
+            futures_util::future::select_all(self.nodes.iter().map(|handle| handle.node.lost())).await;
         (&self.names[at], loss)
     }
 
@@ -314,19 +317,21 @@ impl Cluster {
         }
     }
 
-    fn seat(&self, name: &str) -> Result<&Seat, NodeError> {
+    fn handle(&self, name: &str) -> Result<&NodeHandle, NodeError> {
         let at = self.names.iter().position(|other| other == name);
-        at.and_then(|at| self.seats.get(at)).ok_or_else(|| NodeError {
+        at.and_then(|at| self.nodes.get(at)).ok_or_else(|| NodeError {
             node: name.to_owned(),
             reason: format!("there is no such node; there are {}", self.names.join(", ")),
         })
     }
 }
 
-impl Seat {
-    async fn look(&self) -> Result<Look, NodeError> {
+impl NodeHandle {
+    async fn server_state(&self) -> Result<ServerState, NodeError> {
         match self.node.perform(Task::Look).await? {
-            Answer::Done(look) => serde_json::from_value(look).map_err(|error| self.error(error.to_string())),
+            Answer::Done(state) => {
+                serde_json::from_value(state).map_err(|error| self.error(error.to_string()))
+            }
             Answer::Nothing(reason) | Answer::Cannot(reason) => Err(self.error(reason)),
         }
     }

@@ -34,32 +34,32 @@ pub(super) enum NodeDisk {
     /// It is laid over the data before the first start.
     Wanted(DiskOptions),
     /// It is there.
-    Laid(LaidDisk),
+    Mounted(MountedDisk),
 }
 
 /// A disk that is there.
-pub(super) struct LaidDisk {
+pub(super) struct MountedDisk {
     disk: Arc<Disk>,
     keeps_copies: bool,
     /// How often we have written to it ourselves.
-    our_writes: u64,
+    harness_writes: u64,
     /// How the disk behaves, and how often it had been used when that began.
     since: (DiskConditions, DiskCounts),
 }
 
 impl NodeDisk {
     /// The disk, if it is there.
-    pub(super) fn laid(&self) -> Option<Arc<Disk>> {
+    pub(super) fn mounted(&self) -> Option<Arc<Disk>> {
         match self {
-            NodeDisk::Laid(laid) => Some(Arc::clone(&laid.disk)),
+            NodeDisk::Mounted(mounted) => Some(Arc::clone(&mounted.disk)),
             _ => None,
         }
     }
 
     /// Before a server starts: lays the disk over its data, and keeps a copy of what it finds there, which
     /// is what amnesia goes back to.
-    pub(super) async fn lay_over(&mut self, data: &Path) -> Result<(), DiskError> {
-        if self.laid().is_some_and(|disk| !disk.is_mounted()) {
+    pub(super) async fn prepare(&mut self, data: &Path) -> Result<(), DiskError> {
+        if self.mounted().is_some_and(|disk| !disk.is_mounted()) {
             // After a power failure it did not come back. Nothing of the server's would go through it.
             return Err(DiskError::Gone(data.to_owned()));
         }
@@ -67,10 +67,15 @@ impl NodeDisk {
             let data = data.to_owned();
             let disk = Arc::new(blocking(move || Disk::mount(&data, seed)).await?);
             disk.set_name_rule(names);
-            *self = NodeDisk::Laid(LaidDisk { disk, keeps_copies, our_writes: 0, since: Default::default() });
+            *self = NodeDisk::Mounted(MountedDisk {
+                disk,
+                keeps_copies,
+                harness_writes: 0,
+                since: Default::default(),
+            });
         }
         match self {
-            NodeDisk::Laid(LaidDisk { disk, keeps_copies: true, .. }) => {
+            NodeDisk::Mounted(MountedDisk { disk, keeps_copies: true, .. }) => {
                 let disk = Arc::clone(disk);
                 blocking(move || disk.keep_copy()).await
             }
@@ -79,11 +84,11 @@ impl NodeDisk {
     }
 
     /// Has something written that the server is not to be held to account for.
-    pub(super) fn while_we_write<T>(&mut self, write: impl FnOnce() -> T) -> T {
-        let NodeDisk::Laid(LaidDisk { disk, our_writes, .. }) = self else { return write() };
+    pub(super) fn write_as_harness<T>(&mut self, write: impl FnOnce() -> T) -> T {
+        let NodeDisk::Mounted(MountedDisk { disk, harness_writes, .. }) = self else { return write() };
         let before = disk.counts().writes;
         let done = write();
-        *our_writes += disk.counts().writes - before;
+        *harness_writes += disk.counts().writes - before;
         done
     }
 
@@ -94,17 +99,17 @@ impl NodeDisk {
         if let Some(reason) = self.never_written().filter(|_| is_fault) {
             return Ok(Answer::Cannot(reason));
         }
-        let NodeDisk::Laid(laid) = self else { return Ok(Answer::Cannot(NO_DISK.to_owned())) };
-        let disk = Arc::clone(&laid.disk);
-        let looking = move || {
+        let NodeDisk::Mounted(mounted) = self else { return Ok(Answer::Cannot(NO_DISK.to_owned())) };
+        let disk = Arc::clone(&mounted.disk);
+        let observe = move || {
             // Before the conditions change, so that nothing is missed of the fault that begins; what waited
             // for the end of the last one was counted when it came.
             let counts = disk.counts();
             disk.set(&conditions);
             (counts, disk.observe(&conditions))
         };
-        let (counts, seen) = blocking(looking).await;
-        let (before, counts_before) = std::mem::replace(&mut laid.since, (conditions, counts));
+        let (counts, seen) = blocking(observe).await;
+        let (before, counts_before) = std::mem::replace(&mut mounted.since, (conditions, counts));
         let seen = seen.map_err(|error| error.to_string())?;
         if !seen.holds() {
             return Err(format!("the disk was not found as it should be: {}", json!(seen)));
@@ -119,13 +124,13 @@ impl NodeDisk {
 
     /// Why trouble with the disk would be none for the server, if so.
     pub(super) fn never_written(&self) -> Option<String> {
-        let NodeDisk::Laid(LaidDisk { disk, our_writes, .. }) = self else { return None };
-        (disk.counts().writes <= *our_writes).then(|| NEVER_WRITTEN.to_owned())
+        let NodeDisk::Mounted(MountedDisk { disk, harness_writes, .. }) = self else { return None };
+        (disk.counts().writes <= *harness_writes).then(|| NEVER_WRITTEN.to_owned())
     }
 
     /// Why this damage would change nothing, if so.
-    pub(super) async fn has_nothing_for(&self, damage: &Damage) -> Result<Option<String>, DiskError> {
-        let Some(disk) = self.laid() else { return Ok(None) };
+    pub(super) async fn damage_skip_reason(&self, damage: &Damage) -> Result<Option<String>, DiskError> {
+        let Some(disk) = self.mounted() else { return Ok(None) };
         if let Some(reason) = self.never_written() {
             return Ok(Some(reason));
         }

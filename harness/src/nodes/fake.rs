@@ -12,8 +12,8 @@ use targets::{
 };
 use workloads::Client;
 
-use super::cluster::{Cluster, Seat};
-use super::local::{DATA, LOG, LocalNode, OnCrash, Place};
+use super::cluster::{Cluster, NodeHandle};
+use super::local::{DATA, LOG, LocalNode, LocalNodeConfig, OnCrash};
 use super::node::{Answer, Node, Task};
 
 /// What a [`FakeTarget`] runs when it shall just be there.
@@ -109,17 +109,17 @@ pub(crate) fn cluster_of(
             crashes.lock().unwrap().push((node.to_owned(), end.status.clone(), tail.to_owned()));
         })
     };
-    let seat = |number: usize| {
+    let handle = |number: usize| {
         let name = format!("n{number}");
         let (peer, client) = (Ipv4Addr::LOCALHOST.into(), Ipv4Addr::LOCALHOST.into());
         let address = NodeAddress { name: name.as_str().into(), peer, client, log: None };
         let dir = dir.join(&name);
         let (data_dir, log) = (dir.join(DATA), dir.join(LOG));
-        let node = LocalNode::new(Place { name, dir, netns: None }, Arc::clone(&on_crash));
-        Seat { bound: address.clone(), address, data_dir, log, node: make(node) }
+        let node = LocalNode::new(LocalNodeConfig { name, dir, netns: None }, Arc::clone(&on_crash));
+        NodeHandle { bound: address.clone(), address, data_dir, log, node: make(node) }
     };
-    let seats = (1..=nodes).map(seat).collect();
-    (Arc::new(Cluster::new(Arc::new(target), TargetOptions::default(), seats)), crashes)
+    let nodes = (1..=nodes).map(handle).collect();
+    (Arc::new(Cluster::new(Arc::new(target), TargetOptions::default(), nodes)), crashes)
 }
 
 /// What was seen when a node did something; `None` if there was nothing to do it to.

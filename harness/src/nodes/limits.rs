@@ -18,37 +18,37 @@ const FILES: Limited = ("open_files", libc::RLIMIT_NOFILE, open_files);
 
 /// The soft limits that a server's processes had before we touched them.
 #[derive(Default)]
-pub(super) struct Originals(BTreeMap<Resource, BTreeMap<i32, u64>>);
+pub(super) struct OriginalLimits(BTreeMap<Resource, BTreeMap<i32, u64>>);
 
-impl Originals {
+impl OriginalLimits {
     /// Sets the soft limits that are wanted, relative to what each process uses now, and leaves the others
     /// alone; if none is wanted, all are as they were. Says what `/proc` then has for the first process.
     ///
     /// # Errors
     /// The kernel's answer, or that the limits read back are others.
-    pub(super) fn set(&mut self, family: &[Identity], wanted: Limits) -> io::Result<Answer> {
-        let Some(first) = family.first() else { return Err(io::ErrorKind::NotFound.into()) };
+    pub(super) fn set(&mut self, processes: &[Identity], wanted: Limits) -> io::Result<Answer> {
+        let Some(first) = processes.first() else { return Err(io::ErrorKind::NotFound.into()) };
         if wanted == Limits::default() {
-            return self.restore(family);
+            return self.restore(processes);
         }
-        let mut seen = json!({"pid": first.pid, "processes": family.len()});
+        let mut seen = json!({"pid": first.pid, "processes": processes.len()});
         let wanted = [(MEMORY, wanted.more_memory_mb.map(|more| more << 20)), (FILES, wanted.more_files)];
         for ((name, resource, usage), more) in wanted {
             let Some(more) = more else { continue };
             let before = self.0.entry(resource).or_default();
-            for (at, member) in family.iter().enumerate() {
+            for (at, member) in processes.iter().enumerate() {
                 let mut limit = || -> io::Result<u64> {
-                    let own = soft(member.pid, resource)?;
-                    let own = *before.entry(member.pid).or_insert(own);
+                    let original = soft(member.pid, resource)?;
+                    let original = *before.entry(member.pid).or_insert(original);
                     // It may have no more than its own limit allows, whatever we say.
-                    set_soft(member.pid, resource, usage(member.pid)?.saturating_add(more).min(own))
+                    set_soft(member.pid, resource, usage(member.pid)?.saturating_add(more).min(original))
                 };
                 match limit() {
                     Ok(limit) if at == 0 && Some(&limit) == before.get(&member.pid) => {
                         let reason =
                             format!("the server may have no more than {limit} {name} anyway; choose less");
                         // Of two limits the other may be set already.
-                        self.restore(family)?;
+                        self.restore(processes)?;
                         return Ok(Answer::Cannot(reason));
                     }
                     Ok(limit) if at == 0 => seen[name] = as_json(limit),
@@ -60,18 +60,18 @@ impl Originals {
         Ok(Answer::Done(seen))
     }
 
-    fn restore(&mut self, family: &[Identity]) -> io::Result<Answer> {
+    fn restore(&mut self, processes: &[Identity]) -> io::Result<Answer> {
         if self.0.is_empty() {
             return Ok(Answer::Nothing("its limits are its own".to_owned()));
         }
-        let first = family[0].pid;
-        let mut seen = json!({"pid": first, "processes": family.len()});
+        let first = processes[0].pid;
+        let mut seen = json!({"pid": first, "processes": processes.len()});
         for (name, resource, _) in [MEMORY, FILES] {
             let Some(before) = self.0.get(&resource) else { continue };
-            for member in family {
+            for member in processes {
                 // Who was forked since has inherited what we set.
-                let Some(own) = before.get(&member.pid).or_else(|| before.get(&first)) else { continue };
-                match set_soft(member.pid, resource, *own) {
+                let Some(original) = before.get(&member.pid).or_else(|| before.get(&first)) else { continue };
+                match set_soft(member.pid, resource, *original) {
                     Ok(limit) if member.pid == first => seen[name] = as_json(limit),
                     Err(error) if member.lives() => return Err(error),
                     _ => {}
@@ -137,10 +137,10 @@ mod tests {
     use std::process::{Command, Stdio};
 
     use super::*;
-    use crate::nodes::family;
+    use crate::nodes::process_tree;
 
     /// The soft limits of memory and files.
-    fn softs(pid: i32) -> [u64; 2] {
+    fn soft_limits(pid: i32) -> [u64; 2] {
         [libc::RLIMIT_AS, libc::RLIMIT_NOFILE].map(|resource| soft(pid, resource).expect("a limit"))
     }
 
@@ -166,28 +166,28 @@ mod tests {
         BufReader::new(child.stdout.take().expect("a pipe")).read_line(&mut String::new()).expect("a line");
         let pid = i32::try_from(child.id()).unwrap();
         let group = Group(pid);
-        let family = family::find(pid);
-        let before: Vec<_> = family.iter().map(|member| softs(member.pid)).collect();
+        let processes = process_tree::find(pid);
+        let before: Vec<_> = processes.iter().map(|member| soft_limits(member.pid)).collect();
         assert_eq!((before.len(), before[0][1]), (2, 900));
 
-        let mut originals = Originals::default();
+        let mut originals = OriginalLimits::default();
         let files = |more_files| Limits { more_files: Some(more_files), ..Limits::default() };
         let memory = Limits { more_memory_mb: Some(1), ..Limits::default() };
-        let mut set = |wanted| originals.set(&family, wanted);
+        let mut set = |wanted| originals.set(&processes, wanted);
         let Answer::Done(tight) = set(files(2)).unwrap() else { panic!("a limit") };
         assert!(tight["open_files"].as_u64() < Some(900) && tight.get("address_space_bytes").is_none());
-        for (member, before) in family.iter().zip(&before) {
-            let [memory, files] = softs(member.pid);
+        for (member, before) in processes.iter().zip(&before) {
+            let [memory, files] = soft_limits(member.pid);
             assert!(memory == before[0] && files < 900, "{memory} {files}");
         }
         assert!(matches!(set(memory), Ok(Answer::Done(_))));
-        assert!(softs(pid)[0] < before[0][0]);
+        assert!(soft_limits(pid)[0] < before[0][0]);
         assert!(matches!(set(Limits::default()), Ok(Answer::Done(_))));
-        let after: Vec<_> = family.iter().map(|member| softs(member.pid)).collect();
+        let after: Vec<_> = processes.iter().map(|member| soft_limits(member.pid)).collect();
         assert_eq!(after, before);
         assert!(matches!(set(Limits::default()), Ok(Answer::Nothing(_))), "there is nothing to put back");
         assert!(matches!(set(files(1_000_000)), Ok(Answer::Cannot(_))), "it may not have that many anyway");
-        assert_eq!(softs(pid)[1], 900);
+        assert_eq!(soft_limits(pid)[1], 900);
 
         drop(group);
         child.wait().unwrap();

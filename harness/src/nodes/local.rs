@@ -11,15 +11,18 @@ use serde_json::{Value as Json, json};
 use targets::ProcessSpec;
 use tokio::sync::{Mutex, watch};
 
-use super::clocks::{ServerClock, Turn};
+use super::clocks::{AttachLock, ServerClock};
 use super::disk::{DiskOptions, NO_DISK, NodeDisk};
-use super::family::Threads;
-use super::limits::Originals;
-use super::node::{Answer, Look, Node, NodeError, Task};
-use super::process::{ServerProcess, UnexpectedEnd, describe_signal, log_tail, read_log};
+use super::limits::OriginalLimits;
+use super::node::{Answer, Node, NodeError, ServerState, Task};
+use super::process::{ServerProcess, UnexpectedExit, describe_signal, log_tail, read_log};
+use super::process_tree::Threads;
 use super::throttle::Throttle;
 use crate::clock::{ClockError, ClockFault};
 use crate::disk::{Disk, DiskError};
+
+#[doc(hidden)]
+pub use crate::compat::faults::local::*;
 
 /// The folder of a node's data, below its own.
 pub const DATA: &str = "data";
@@ -30,11 +33,11 @@ pub const LOG: &str = "server.log";
 pub(crate) const NO_SERVER: &str = "no server runs there";
 
 /// Called when a server dies by itself: node, end, last lines of its log.
-pub type OnCrash = Arc<dyn Fn(&str, &UnexpectedEnd, &str) + Send + Sync>;
+pub type OnCrash = Arc<dyn Fn(&str, &UnexpectedExit, &str) + Send + Sync>;
 
 /// Where a local node is.
 #[derive(Clone, Debug)]
-pub struct Place {
+pub struct LocalNodeConfig {
     /// The node's name.
     pub name: String,
     /// Its folder: the log, and the data.
@@ -45,12 +48,12 @@ pub struct Place {
 
 /// A node on this machine.
 pub struct LocalNode {
-    place: Place,
+    config: LocalNodeConfig,
     on_crash: OnCrash,
     /// Held while something is done to the server.
     state: Mutex<State>,
     /// How many wait for that to kill the server: whoever is patient with it then need not be any longer.
-    killers: Arc<watch::Sender<usize>>,
+    pending_kills: Arc<watch::Sender<usize>>,
 }
 
 #[derive(Default)]
@@ -67,16 +70,16 @@ struct State {
     /// The running server's clock, while it is wrong.
     clock: Option<ServerClock>,
     /// Whose turn it is to set it.
-    clock_turn: Turn,
+    clock_lock: AttachLock,
     /// The running server's limits, if we have set others.
-    limits: Originals,
+    limits: OriginalLimits,
     disk: NodeDisk,
 }
 
 impl LocalNode {
     /// A node in this place, without a server so far.
-    pub fn new(place: Place, on_crash: OnCrash) -> Self {
-        LocalNode { place, on_crash, state: Mutex::default(), killers: Arc::default() }
+    pub fn new(config: LocalNodeConfig, on_crash: OnCrash) -> Self {
+        LocalNode { config, on_crash, state: Mutex::default(), pending_kills: Arc::default() }
     }
 
     /// The same with its data on a disk of ours, which can go wrong.
@@ -89,53 +92,54 @@ impl LocalNode {
     /// Announces a task that will be [performed](Node::perform) when others before it are done; if it is to
     /// kill the server, nobody is patient with that any more.
     pub(crate) fn announce(&self, task: &Task) -> Option<Killer> {
-        task.kills().then(|| Killer::new(Arc::clone(&self.killers)))
+        task.kills().then(|| Killer::new(Arc::clone(&self.pending_kills)))
     }
 
     fn log(&self) -> PathBuf {
-        self.place.dir.join(LOG)
+        self.config.dir.join(LOG)
     }
 
     fn data(&self) -> PathBuf {
-        self.place.dir.join(DATA)
+        self.config.dir.join(DATA)
     }
 
-    fn trouble(&self, error: impl std::fmt::Display) -> NodeError {
-        NodeError { node: self.place.name.clone(), reason: error.to_string() }
+    fn error(&self, error: impl std::fmt::Display) -> NodeError {
+        NodeError { node: self.config.name.clone(), reason: error.to_string() }
     }
 
     async fn start(&self, state: &mut State, spec: &ProcessSpec) -> Result<Answer, NodeError> {
         if let Some(pid) = state.running().map(ServerProcess::pid) {
             return Ok(Answer::Nothing(format!("a server runs already, with pid {pid}")));
         }
-        (state.throttle, state.paused, state.clock, state.limits) = (None, false, None, Originals::default());
+        (state.throttle, state.paused, state.clock, state.limits) =
+            (None, false, None, OriginalLimits::default());
         std::fs::create_dir_all(self.data()).map_err(|error| {
-            self.trouble(format!("cannot make the directory {}: {error}", self.data().display()))
+            self.error(format!("cannot make the directory {}: {error}", self.data().display()))
         })?;
-        state.disk.lay_over(&self.data()).await.map_err(|error| self.trouble(error))?;
+        state.disk.prepare(&self.data()).await.map_err(|error| self.error(error))?;
         let write = || {
             spec.files.iter().try_for_each(|file| {
                 let failed = |error| format!("cannot write {} for the server: {error}", file.path);
-                file.write(&self.place.dir).map_err(failed)
+                file.write(&self.config.dir).map_err(failed)
             })
         };
-        state.disk.while_we_write(write).map_err(|error| self.trouble(error))?;
+        state.disk.write_as_harness(write).map_err(|error| self.error(error))?;
         let on_crash = {
-            let (on_crash, name, log) = (Arc::clone(&self.on_crash), self.place.name.clone(), self.log());
-            move |end: UnexpectedEnd| on_crash(&name, &end, &log_tail(&log))
+            let (on_crash, name, log) = (Arc::clone(&self.on_crash), self.config.name.clone(), self.log());
+            move |end: UnexpectedExit| on_crash(&name, &end, &log_tail(&log))
         };
-        let Place { dir, netns, .. } = &self.place;
+        let LocalNodeConfig { dir, netns, .. } = &self.config;
         let (process, clock) =
             ServerProcess::spawn(spec, *netns, dir, &self.log(), state.clock_fault, on_crash)
-                .map_err(|error| self.trouble(error))?;
-        let (pid, hold) = (process.pid(), process.hold());
+                .map_err(|error| self.error(error))?;
+        let (pid, handle) = (process.pid(), process.handle());
         state.server = Some(process);
-        let throttle = state.share.map(|share| Throttle::start(hold.clone(), share)).transpose();
+        let throttle = state.share.map(|share| Throttle::start(handle.clone(), share)).transpose();
         let clock = clock
-            .map(|clock| ServerClock::wrong_from_the_start(hold, state.clock_turn.clone(), clock))
+            .map(|clock| ServerClock::with_faulty_clock(handle, state.clock_lock.clone(), clock))
             .transpose();
-        state.throttle = throttle.map_err(|error| self.trouble(error))?;
-        state.clock = clock.map_err(|error| self.trouble(error))?;
+        state.throttle = throttle.map_err(|error| self.error(error))?;
+        state.clock = clock.map_err(|error| self.error(error))?;
         Ok(Answer::Done(json!({"pid": pid})))
     }
 
@@ -153,10 +157,10 @@ impl LocalNode {
     /// SIGKILL, and how the server ended; `None` if none runs.
     async fn finish(&self, state: &mut State) -> Result<Option<(i32, String)>, NodeError> {
         // A throttle would wake what stands still to be killed.
-        state.hold_throttle(true);
+        state.suspend_throttle(true);
         let Some(process) = state.running_mut() else { return Ok(None) };
         let pid = process.pid();
-        let status = process.kill().await.map_err(|error| self.trouble(error))?;
+        let status = process.kill().await.map_err(|error| self.error(error))?;
         state.throttle = None;
         Ok(Some((pid, status)))
     }
@@ -164,13 +168,14 @@ impl LocalNode {
     /// Asks the server to end, and kills it if it has not by then, or if somebody else wants to.
     async fn terminate(&self, state: &mut State, grace: Duration) -> Result<Answer, NodeError> {
         let Some(process) = state.running_mut() else { return Ok(Answer::Nothing(NO_SERVER.to_owned())) };
-        let mut killers = self.killers.subscribe();
-        let patience = async {
+        let mut pending_kills = self.pending_kills.subscribe();
+        let grace_period = async {
             // The sender is ours, so this ends only with a killer.
-            let _ = tokio::time::timeout(grace, killers.wait_for(|killers| *killers > 0)).await;
+            let _ =
+                tokio::time::timeout(grace, pending_kills.wait_for(|pending_kills| *pending_kills > 0)).await;
         };
         let pid = process.pid();
-        let ended = process.terminate(patience).await.map_err(|error| self.trouble(error))?;
+        let ended = process.terminate(grace_period).await.map_err(|error| self.error(error))?;
         let status = match ended {
             Some(status) => status,
             // It may obey at this very moment, and that is our doing too.
@@ -188,14 +193,14 @@ impl LocalNode {
         // Before the first signal: whatever happens, what is stopped is known to be. And a throttle would
         // wake it.
         state.paused = true;
-        state.hold_throttle(true);
+        state.suspend_throttle(true);
         let Some(process) = state.running() else { return Ok(Answer::Nothing(NO_SERVER.to_owned())) };
         match process.pause().await {
-            Ok(threads) => Ok(Answer::Done(told(process, threads, "stopped"))),
+            Ok(threads) => Ok(Answer::Done(thread_evidence(process, threads, "stopped"))),
             Err(error) => {
                 state.paused = false;
-                state.hold_throttle(false);
-                Err(self.trouble(error))
+                state.suspend_throttle(false);
+                Err(self.error(error))
             }
         }
     }
@@ -205,10 +210,10 @@ impl LocalNode {
         let threads = match process.resume().await {
             // It ended of its own accord at this very moment.
             Err(_) if !process.is_running() => return Ok(Answer::Nothing(NO_SERVER.to_owned())),
-            resumed => resumed.map_err(|error| self.trouble(error))?,
+            resumed => resumed.map_err(|error| self.error(error))?,
         };
-        let seen = told(process, threads, "running");
-        state.hold_throttle(false);
+        let seen = thread_evidence(process, threads, "running");
+        state.suspend_throttle(false);
         state.paused = false;
         Ok(Answer::Done(seen))
     }
@@ -221,15 +226,15 @@ impl LocalNode {
             return Ok(Answer::Nothing("the server is stopped altogether".to_owned()));
         }
         if share >= 1.0 {
-            let threads = process.resume().await.map_err(|error| self.trouble(error))?;
-            return Ok(Answer::Done(told(process, threads, "running")));
+            let threads = process.resume().await.map_err(|error| self.error(error))?;
+            return Ok(Answer::Done(thread_evidence(process, threads, "running")));
         }
-        let throttle = Throttle::start(process.hold(), share).map_err(|error| self.trouble(error))?;
+        let throttle = Throttle::start(process.handle(), share).map_err(|error| self.error(error))?;
         let seen = throttle.observe().await;
         let evidence = json!({"pid": process.pid(), "share": share, "seen_running": seen});
         state.throttle = Some(throttle);
         if seen >= 1.0 {
-            return Err(self.trouble("the server was never seen stopped while it should be slow"));
+            return Err(self.error("the server was never seen stopped while it should be slow"));
         }
         state.share = Some(share);
         Ok(Answer::Done(evidence))
@@ -239,24 +244,24 @@ impl LocalNode {
     async fn set_clock(&self, state: &mut State, fault: Option<ClockFault>) -> Result<Answer, NodeError> {
         // First: however this ends, a server started later has no fault that is over, and none that failed.
         let before = state.clock_fault.take();
-        let Some(server) = state.running().map(ServerProcess::hold) else {
+        let Some(server) = state.running().map(ServerProcess::handle) else {
             // What is not running cannot go wrong, but another fault may take the place of one in force.
             (state.clock, state.clock_fault) = (None, before.and(fault));
             return Ok(Answer::Nothing(NO_SERVER.to_owned()));
         };
-        let (clock, turn) = (state.clock.take(), state.clock_turn.clone());
+        let (clock, attach_lock) = (state.clock.take(), state.clock_lock.clone());
         if fault.is_none() && clock.is_none() {
             return Ok(Answer::Nothing("its clock is right".to_owned()));
         }
         // All of its threads stand still for a moment, and we wait for them. A clock that is dropped is right.
         let set = tokio::task::spawn_blocking(move || -> Result<_, ClockError> {
-            let mut clock = clock.unwrap_or_else(|| ServerClock::new(server, turn));
+            let mut clock = clock.unwrap_or_else(|| ServerClock::new(server, attach_lock));
             match fault {
-                Some(fault) => clock.go_wrong(fault).map(|seen| (Some(clock), seen)),
-                None => clock.mend().map(|seen| (None, seen)),
+                Some(fault) => clock.inject(fault).map(|seen| (Some(clock), seen)),
+                None => clock.heal().map(|seen| (None, seen)),
             }
         });
-        match set.await.map_err(|error| self.trouble(error))? {
+        match set.await.map_err(|error| self.error(error))? {
             Ok((clock, seen)) => {
                 (state.clock, state.clock_fault) = (clock, fault);
                 Ok(Answer::Done(seen))
@@ -266,7 +271,7 @@ impl LocalNode {
                 Ok(Answer::Nothing(error.to_string()))
             }
             Err(error) if error.is_refusal() => Ok(Answer::Cannot(error.to_string())),
-            Err(error) => Err(self.trouble(error)),
+            Err(error) => Err(self.error(error)),
         }
     }
 
@@ -276,10 +281,10 @@ impl LocalNode {
         state: &mut State,
         work: impl FnOnce(&Disk) -> Result<Json, DiskError> + Send + 'static,
     ) -> Result<Answer, NodeError> {
-        let Some(disk) = state.disk.laid() else { return Ok(Answer::Cannot(NO_DISK.to_owned())) };
+        let Some(disk) = state.disk.mounted() else { return Ok(Answer::Cannot(NO_DISK.to_owned())) };
         let killed = self.kill(state).await?;
         let done = tokio::task::spawn_blocking(move || work(&disk)).await;
-        let mut seen = done.map_err(|error| self.trouble(error))?.map_err(|error| self.trouble(error))?;
+        let mut seen = done.map_err(|error| self.error(error))?.map_err(|error| self.error(error))?;
         if let Answer::Done(killed) = killed {
             seen["pid"] = killed["pid"].clone();
             seen["reaped"] = killed["reaped"].clone();
@@ -294,10 +299,10 @@ impl LocalNode {
         work: impl FnOnce(&Path) -> std::io::Result<Json>,
     ) -> Result<Answer, NodeError> {
         if let Some(process) = state.running() {
-            return Err(self.trouble(format!("the server runs, with pid {}; end it first", process.pid())));
+            return Err(self.error(format!("the server runs, with pid {}; end it first", process.pid())));
         }
         let data = self.data();
-        let done = work(&data).map_err(|error| self.trouble(format!("{}: {error}", data.display())))?;
+        let done = work(&data).map_err(|error| self.error(format!("{}: {error}", data.display())))?;
         Ok(Answer::Done(done))
     }
 }
@@ -312,15 +317,15 @@ impl State {
     }
 
     /// Keeps a throttle from signalling the server, or lets it go on.
-    fn hold_throttle(&self, held: bool) {
+    fn suspend_throttle(&self, suspended: bool) {
         if let Some(throttle) = &self.throttle {
-            throttle.hold(held);
+            throttle.suspend(suspended);
         }
     }
 
-    fn look(&self) -> Look {
-        let Some(server) = &self.server else { return Look::default() };
-        Look {
+    fn server_state(&self) -> ServerState {
+        let Some(server) = &self.server else { return ServerState::default() };
+        ServerState {
             pid: Some(server.pid()),
             running: server.is_running(),
             // One that is slow is found stopped most of the time, and goes on all the same.
@@ -336,30 +341,30 @@ impl State {
 #[async_trait]
 impl Node for LocalNode {
     async fn perform(&self, task: Task) -> Result<Answer, NodeError> {
-        let killer = self.announce(&task);
+        let pending_kill = self.announce(&task);
         let mut state = self.state.lock().await;
-        drop(killer);
+        drop(pending_kill);
         match task {
             Task::Start(spec) => self.start(&mut state, &spec).await,
             Task::Kill => self.kill(&mut state).await,
             Task::Terminate { grace_ms } => self.terminate(&mut state, Duration::from_millis(grace_ms)).await,
             Task::Pause => self.pause(&mut state).await,
             Task::Resume => self.resume(&mut state).await,
-            Task::Look => Ok(Answer::Done(json!(state.look()))),
+            Task::Look => Ok(Answer::Done(json!(state.server_state()))),
             Task::LogTail => Ok(Answer::Done(json!(log_tail(&self.log())))),
             Task::ReadLog { from } => match read_log(&self.log(), from) {
                 Ok((text, next)) => Ok(Answer::Done(json!({"text": text, "next": next}))),
                 Err(error) => Ok(Answer::Nothing(format!("the log cannot be read: {error}"))),
             },
             Task::Throttle { share } => self.throttle(&mut state, share).await,
-            Task::Limit(wanted) => match state.running().map(ServerProcess::family) {
+            Task::Limit(wanted) => match state.running().map(ServerProcess::processes) {
                 None => Ok(Answer::Nothing(NO_SERVER.to_owned())),
-                Some(family) => state
+                Some(processes) => state
                     .limits
-                    .set(&family, wanted)
-                    .map_err(|error| self.trouble(format!("the limits were refused: {error}"))),
+                    .set(&processes, wanted)
+                    .map_err(|error| self.error(format!("the limits were refused: {error}"))),
             },
-            Task::Wipe if state.disk.laid().is_some() => {
+            Task::Wipe if state.disk.mounted().is_some() => {
                 self.without_server(&mut state, |disk| {
                     disk.wipe().map(|()| json!({"wiped": disk.directory()}))
                 })
@@ -381,9 +386,7 @@ impl Node for LocalNode {
                 let offset = state.running().and(state.clock.as_ref()).map_or(0, ServerClock::offset_ns);
                 Ok(Answer::Done(json!({"offset_ms": offset as f64 / 1e6})))
             }
-            Task::Disk(conditions) => {
-                state.disk.change(conditions).await.map_err(|error| self.trouble(error))
-            }
+            Task::Disk(conditions) => state.disk.change(conditions).await.map_err(|error| self.error(error)),
             Task::PowerFailure(failure) => {
                 if let Some(reason) = state.disk.never_written() {
                     return Ok(Answer::Cannot(reason));
@@ -392,8 +395,8 @@ impl Node for LocalNode {
                     .await
             }
             Task::Damage(damage) => {
-                let nothing = state.disk.has_nothing_for(&damage).await;
-                if let Some(reason) = nothing.map_err(|error| self.trouble(error))? {
+                let nothing = state.disk.damage_skip_reason(&damage).await;
+                if let Some(reason) = nothing.map_err(|error| self.error(error))? {
                     return Ok(Answer::Cannot(reason));
                 }
                 self.without_server(&mut state, move |disk| Ok(json!({"damaged": disk.damage(&damage)?})))
@@ -407,20 +410,20 @@ impl Node for LocalNode {
 pub(crate) struct Killer(Arc<watch::Sender<usize>>);
 
 impl Killer {
-    fn new(killers: Arc<watch::Sender<usize>>) -> Self {
-        killers.send_modify(|killers| *killers += 1);
-        Killer(killers)
+    fn new(pending_kills: Arc<watch::Sender<usize>>) -> Self {
+        pending_kills.send_modify(|pending_kills| *pending_kills += 1);
+        Killer(pending_kills)
     }
 }
 
 impl Drop for Killer {
     fn drop(&mut self) {
-        self.0.send_modify(|killers| *killers -= 1);
+        self.0.send_modify(|pending_kills| *pending_kills -= 1);
     }
 }
 
 /// What was seen of a server that was paused or resumed.
-fn told(process: &ServerProcess, threads: Threads, state: &str) -> Json {
+fn thread_evidence(process: &ServerProcess, threads: Threads, state: &str) -> Json {
     let Threads { processes, all, in_kernel, .. } = threads;
     let mut seen = json!({"pid": process.pid(), "processes": processes, "threads": all, "state": state});
     if state == "stopped" && in_kernel > 0 {

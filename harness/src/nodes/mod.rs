@@ -18,15 +18,18 @@ pub mod cluster;
 mod disk;
 #[cfg(test)]
 pub(crate) mod fake;
-mod family;
 mod limits;
 pub mod local;
 pub mod node;
 pub mod process;
+pub(crate) mod process_tree;
 mod throttle;
 
 pub use cluster::{Cluster, ClusterError};
 pub use disk::DiskOptions;
-pub use local::{LocalNode, OnCrash, Place};
-pub use node::{Answer, Incoming, Limits, Look, Loss, Node, NodeError, Task};
-pub use process::{ProcessError, UnexpectedEnd};
+pub use local::{LocalNode, LocalNodeConfig, OnCrash};
+pub use node::{Answer, Incoming, Limits, Node, NodeError, NodeLoss, ServerState, Task};
+pub use process::{ProcessError, UnexpectedExit};
+
+#[doc(hidden)]
+pub use crate::compat::faults::nodes::*;

@@ -14,6 +14,9 @@ use crate::clock::ClockFault;
 use crate::disk::{Damage, DiskConditions, PowerFailure};
 use crate::net::Conditions;
 
+#[doc(hidden)]
+pub use crate::compat::faults::node::*;
+
 /// One node: a place where one server runs, and where things go wrong.
 ///
 /// A sandboxed process, a container and a host behind SSH are all nodes; the last two are an agent
@@ -27,14 +30,14 @@ pub trait Node: Send + Sync {
     async fn perform(&self, task: Task) -> Result<Answer, NodeError>;
 
     /// Completes when the node's host or container is gone for good. A local node is never lost.
-    async fn lost(&self) -> Loss {
+    async fn lost(&self) -> NodeLoss {
         std::future::pending().await
     }
 }
 
 /// How the host or container of a node was lost.
 #[derive(Clone, Debug)]
-pub struct Loss {
+pub struct NodeLoss {
     /// What was observed.
     pub reason: String,
     /// Its last sign of life.
@@ -59,7 +62,7 @@ pub enum Task {
     Pause,
     /// SIGCONT.
     Resume,
-    /// Says how the server is: a [`Look`].
+    /// Says how the server is: a [`ServerState`].
     Look,
     /// The last lines of the server's log, as text.
     LogTail,
@@ -128,7 +131,7 @@ pub struct Limits {
 
 /// How a node's server is found.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Look {
+pub struct ServerState {
     /// Its pid, or that of the last one; `None` if none was ever started.
     pub pid: Option<i32>,
     /// Whether it runs.

@@ -23,8 +23,11 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::census::Identity;
-use super::family::{self, Threads};
+use super::process_tree::{self, Threads};
 use crate::clock::{Clock, ClockError, ClockFault};
+
+#[doc(hidden)]
+pub use crate::compat::faults::process::*;
 
 /// How long a signal may take to show its effect.
 const SIGNAL_LIMIT: Duration = Duration::from_secs(5);
@@ -34,7 +37,7 @@ const KERNEL_LIMIT: Duration = Duration::from_millis(100);
 /// How long a server that is to be killed may take to stand still first.
 const FREEZE_LIMIT: Duration = Duration::from_millis(100);
 /// How often `/proc` is looked at meanwhile.
-const LOOK_EVERY: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// How much of a log is quoted.
 const TAIL_BYTES: u64 = 4096;
 const TAIL_LINES: usize = 12;
@@ -95,7 +98,7 @@ pub enum ProcessError {
 
 /// A running (or ended) server process.
 pub struct ServerProcess {
-    hold: Hold,
+    handle: ProcessHandle,
     /// How it is asked to end.
     stop: Signal,
     expected: Arc<AtomicBool>,
@@ -103,14 +106,14 @@ pub struct ServerProcess {
 
 /// What it takes to signal a server process and to look at it.
 #[derive(Clone)]
-pub(super) struct Hold {
+pub(super) struct ProcessHandle {
     pid: Pid,
     ended: watch::Receiver<Option<ExitStatus>>,
 }
 
 /// How a process ended without our doing.
 #[derive(Clone, Debug)]
-pub struct UnexpectedEnd {
+pub struct UnexpectedExit {
     /// Its pid.
     pub pid: i32,
     /// In words: `exit code 101`, `killed by SIGSEGV`.
@@ -130,7 +133,7 @@ impl ServerProcess {
         dir: &Path,
         log: &Path,
         clock: Option<ClockFault>,
-        on_crash: impl FnOnce(UnexpectedEnd) + Send + 'static,
+        on_crash: impl FnOnce(UnexpectedExit) + Send + 'static,
     ) -> Result<(Self, Option<Clock>), ProcessError> {
         let open_log = || {
             OpenOptions::new()
@@ -189,9 +192,9 @@ impl ServerProcess {
                 // Nobody else would end children that are left, and they may hold its port. It may have none.
                 let _ = killpg(pid, Signal::SIGKILL);
                 // A server that died by itself just before our signal still counts as a crash.
-                let ours = expected.load(SeqCst) && ends_as_asked(status);
-                if !ours {
-                    on_crash(UnexpectedEnd { pid: pid.as_raw(), status: describe(status) });
+                let requested = expected.load(SeqCst) && is_requested_exit(status);
+                if !requested {
+                    on_crash(UnexpectedExit { pid: pid.as_raw(), status: describe(status) });
                 }
                 let _ = ended_tx.send(Some(status));
             }
@@ -201,22 +204,22 @@ impl ServerProcess {
             StopSignal::Interrupt => Signal::SIGINT,
             StopSignal::Quit => Signal::SIGQUIT,
         };
-        Ok((ServerProcess { hold: Hold { pid, ended }, stop, expected }, clock))
+        Ok((ServerProcess { handle: ProcessHandle { pid, ended }, stop, expected }, clock))
     }
 
     /// Its pid in the sandbox.
     pub fn pid(&self) -> i32 {
-        self.hold.pid.as_raw()
+        self.handle.pid.as_raw()
     }
 
     /// Whether it has not ended.
     pub fn is_running(&self) -> bool {
-        self.hold.is_running()
+        self.handle.is_running()
     }
 
     /// How it ended, in words, if it did.
     pub fn end(&self) -> Option<String> {
-        self.hold.end()
+        self.handle.end()
     }
 
     /// Whether we have asked it to end.
@@ -225,28 +228,28 @@ impl ServerProcess {
     }
 
     /// For whoever signals the process beside us.
-    pub(super) fn hold(&self) -> Hold {
-        self.hold.clone()
+    pub(super) fn handle(&self) -> ProcessHandle {
+        self.handle.clone()
     }
 
-    /// Asks it to end, and waits until it has, at most until `patience` ends. Returns how it ended, if it
+    /// Asks it to end, and waits until it has, at most until `grace_period` ends. Returns how it ended, if it
     /// did.
     ///
     /// # Errors
     /// When it cannot be told.
     pub async fn terminate(
         &mut self,
-        patience: impl Future<Output = ()>,
+        grace_period: impl Future<Output = ()>,
     ) -> Result<Option<String>, ProcessError> {
         self.expected.store(true, SeqCst);
-        let family = self.hold.family();
-        self.hold.signal(self.stop)?;
+        let processes = self.handle.processes();
+        self.handle.signal(self.stop)?;
         tokio::select! {
-            status = self.hold.reaped() => {
-                self.hold.sweep(&family).await?;
+            status = self.handle.reaped() => {
+                self.handle.kill_remaining(&processes).await?;
                 Ok(Some(describe(status)))
             }
-            () = patience => Ok(None),
+            () = grace_period => Ok(None),
         }
     }
 
@@ -258,12 +261,13 @@ impl ServerProcess {
         self.expected.store(true, SeqCst);
         // They stand still first: who is forked at this moment would be missed, and when its parent is dead
         // nobody can tell whose it was.
-        let (family, _) = self.hold.bring_to(Signal::SIGSTOP, FREEZE_LIMIT, Threads::stand_still).await;
+        let (processes, _) =
+            self.handle.signal_until(Signal::SIGSTOP, FREEZE_LIMIT, Threads::are_halted).await;
         // The group as well, should it not stand still. It may be gone by now.
-        let _ = self.hold.signal(Signal::SIGKILL);
-        self.hold.sweep(&family).await?;
-        let reaped = tokio::time::timeout(SIGNAL_LIMIT, self.hold.reaped()).await;
-        reaped.map(describe).map_err(|_| self.hold.no_effect(Signal::SIGKILL))
+        let _ = self.handle.signal(Signal::SIGKILL);
+        self.handle.kill_remaining(&processes).await?;
+        let reaped = tokio::time::timeout(SIGNAL_LIMIT, self.handle.reaped()).await;
+        reaped.map(describe).map_err(|_| self.handle.no_effect(Signal::SIGKILL))
     }
 
     /// SIGSTOP to all of its processes, and waits until no thread of them runs.
@@ -273,29 +277,29 @@ impl ServerProcess {
     pub async fn pause(&self) -> Result<Threads, ProcessError> {
         let began = Instant::now();
         let is_paused = |threads: &Threads| {
-            threads.stand_still() && (threads.in_kernel == 0 || began.elapsed() >= KERNEL_LIMIT)
+            threads.are_halted() && (threads.in_kernel == 0 || began.elapsed() >= KERNEL_LIMIT)
         };
-        match self.hold.bring_to(Signal::SIGSTOP, SIGNAL_LIMIT, is_paused).await {
+        match self.handle.signal_until(Signal::SIGSTOP, SIGNAL_LIMIT, is_paused).await {
             (_, Some(threads)) => Ok(threads),
-            (family, None) => {
-                let error = self.hold.no_effect(Signal::SIGSTOP);
-                family.iter().for_each(|member| member.signal(Signal::SIGCONT));
+            (processes, None) => {
+                let error = self.handle.no_effect(Signal::SIGSTOP);
+                processes.iter().for_each(|member| member.signal(Signal::SIGCONT));
                 Err(error)
             }
         }
     }
 
-    /// Whether none of its threads runs now; `was_told` says that all were told to stop, so that those in the
+    /// Whether none of its threads runs now; `was_signalled` says that all were told to stop, so that those in the
     /// kernel will.
-    pub fn is_stopped(&self, was_told: bool) -> bool {
-        let is_still = |threads: Threads| threads.are_stopped() || was_told && threads.stand_still();
+    pub fn is_stopped(&self, was_signalled: bool) -> bool {
+        let is_still = |threads: Threads| threads.are_stopped() || was_signalled && threads.are_halted();
         // Only then is it worth a search for the others.
-        is_still(Threads::of([self.pid()])) && is_still(self.hold.threads())
+        is_still(Threads::of([self.pid()])) && is_still(self.handle.threads())
     }
 
     /// All of its processes, the first one at the beginning.
-    pub(super) fn family(&self) -> Vec<Identity> {
-        self.hold.family()
+    pub(super) fn processes(&self) -> Vec<Identity> {
+        self.handle.processes()
     }
 
     /// SIGCONT to all of its processes, and waits until no thread is stopped.
@@ -303,13 +307,13 @@ impl ServerProcess {
     /// # Errors
     /// When a thread stays stopped, or the process is gone.
     pub async fn resume(&self) -> Result<Threads, ProcessError> {
-        let goes_on = |threads: &Threads| threads.all > 0 && threads.stopped == 0;
-        let (_, threads) = self.hold.bring_to(Signal::SIGCONT, SIGNAL_LIMIT, goes_on).await;
-        threads.ok_or_else(|| self.hold.no_effect(Signal::SIGCONT))
+        let is_resumed = |threads: &Threads| threads.all > 0 && threads.stopped == 0;
+        let (_, threads) = self.handle.signal_until(Signal::SIGCONT, SIGNAL_LIMIT, is_resumed).await;
+        threads.ok_or_else(|| self.handle.no_effect(Signal::SIGCONT))
     }
 }
 
-impl Hold {
+impl ProcessHandle {
     /// The first process.
     pub(super) fn pid(&self) -> i32 {
         self.pid.as_raw()
@@ -321,14 +325,14 @@ impl Hold {
     }
 
     /// All processes of the server; none if the first one has ended.
-    pub(super) fn family(&self) -> Vec<Identity> {
+    pub(super) fn processes(&self) -> Vec<Identity> {
         // Its number may belong to somebody else by then.
-        if self.is_running() { family::find(self.pid.as_raw()) } else { Vec::new() }
+        if self.is_running() { process_tree::find(self.pid.as_raw()) } else { Vec::new() }
     }
 
     /// What the threads of the server do now.
     pub(super) fn threads(&self) -> Threads {
-        Threads::of(self.family().iter().map(|member| member.pid))
+        Threads::of(self.processes().iter().map(|member| member.pid))
     }
 
     fn end(&self) -> Option<String> {
@@ -356,52 +360,56 @@ impl Hold {
 
     /// Sends a signal to all processes of the server, and to those that are forked meanwhile, until
     /// `reached` holds. Returns whom it was sent to, and what their threads do if it does hold.
-    async fn bring_to(
+    async fn signal_until(
         &self,
         signal: Signal,
         limit: Duration,
         reached: impl Fn(&Threads) -> bool,
     ) -> (BTreeSet<Identity>, Option<Threads>) {
-        let mut told = BTreeSet::new();
+        let mut signalled = BTreeSet::new();
         let deadline = Instant::now() + limit;
         // All at once, as far as that goes. Whoever is gone is noticed below.
         let _ = self.signal(signal);
         let mut settled = false;
         while self.is_running() && Instant::now() < deadline {
-            let family = self.family();
-            let new: Vec<&Identity> = family.iter().filter(|member| !told.contains(*member)).collect();
+            let processes = self.processes();
+            let new: Vec<&Identity> =
+                processes.iter().filter(|member| !signalled.contains(*member)).collect();
             let is_complete = new.is_empty();
             new.iter().for_each(|member| member.signal(signal));
-            told.extend(new);
-            let threads = Threads::of(family.iter().map(|member| member.pid));
+            signalled.extend(new);
+            let threads = Threads::of(processes.iter().map(|member| member.pid));
             if !is_complete || !reached(&threads) {
                 settled = false;
                 if is_complete {
-                    tokio::time::sleep(LOOK_EVERY).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                 }
             } else if settled {
-                return (told, Some(threads));
+                return (signalled, Some(threads));
             } else {
                 // One that was forked just before its parent stopped is seen the second time.
                 settled = true;
             }
         }
-        (told, None)
+        (signalled, None)
     }
 
     /// Kills what is left of a server's processes, and waits until they are gone.
-    async fn sweep(&self, family: impl IntoIterator<Item = &Identity>) -> Result<(), ProcessError> {
-        let mut left: Vec<&Identity> = family.into_iter().filter(|member| member.lives()).collect();
+    async fn kill_remaining(
+        &self,
+        processes: impl IntoIterator<Item = &Identity>,
+    ) -> Result<(), ProcessError> {
+        let mut left: Vec<&Identity> = processes.into_iter().filter(|member| member.lives()).collect();
         left.iter().for_each(|member| member.signal(Signal::SIGKILL));
         let deadline = Instant::now() + SIGNAL_LIMIT;
         loop {
             left.retain(|member| member.lives());
             let Some(one) = left.first() else { return Ok(()) };
             if Instant::now() >= deadline {
-                let (seconds, state) = (SIGNAL_LIMIT.as_secs(), in_states(&[**one]));
+                let (seconds, state) = (SIGNAL_LIMIT.as_secs(), describe_states(&[**one]));
                 return Err(ProcessError::NoEffect { signal: Signal::SIGKILL, pid: one.pid, seconds, state });
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -409,14 +417,14 @@ impl Hold {
         let pid = self.pid.as_raw();
         let state = match self.end() {
             Some(end) => format!("gone ({end})"),
-            None => in_states(&self.family()),
+            None => describe_states(&self.processes()),
         };
         ProcessError::NoEffect { signal, pid, seconds: SIGNAL_LIMIT.as_secs(), state }
     }
 }
 
-fn in_states(family: &[Identity]) -> String {
-    let states: String = family.iter().flat_map(|member| family::states(member.pid)).collect();
+fn describe_states(processes: &[Identity]) -> String {
+    let states: String = processes.iter().flat_map(|member| process_tree::states(member.pid)).collect();
     if states.is_empty() {
         return "in a state that cannot be read from /proc (too many open files? see `ulimit -n`)".to_owned();
     }
@@ -425,11 +433,11 @@ fn in_states(family: &[Identity]) -> String {
 
 /// Whether a process that we have asked to end ends like this: by a signal of ours, or by itself and in
 /// good order.
-fn ends_as_asked(status: ExitStatus) -> bool {
+fn is_requested_exit(status: ExitStatus) -> bool {
     let by =
         |signal: Signal| status.signal() == Some(signal as i32) || status.code() == Some(128 + signal as i32);
-    let ours = [Signal::SIGKILL, Signal::SIGTERM, Signal::SIGINT, Signal::SIGQUIT];
-    ours.into_iter().any(by) || status.success()
+    let requested = [Signal::SIGKILL, Signal::SIGTERM, Signal::SIGINT, Signal::SIGQUIT];
+    requested.into_iter().any(by) || status.success()
 }
 
 /// How an end by a signal is told.

@@ -9,21 +9,21 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::Signal;
 
 use super::census::Identity;
-use super::process::Hold;
+use super::process::ProcessHandle;
 
 /// From one stop to the next. Short enough that a server seems slow rather than absent.
 const PERIOD: Duration = Duration::from_millis(20);
 /// How often the process is looked at to see that it is slow.
-const LOOKS: u32 = 40;
+const SAMPLES: u32 = 40;
 /// From one look to the next; no divisor of the period, so that looks fall everywhere in it.
-const LOOK_EVERY: Duration = Duration::from_millis(7);
+const POLL_INTERVAL: Duration = Duration::from_millis(7);
 /// How much longer than a search for the server's processes it is until the next one: on a machine with
 /// thousands of processes it takes as long as a period.
-const SEARCH_PAUSE: u32 = 50;
+const SCAN_PAUSE_FACTOR: u32 = 50;
 
 /// Stops and continues a process until it is dropped; the process runs on then, unless it is held.
 pub(super) struct Throttle {
-    process: Hold,
+    process: ProcessHandle,
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
 }
@@ -33,62 +33,66 @@ struct Shared {
     ended: AtomicBool,
     /// Whether somebody else has stopped the process. Locked while a signal is sent, so that none of
     /// ours comes after theirs.
-    held: Mutex<bool>,
+    suspended: Mutex<bool>,
 }
 
 impl Shared {
-    fn held(&self) -> MutexGuard<'_, bool> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    fn suspended(&self) -> MutexGuard<'_, bool> {
+        self.suspended.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sends a signal unless the server is held; false if it is gone.
-    fn signal(&self, server: &Crowd, signal: Signal) -> bool {
-        let held = self.held();
-        *held || server.signal(signal)
+    fn signal(&self, server: &ProcessSet, signal: Signal) -> bool {
+        let suspended = self.suspended();
+        *suspended || server.signal(signal)
     }
 }
 
 /// The processes of a server, as they were found not long ago.
-struct Crowd {
-    first: Hold,
+struct ProcessSet {
+    first: ProcessHandle,
     /// Those that a signal to the group of the first does not reach.
     others: Vec<Identity>,
-    search_again: Instant,
+    next_scan: Instant,
 }
 
-impl Crowd {
-    fn find(first: &Hold) -> Crowd {
+impl ProcessSet {
+    fn find(first: &ProcessHandle) -> ProcessSet {
         let began = Instant::now();
-        let mut others = first.family();
+        let mut others = first.processes();
         others.retain(|member| !member.is_in_group_of(first.pid()));
-        Crowd { first: first.clone(), others, search_again: Instant::now() + began.elapsed() * SEARCH_PAUSE }
+        ProcessSet {
+            first: first.clone(),
+            others,
+            next_scan: Instant::now() + began.elapsed() * SCAN_PAUSE_FACTOR,
+        }
     }
 
     fn signal(&self, signal: Signal) -> bool {
-        let there = self.first.signal(signal).is_ok();
-        if there {
+        let exists = self.first.signal(signal).is_ok();
+        if exists {
             self.others.iter().for_each(|member| member.signal(signal));
         }
-        there
+        exists
     }
 }
 
 impl Throttle {
     /// Begins. `share` is how much of the time the process may run, above 0 and below 1.
-    pub(super) fn start(process: Hold, share: f64) -> io::Result<Self> {
+    pub(super) fn start(process: ProcessHandle, share: f64) -> io::Result<Self> {
         let shared = Arc::new(Shared::default());
         let runs = PERIOD.mul_f64(share.clamp(0.001, 0.999));
         let thread = std::thread::Builder::new().name("throttle".to_owned()).spawn({
             let (process, shared) = (process.clone(), Arc::clone(&shared));
             move || {
-                let mut server = Crowd::find(&process);
+                let mut server = ProcessSet::find(&process);
                 while !shared.ended.load(SeqCst) && shared.signal(&server, Signal::SIGSTOP) {
                     std::thread::park_timeout(PERIOD - runs);
                     shared.signal(&server, Signal::SIGCONT);
                     std::thread::park_timeout(runs);
                     // Only now, so that whoever was stopped has been continued.
-                    if Instant::now() >= server.search_again {
-                        server = Crowd::find(&process);
+                    if Instant::now() >= server.next_scan {
+                        server = ProcessSet::find(&process);
                     }
                 }
             }
@@ -97,18 +101,18 @@ impl Throttle {
     }
 
     /// Leaves the process alone, stopped by somebody else, or goes on.
-    pub(super) fn hold(&self, held: bool) {
-        *self.shared.held() = held;
+    pub(super) fn suspend(&self, suspended: bool) {
+        *self.shared.suspended() = suspended;
     }
 
     /// The share of looks that found the process running.
     pub(super) async fn observe(&self) -> f64 {
         let mut running = 0;
-        for _ in 0..LOOKS {
+        for _ in 0..SAMPLES {
             running += u32::from(!self.process.threads().are_stopped());
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        f64::from(running) / f64::from(LOOKS)
+        f64::from(running) / f64::from(SAMPLES)
     }
 }
 
@@ -120,6 +124,6 @@ impl Drop for Throttle {
             let _ = thread.join();
         }
         // It may be gone, and then there is nothing to continue.
-        self.shared.signal(&Crowd::find(&self.process), Signal::SIGCONT);
+        self.shared.signal(&ProcessSet::find(&self.process), Signal::SIGCONT);
     }
 }

@@ -6,22 +6,22 @@ use bollard::Docker;
 use bollard::models::{ContainerCreateBody, NetworkCreateRequest};
 use bollard::query_parameters::{CreateContainerOptionsBuilder, CreateImageOptionsBuilder};
 use futures_util::StreamExt;
-use harness::world::docker::leftovers::{self, Belongings};
+use harness::backend::docker::leftovers::{self, RunResources};
 
 /// An image with a single file, which is no program.
 pub const BARE: &str = "bare:latest";
 /// The name of things on the engine that are not ours.
-const SOMEBODYS: &str = "somebodys";
+const UNRELATED: &str = "unrelated";
 
 /// Waits for an answer.
-pub fn ask<T>(question: impl Future<Output = T>) -> T {
+pub fn block_on<T>(request: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.expect("a runtime").block_on(question)
+    runtime.expect("a runtime").block_on(request)
 }
 
 /// What the run of this controller has on the engine.
-pub fn belongings(controller: u32) -> Option<Belongings> {
-    let all = ask(leftovers::find(None)).expect("an engine that answers");
+pub fn resources(controller: u32) -> Option<RunResources> {
+    let all = block_on(leftovers::find(None)).expect("an engine that answers");
     all.into_iter().find(|found| found.owner.pid == controller)
 }
 
@@ -34,18 +34,18 @@ pub fn make_bare_image() {
     files.append_data(&mut header, "greeting", &b"hello"[..]).expect("an archive");
     let files = bollard::body_full(files.into_inner().expect("an archive").into());
     let options = CreateImageOptionsBuilder::new().from_src("-").repo("bare").tag("latest").build();
-    ask(async {
+    block_on(async {
         let docker = Docker::connect_with_defaults().expect("an engine");
-        let said: Vec<_> = docker.create_image(Some(options), Some(files), None).collect().await;
-        said.into_iter().for_each(|said| drop(said.expect("an image")));
+        let output: Vec<_> = docker.create_image(Some(options), Some(files), None).collect().await;
+        output.into_iter().for_each(|output| drop(output.expect("an image")));
     });
 }
 
 /// Makes a network and a container that have nothing to do with us.
-pub fn make_somebodys() {
+pub fn create_unrelated_resources() {
     let labels = HashMap::from([("maintainer".to_owned(), "stormglass.run".to_owned())]);
     let network = NetworkCreateRequest {
-        name: SOMEBODYS.to_owned(),
+        name: UNRELATED.to_owned(),
         labels: Some(labels.clone()),
         ..NetworkCreateRequest::default()
     };
@@ -55,8 +55,8 @@ pub fn make_somebodys() {
         labels: Some(labels),
         ..ContainerCreateBody::default()
     };
-    let named = CreateContainerOptionsBuilder::new().name(SOMEBODYS).build();
-    ask(async {
+    let named = CreateContainerOptionsBuilder::new().name(UNRELATED).build();
+    block_on(async {
         let docker = Docker::connect_with_defaults().expect("an engine");
         docker.create_network(network).await.expect("a network");
         docker.create_container(Some(named), container).await.expect("a container");
@@ -64,10 +64,10 @@ pub fn make_somebodys() {
 }
 
 /// Whether both are still there.
-pub fn has_somebodys() -> bool {
-    ask(async {
+pub fn has_unrelated_resources() -> bool {
+    block_on(async {
         let docker = Docker::connect_with_defaults().expect("an engine");
-        docker.inspect_network(SOMEBODYS, None).await.is_ok()
-            && docker.inspect_container(SOMEBODYS, None).await.is_ok()
+        docker.inspect_network(UNRELATED, None).await.is_ok()
+            && docker.inspect_container(UNRELATED, None).await.is_ok()
     })
 }

@@ -4,16 +4,16 @@ use harness::nemesis::Grudge;
 use harness::nodes::{Answer, Cluster, Task};
 use serde_json::Value as Json;
 
-use crate::engine::belongings;
-use crate::scene::{Playing, Stage};
+use crate::controller::{Controller, Deployment};
+use crate::engine::resources;
 
 pub fn cluster() {
     let dir = tempfile::tempdir().expect("a temporary folder");
-    let run = Playing::start("faults", dir.path(), 3, None).ready();
+    let run = Controller::start("faults", dir.path(), 3, None).ready();
     let pid = run.pid();
-    let (well, errors) = run.finish();
-    assert!(well, "{errors}");
-    assert!(belongings(pid).is_none(), "the run has ended");
+    let (succeeded, errors) = run.finish();
+    assert!(succeeded, "{errors}");
+    assert!(resources(pid).is_none(), "the run has ended");
     for node in ["n1", "n2", "n3"] {
         let log = dir.path().join(node).join("server.log");
         assert!(std::fs::metadata(log).is_ok_and(|log| log.len() > 0), "{node} has left no log");
@@ -26,17 +26,17 @@ pub fn cluster() {
 }
 
 /// Kills, pauses, cuts, and heals.
-pub fn play(stage: Stage) {
-    let Stage { runtime, cluster, links, keeper } = stage;
+pub fn run(deployment: Deployment) {
+    let Deployment { runtime, cluster, links, teardown } = deployment;
     runtime.block_on(async {
         let killed = done(&cluster, "n1", Task::Kill).await;
         assert_eq!(killed["reaped"], "killed by SIGKILL");
-        assert!(!cluster.look("n1").await.unwrap().running);
+        assert!(!cluster.server_state("n1").await.unwrap().running);
         let started = cluster.start("n1").await.unwrap();
         assert_ne!(started["pid"], killed["pid"]);
 
         assert_eq!(done(&cluster, "n2", Task::Pause).await["state"], "stopped");
-        assert!(cluster.look("n2").await.unwrap().stopped);
+        assert!(cluster.server_state("n2").await.unwrap().stopped);
         let n2 = &cluster.addresses()[1];
         cluster.target().status(n2).await.expect_err("a stopped server does not answer");
         assert_eq!(done(&cluster, "n2", Task::Resume).await["state"], "running");
@@ -49,7 +49,7 @@ pub fn play(stage: Stage) {
             assert!(found.holds, "{grudge:?}: {}", found.evidence);
         }
         cluster.teardown().await;
-        keeper.close().await.expect("nothing is left");
+        teardown.close().await.expect("nothing is left");
     });
 }
 

@@ -4,12 +4,12 @@
 //! after the other. A test plays *scenes*: the program once more, as a controller that may be killed.
 //! What the machine cannot do is skipped with the reason.
 
-mod ends;
+mod cleanup;
+mod controller;
 mod engine;
+mod errors;
 mod faults;
-mod refusals;
-mod scene;
-mod storms;
+mod runs;
 #[path = "../suite/mod.rs"]
 mod suite;
 
@@ -26,24 +26,24 @@ use nix::sys::signal::Signal;
 
 const TESTS: &[(&str, fn())] = &[
     ("a_cluster_in_containers_breaks_and_heals", faults::cluster),
-    ("a_run_in_containers_is_like_any_other", storms::weathered),
-    ("nothing_survives_a_controller_in_mid_storm", storms::cut_off),
-    ("a_lost_container_ends_the_run", storms::lost),
-    ("nothing_survives_the_controller", ends::death_of_the_controller),
-    ("clean_removes_what_dead_runs_left_and_nothing_else", ends::clean),
-    ("what_is_missing_is_named_with_the_remedy", refusals::engines),
-    ("an_image_that_is_not_there_leaves_nothing", refusals::image),
+    ("a_run_in_containers_is_like_any_other", runs::full_run),
+    ("nothing_survives_a_controller_in_mid_storm", runs::killed_during_faults),
+    ("a_lost_container_ends_the_run", runs::lost),
+    ("nothing_survives_the_controller", cleanup::killed_controller),
+    ("clean_removes_what_dead_runs_left_and_nothing_else", cleanup::clean),
+    ("what_is_missing_is_named_with_the_remedy", errors::engines),
+    ("an_image_that_is_not_there_leaves_nothing", errors::image),
 ];
 
 /// First argument of a program that has an engine beside it.
 const BESIDE_ENGINE: &str = "--beside-engine";
 /// Exit code of `ci/docker` where no engine can be.
-const CANNOT: i32 = 77;
+const UNSUPPORTED: i32 = 77;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.first().map(String::as_str) {
-        Some(scene::FLAG) => scene::play(&arguments[1..]),
+        Some(controller::FLAG) => controller::run(&arguments[1..]),
         Some(BESIDE_ENGINE) => run_tests(&arguments[1..]),
         // Containers are made of the program that makes them.
         Some("agent" | "node") => match Cli::parse().command {
@@ -65,7 +65,7 @@ fn start_engine(arguments: &[String]) -> ExitCode {
     // SAFETY: between fork and exec only prctl(2) is called, which is a bare system call.
     unsafe { command.pre_exec(|| Ok(set_pdeathsig(Signal::SIGKILL)?)) };
     match command.status().expect("ci/docker runs").code() {
-        Some(CANNOT) => {
+        Some(UNSUPPORTED) => {
             println!("skipped: all tests of containers, for the reason above");
             ExitCode::SUCCESS
         }

@@ -5,64 +5,64 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use harness::agent::AgentNode;
+use harness::backend::agents::{AgentHandle, Agents};
+use harness::backend::{AgentHost, AgentLinks, LinkError, Links, Teardown};
 use harness::nemesis::Grudge;
 use harness::net::{Conditions, Delay, Distribution, Loss};
-use harness::nodes::cluster::Seat;
+use harness::nodes::cluster::NodeHandle;
 use harness::nodes::{Answer, Cluster, Limits, Node, Task};
-use harness::world::agents::{Agents, Posted};
-use harness::world::{AgentLinks, Keeper, LinkTrouble, Links, Site};
 use targets::{NodeAddress, ProcessSpec, Program, TargetOptions};
 
 use crate::Skip;
-use crate::place::{Place, pipe, program, runtime};
+use crate::machines::{Machines, pipe, program, runtime};
 
 const NAMES: [&str; 3] = ["n1", "n2", "n3"];
 
 /// Every claim about a cluster of agents, one after the other.
 pub fn cluster() -> Result<(), Skip> {
-    let place = Place::new(NAMES.len());
+    let machines = Machines::new(NAMES.len());
     runtime().block_on(async {
-        let (mut seats, mut sites, mut posted) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut handles, mut hosts, mut agents) = (Vec::new(), Vec::new(), Vec::new());
         for (at, name) in NAMES.into_iter().enumerate() {
-            let (node, _) = place.node(at, name).await;
+            let (node, _) = machines.node(at, name).await;
             let node = Arc::new(node);
-            let machine = place.network.node(at);
+            let machine = machines.network.node(at);
             let (peer, client) = (machine.peer_addr().into(), machine.ctl_addr().into());
-            let dir = place.dir.path().join("here").join(name);
+            let dir = machines.dir.path().join("here").join(name);
             let address = NodeAddress { name: name.into(), peer, client, log: None };
-            seats.push(Seat {
+            handles.push(NodeHandle {
                 bound: address.clone(),
                 address,
                 data_dir: node.hello().dir.join("data"),
                 log: dir.join("server.log"),
                 node: Arc::clone(&node) as Arc<dyn Node>,
             });
-            sites.push(Site {
+            hosts.push(AgentHost {
                 name: name.to_owned(),
                 node: Arc::clone(&node) as Arc<dyn Node>,
                 peer,
                 client,
             });
-            posted.push(Posted { node, dir });
+            agents.push(AgentHandle { node, dir });
         }
         let target = targets::all().into_iter().find(|target| target.name() == "raft-kv").expect("raft-kv");
-        let cluster = Cluster::new(target, TargetOptions::default(), seats);
+        let cluster = Cluster::new(target, TargetOptions::default(), handles);
         cluster.deploy().await.expect("a cluster that serves");
-        let links = AgentLinks::open(sites).await.expect("links");
+        let links = AgentLinks::open(hosts).await.expect("links");
 
         partitions(&links).await;
-        weather(&links).await;
+        link_conditions(&links).await;
         processes(&cluster).await;
 
         cluster.teardown().await;
-        assert!(place.crashes.lock().unwrap().is_empty(), "{:?}", place.crashes);
-        Box::new(Agents(posted)).close().await.expect("clean machines");
+        assert!(machines.crashes.lock().unwrap().is_empty(), "{:?}", machines.crashes);
+        Box::new(Agents(agents)).close().await.expect("clean machines");
     });
     for name in NAMES {
-        assert!(!place.agent_dir(name).exists(), "the folder of {name} is still there");
-        let log = std::fs::read_to_string(place.dir.path().join("here").join(name).join("server.log"));
+        assert!(!machines.agent_dir(name).exists(), "the folder of {name} is still there");
+        let log = std::fs::read_to_string(machines.dir.path().join("here").join(name).join("server.log"));
         assert!(!log.expect("a log that was fetched").is_empty());
-        let data = place.dir.path().join("here").join(name).join("data");
+        let data = machines.dir.path().join("here").join(name).join("data");
         assert!(data.read_dir().expect("data that was fetched").next().is_some());
     }
     Ok(())
@@ -86,19 +86,19 @@ async fn partitions(links: &AgentLinks) {
     let healed = links.impose(&Grudge::default()).await.expect("a healed network");
     assert!(healed.holds && healed.evidence["reached"] == 12, "{}", healed.evidence);
     let unknown = links.impose(&"n1:n9".parse().unwrap()).await;
-    assert!(matches!(unknown, Err(LinkTrouble::Cannot(reason)) if reason.contains("n9")));
+    assert!(matches!(unknown, Err(LinkError::Cannot(reason)) if reason.contains("n9")));
 }
 
 /// Links that are late, lose and damage what they carry, together with a cut.
-async fn weather(links: &AgentLinks) {
+async fn link_conditions(links: &AgentLinks) {
     let delay = Delay { mean_us: 20_000, jitter_us: 1000, distribution: Distribution::Uniform };
     let slow = Conditions { delay: Some(delay), ..Conditions::default() };
     let lossy = Conditions { loss: Some(Loss { share: 0.3, burst: 0.0 }), ..Conditions::default() };
-    let deceitful = Conditions { tamper: 0.5, rate_kbit: Some(100_000), ..Conditions::default() };
+    let tampering = Conditions { tamper: 0.5, rate_kbit: Some(100_000), ..Conditions::default() };
     let link = |from: &str, to: &str, conditions| ((from.to_owned(), to.to_owned()), conditions);
-    let weather = [link("n1", "n2", slow), link("n2", "n3", lossy), link("clients", "n3", deceitful)];
-    let check = match links.change_weather(&weather.into()).await {
-        Err(LinkTrouble::Cannot(reason)) => return println!("  no weather here: {reason}"),
+    let link_conditions = [link("n1", "n2", slow), link("n2", "n3", lossy), link("clients", "n3", tampering)];
+    let check = match links.change_weather(&link_conditions.into()).await {
+        Err(LinkError::Cannot(reason)) => return println!("  no weather here: {reason}"),
         check => check.expect("weather"),
     };
     assert!(check.holds, "{}", check.evidence);
@@ -113,9 +113,9 @@ async fn weather(links: &AgentLinks) {
 
     let twice = Conditions { duplicate: 0.5, ..Conditions::default() };
     let refused = links.change_weather(&[link("n1", "n2", twice)].into()).await;
-    assert!(matches!(refused, Err(LinkTrouble::Cannot(reason)) if reason.contains("doubled")));
-    let calm = links.change_weather(&Default::default()).await.expect("calm");
-    assert!(calm.holds && calm.evidence["reached"] == 12, "{}", calm.evidence);
+    assert!(matches!(refused, Err(LinkError::Cannot(reason)) if reason.contains("doubled")));
+    let healed = links.change_weather(&Default::default()).await.expect("calm");
+    assert!(healed.holds && healed.evidence["reached"] == 12, "{}", healed.evidence);
 }
 
 async fn processes(cluster: &Cluster) {
@@ -124,7 +124,7 @@ async fn processes(cluster: &Cluster) {
         other => panic!("{other:?}"),
     };
     assert_eq!(done(Task::Pause).await["state"], "stopped");
-    assert!(cluster.look("n2").await.unwrap().stopped);
+    assert!(cluster.server_state("n2").await.unwrap().stopped);
     assert_eq!(done(Task::Resume).await["state"], "running");
     assert!(done(Task::Throttle { share: 0.3 }).await["seen_running"].as_f64() < Some(1.0));
     done(Task::Throttle { share: 1.0 }).await;
@@ -136,9 +136,9 @@ async fn processes(cluster: &Cluster) {
 
 /// Whoever asks for a change may have given up on the one before.
 pub fn order() -> Result<(), Skip> {
-    let place = Place::new(1);
+    let machines = Machines::new(1);
     runtime().block_on(async {
-        let (node, _child) = place.node(0, "n1").await;
+        let (node, _child) = machines.node(0, "n1").await;
         for _ in 0..25 {
             let sleep = ProcessSpec::new(Program::Path("/bin/sleep".into()), vec!["600".to_owned()]);
             let (started, killed) = tokio::join!(node.perform(Task::Start(sleep)), node.perform(Task::Kill));
@@ -152,22 +152,22 @@ pub fn order() -> Result<(), Skip> {
 
 /// An ordinary user's agent runs servers, and says why it cannot cut links.
 pub fn without_privileges() -> Result<(), Skip> {
-    let place = Place::new(1);
+    let machines = Machines::new(1);
     let open = std::os::unix::fs::PermissionsExt::from_mode(0o777);
-    std::fs::set_permissions(place.dir.path(), open).expect("our own folder");
-    let copy = place.dir.path().join("stormglass");
+    std::fs::set_permissions(machines.dir.path(), open).expect("our own folder");
+    let copy = machines.dir.path().join("stormglass");
     std::fs::copy(program(), &copy).expect("a copy that everybody may read");
     runtime().block_on(async {
         let mut command = Command::new(&copy);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
-        command.args(["agent", "--name", "n1", "--dir"]).arg(place.agent_dir("n1"));
+        command.args(["agent", "--name", "n1", "--dir"]).arg(machines.agent_dir("n1"));
         // Some user who is not root; needs no entry in /etc/passwd. In a sandbox of somebody who is
         // not root either there is only one user.
         command.uid(64_321).gid(64_321);
         let Ok(mut child) = command.spawn() else {
             return Err(Skip("this user has no second user to be".to_owned()));
         };
-        let node = AgentNode::connect(pipe(&mut child), "n1", place.on_crash()).await.expect("a hello");
+        let node = AgentNode::connect(pipe(&mut child), "n1", machines.on_crash()).await.expect("a hello");
         let sleep = ProcessSpec::new(Program::Path("/bin/sleep".into()), vec!["600".to_owned()]);
         assert!(matches!(node.perform(Task::Start(sleep)).await, Ok(Answer::Done(_))));
         let cut = harness::nodes::Incoming { cut: true, ..Default::default() };
@@ -178,7 +178,7 @@ pub fn without_privileges() -> Result<(), Skip> {
         }
         assert!(matches!(node.perform(Task::Incoming(Default::default())).await, Ok(Answer::Done(_))));
         node.leave().await.expect("a clean machine");
-        assert!(!place.agent_dir("n1").exists());
+        assert!(!machines.agent_dir("n1").exists());
         Ok(())
     })
 }

@@ -4,11 +4,11 @@
 //! process. Elsewhere is a network namespace. What the machine cannot do is skipped with the reason.
 
 mod agents;
-mod deaths;
-mod place;
+mod cleanup;
+mod machines;
+mod runs;
 mod ssh;
 mod sshd;
-mod storms;
 #[path = "../suite/mod.rs"]
 mod suite;
 
@@ -26,23 +26,23 @@ const TESTS: &[(&str, Test)] = &[
     ("a_cluster_of_agents_serves_and_suffers", agents::cluster),
     ("what_an_agent_may_not_do_it_refuses", agents::without_privileges),
     ("changes_happen_in_the_order_of_their_requests", agents::order),
-    ("an_agent_goes_with_its_controller", deaths::silence_and_closing),
-    ("an_agent_that_stood_still_itself_stays", deaths::stalls),
-    ("nothing_survives_the_death_of_any_process", deaths::kills),
-    ("what_is_left_can_be_cleaned", deaths::cleaning),
+    ("an_agent_goes_with_its_controller", cleanup::silence_and_closing),
+    ("an_agent_that_stood_still_itself_stays", cleanup::stalls),
+    ("nothing_survives_the_death_of_any_process", cleanup::kills),
+    ("what_is_left_can_be_cleaned", cleanup::cleaning),
     ("a_cluster_of_hosts_serves_and_suffers", ssh::cluster),
-    ("a_run_on_hosts_is_like_any_other", storms::weathered),
-    ("a_verdict_stands_when_files_cannot_be_fetched", storms::housekeeping),
-    ("a_suite_keeps_a_violation_when_a_host_is_lost", storms::lost),
-    ("a_host_tells_what_can_happen_there", storms::examined),
-    ("a_host_behind_a_router_that_translates_serves", storms::translated),
-    ("nothing_survives_a_controller_in_mid_storm", storms::cut_off),
-    ("only_known_hosts_are_entered_and_only_with_a_key", ssh::keys_and_strangers),
-    ("a_host_that_cannot_be_a_node_is_explained", ssh::sudo_and_room),
-    ("a_host_with_an_older_c_library_gets_ours", ssh::own_libraries),
+    ("a_run_on_hosts_is_like_any_other", runs::full_run),
+    ("a_verdict_stands_when_files_cannot_be_fetched", runs::fetch_failure),
+    ("a_suite_keeps_a_violation_when_a_host_is_lost", runs::lost),
+    ("a_host_tells_what_can_happen_there", runs::doctor),
+    ("a_host_behind_a_router_that_translates_serves", runs::behind_nat),
+    ("nothing_survives_a_controller_in_mid_storm", runs::killed_during_faults),
+    ("only_known_hosts_are_entered_and_only_with_a_key", ssh::authentication),
+    ("a_host_that_cannot_be_a_node_is_explained", ssh::unusable_hosts),
+    ("a_host_with_an_older_c_library_gets_ours", ssh::bundled_libraries),
     ("half_an_installation_leaves_nothing", ssh::broken_installation),
-    ("half_a_program_is_brought_again", ssh::half_a_program),
-    ("nothing_survives_the_controller_on_a_host", ssh::death_of_the_controller),
+    ("half_a_program_is_brought_again", ssh::truncated_binary),
+    ("nothing_survives_the_controller_on_a_host", ssh::killed_controller),
 ];
 
 fn main() -> ExitCode {

@@ -5,17 +5,17 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use harness::backend::ssh::{SshError, SshHost, SshNode, SshOptions, create};
+use harness::backend::{Environment, LinkError};
 use harness::nemesis::Grudge;
 use harness::nodes::{Answer, Cluster, Task};
-use harness::world::ssh::{SshError, SshHost, SshNode, SshOptions, create};
-use harness::world::{LinkTrouble, World};
 use nix::mount::{MsFlags, mount, umount};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use targets::{ProcessSpec, Program, TargetOptions};
 
 use crate::Skip;
-use crate::place::{processes, runtime, wait_until};
+use crate::machines::{processes, runtime, wait_until};
 use crate::sshd::{PASSPHRASE, PASSWORD, Servers};
 
 const NAMES: [&str; 3] = ["n1", "n2", "n3"];
@@ -23,18 +23,18 @@ const NAMES: [&str; 3] = ["n1", "n2", "n3"];
 pub const CONTROLLER: &str = "--controller";
 
 /// Makes a world of these hosts, which bring their files below `dir`.
-async fn make(servers: &Servers, hosts: &[SshHost], options: &SshOptions) -> Result<World, SshError> {
+async fn make(servers: &Servers, hosts: &[SshHost], options: &SshOptions) -> Result<Environment, SshError> {
     let dirs: Vec<PathBuf> = NAMES.iter().map(|name| servers.dir().join("here").join(name)).collect();
     let nodes: Vec<SshNode<'_>> = std::iter::zip(NAMES, hosts)
         .zip(&dirs)
         .map(|((name, host), dir)| SshNode { name, host, dir })
         .collect();
-    create(&nodes, options, &servers.place.on_crash()).await
+    create(&nodes, options, &servers.machines.on_crash()).await
 }
 
 /// Why a world of one host cannot be had, in words.
 #[track_caller]
-fn refusal(servers: &Servers, host: &SshHost, options: &SshOptions) -> String {
+fn setup_error(servers: &Servers, host: &SshHost, options: &SshOptions) -> String {
     let error = runtime().block_on(make(servers, std::slice::from_ref(host), options)).err();
     let text = error.expect("a refusal").to_string();
     assert!(text.contains(&host.to_string()), "{text}");
@@ -42,12 +42,12 @@ fn refusal(servers: &Servers, host: &SshHost, options: &SshOptions) -> String {
 }
 
 /// The folder there of user `name`, where programs and nodes live.
-pub fn folder(servers: &Servers, name: &str) -> PathBuf {
+pub fn install_dir(servers: &Servers, name: &str) -> PathBuf {
     servers.dir().join("home").join(name).join(".cache/stormglass")
 }
 
 /// Folders of nodes that are still there; the program itself may stay.
-pub fn left(folder: &Path) -> Vec<PathBuf> {
+pub fn node_dirs(folder: &Path) -> Vec<PathBuf> {
     let entries = folder.read_dir().into_iter().flatten().flatten();
     entries.map(|entry| entry.path()).filter(|path| path.is_dir()).collect()
 }
@@ -57,25 +57,25 @@ pub fn cluster() -> Result<(), Skip> {
     let hosts = [0, 1, 2].map(|machine| servers.host(machine, "root"));
     let runtime = runtime();
     runtime.block_on(async {
-        let world = make(&servers, &hosts, &servers.options()).await.expect("a world");
+        let environment = make(&servers, &hosts, &servers.options()).await.expect("a world");
         let target = targets::all().into_iter().find(|target| target.name() == "raft-kv").expect("raft-kv");
-        let cluster = Cluster::new(target, TargetOptions::default(), world.seats);
+        let cluster = Cluster::new(target, TargetOptions::default(), environment.seats);
         cluster.deploy().await.expect("a cluster that serves");
         // Among others from the controller itself, whose connection must live on.
         for grudge in ["n1:n2,n3;n2:n1;n3:n1", "n2:clients;clients:n2"] {
-            let check = world.links.impose(&grudge.parse::<Grudge>().unwrap()).await.expect(grudge);
+            let check = environment.links.impose(&grudge.parse::<Grudge>().unwrap()).await.expect(grudge);
             assert!(check.holds, "{grudge}: {}", check.evidence);
         }
-        assert!(world.links.impose(&Grudge::default()).await.expect("a healed network").holds);
+        assert!(environment.links.impose(&Grudge::default()).await.expect("a healed network").holds);
         for task in [Task::Pause, Task::Resume, Task::Kill] {
             let answer = cluster.perform("n3", task.clone()).await.expect("a node that answers");
             assert!(matches!(answer, Answer::Done(_)), "{task:?}: {answer:?}");
         }
         cluster.start("n3").await.expect("a server that comes back");
         cluster.teardown().await;
-        world.keeper.close().await.expect("clean hosts");
+        environment.keeper.close().await.expect("clean hosts");
     });
-    assert!(left(&folder(&servers, "root")).is_empty());
+    assert!(node_dirs(&install_dir(&servers, "root")).is_empty());
     assert!(processes("stormglass agent").is_empty());
     for name in NAMES {
         assert!(
@@ -83,64 +83,64 @@ pub fn cluster() -> Result<(), Skip> {
         );
     }
     // Three hosts that share a home, and one copy of the program.
-    assert_eq!(folder(&servers, "root").read_dir().expect("the folder").count(), 1);
+    assert_eq!(install_dir(&servers, "root").read_dir().expect("the folder").count(), 1);
     Ok(())
 }
 
-pub fn keys_and_strangers() -> Result<(), Skip> {
+pub fn authentication() -> Result<(), Skip> {
     let mut servers = Servers::start(2)?;
     let (root, guest) = (servers.host(0, "root"), servers.host(1, "guest"));
     let known = servers.options();
 
     let file = servers.dir().join("nobody");
     let strict = SshOptions { known_hosts: Some(file.clone()), ..known.clone() };
-    let text = refusal(&servers, &root, &strict);
+    let text = setup_error(&servers, &root, &strict);
     assert!(text.contains("unknown") && text.contains("SHA256:") && text.contains("ssh-keyscan"), "{text}");
     let trusting = SshOptions { accept_new: true, ..strict.clone() };
-    visit(&servers, &root, &trusting, false);
-    visit(&servers, &root, &strict, false);
+    connect_and_close(&servers, &root, &trusting, false);
+    connect_and_close(&servers, &root, &strict, false);
 
     servers.make_key("host0", "");
     servers.serve(0);
-    let text = refusal(&servers, &root, &trusting);
+    let text = setup_error(&servers, &root, &trusting);
     assert!(text.contains("not who it was") && text.contains("ssh-keygen -f"), "{text}");
     let known = SshOptions { known_hosts: servers.options().known_hosts, ..known };
 
     let with_key = |name: &str| SshOptions { identities: vec![servers.dir().join(name)], ..known.clone() };
-    let text = refusal(&servers, &root, &with_key("stranger"));
+    let text = setup_error(&servers, &root, &with_key("stranger"));
     assert!(text.contains("does not let `root` in") && text.contains("stranger"), "{text}");
     assert!(text.contains("it takes publickey"), "{text}");
     // The passphrase and the password are in the environment.
-    visit(&servers, &root, &with_key("locked"), false);
-    visit(&servers, &guest, &with_key("stranger"), false);
+    connect_and_close(&servers, &root, &with_key("locked"), false);
+    connect_and_close(&servers, &guest, &with_key("stranger"), false);
     // More keys than a server looks at.
     let many = vec![servers.dir().join("stranger"); 7];
-    visit(&servers, &guest, &SshOptions { identities: many, ..known.clone() }, false);
+    connect_and_close(&servers, &guest, &SshOptions { identities: many, ..known.clone() }, false);
 
     let elsewhere = "root@127.0.0.1:9".parse().unwrap();
-    assert!(refusal(&servers, &elsewhere, &known).contains("cannot be reached"));
+    assert!(setup_error(&servers, &elsewhere, &known).contains("cannot be reached"));
     Ok(())
 }
 
 /// Makes a world of one host and leaves it; with `cuts` it can cut links.
-fn visit(servers: &Servers, host: &SshHost, options: &SshOptions, cuts: bool) {
+fn connect_and_close(servers: &Servers, host: &SshHost, options: &SshOptions, cuts: bool) {
     runtime().block_on(async {
-        let world = make(servers, std::slice::from_ref(host), options).await.expect("a world");
-        let cut = world.links.impose(&"n1:clients".parse().unwrap()).await;
+        let environment = make(servers, std::slice::from_ref(host), options).await.expect("a world");
+        let cut = environment.links.impose(&"n1:clients".parse().unwrap()).await;
         match cut {
             Ok(check) => assert!(check.holds, "{}", check.evidence),
-            Err(LinkTrouble::Cannot(reason)) if !cuts => assert!(reason.contains("needs root"), "{reason}"),
-            Err(trouble) => panic!("{trouble:?}"),
+            Err(LinkError::Cannot(reason)) if !cuts => assert!(reason.contains("needs root"), "{reason}"),
+            Err(error) => panic!("{error:?}"),
         }
-        world.keeper.close().await.expect("a clean host");
+        environment.keeper.close().await.expect("a clean host");
     });
 }
 
-pub fn sudo_and_room() -> Result<(), Skip> {
+pub fn unusable_hosts() -> Result<(), Skip> {
     let servers = Servers::start(2)?;
     let guest = servers.host(1, "guest");
     let options = servers.options();
-    let text = refusal(&servers, &guest, &SshOptions { sudo: true, ..options.clone() });
+    let text = setup_error(&servers, &guest, &SshOptions { sudo: true, ..options.clone() });
     assert!(text.contains("`sudo -n` is refused") && text.contains("sudo"), "{text}");
 
     let small = servers.dir().join("small");
@@ -148,49 +148,49 @@ pub fn sudo_and_room() -> Result<(), Skip> {
     mount(Some("tmpfs"), &small, Some("tmpfs"), MsFlags::empty(), Some("size=1m,mode=777"))
         .expect("a small disk");
     let folder = Some(small.display().to_string());
-    let text = refusal(&servers, &guest, &SshOptions { folder, ..options.clone() });
+    let text = setup_error(&servers, &guest, &SshOptions { folder, ..options.clone() });
     assert!(text.contains("MB left in") && text.contains("--remote-dir"), "{text}");
     umount(&small).expect("a mount of ours");
 
     let folder = Some("/proc/nowhere".to_owned());
-    let text = refusal(&servers, &guest, &SshOptions { folder, ..options.clone() });
+    let text = setup_error(&servers, &guest, &SshOptions { folder, ..options.clone() });
     assert!(text.contains("installing on") && text.contains("nothing runs there"), "{text}");
 
     let script = servers.dir().join("no-agent");
     std::fs::write(&script, "#!/bin/sh\necho hello; echo GLIBC_9.99 not found >&2; exit 3\n")
         .expect("a file");
-    let text = refusal(&servers, &guest, &SshOptions { program: Some(script), ..options });
-    for said in ["no agent came up", "hello", "GLIBC_9.99 not found", "exit code 3"] {
-        assert!(text.contains(said), "{text}");
+    let text = setup_error(&servers, &guest, &SshOptions { program: Some(script), ..options });
+    for output in ["no agent came up", "hello", "GLIBC_9.99 not found", "exit code 3"] {
+        assert!(text.contains(output), "{text}");
     }
     Ok(())
 }
 
 /// Where the C library is older, the program comes with its own, and so does whatever it starts of itself.
-pub fn own_libraries() -> Result<(), Skip> {
+pub fn bundled_libraries() -> Result<(), Skip> {
     let servers = Servers::start(1)?;
     let options = SshOptions { libraries: true, ..servers.options() };
     for _ in 0..2 {
         runtime().block_on(async {
-            let world = make(&servers, &[servers.host(0, "root")], &options).await.expect("a world");
-            let node = &world.seats[0].node;
+            let environment = make(&servers, &[servers.host(0, "root")], &options).await.expect("a world");
+            let node = &environment.seats[0].node;
             let version = ProcessSpec::new(Program::Own, vec!["--version".to_owned()]);
             node.perform(Task::Start(version)).await.expect("a program that starts");
-            let mut said = String::new();
+            let mut output = String::new();
             for _ in 0..1000 {
                 if let Answer::Done(tail) = node.perform(Task::LogTail).await.expect("a log") {
-                    said = tail.as_str().unwrap_or_default().to_owned();
+                    output = tail.as_str().unwrap_or_default().to_owned();
                 }
-                if said.contains("stormglass ") {
+                if output.contains("stormglass ") {
                     break;
                 }
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
-            assert!(said.contains("stormglass "), "{said}");
-            world.keeper.close().await.expect("a clean host");
+            assert!(output.contains("stormglass "), "{output}");
+            environment.keeper.close().await.expect("a clean host");
         });
     }
-    let there = folder(&servers, "root");
+    let there = install_dir(&servers, "root");
     let kept = std::fs::read_dir(&there).expect("the folder").flatten().map(|entry| entry.file_name());
     let kept: Vec<String> = kept.map(|name| name.to_string_lossy().into_owned()).collect();
     assert!(kept.len() == 2 && kept.iter().any(|name| name.ends_with(".libraries")), "{kept:?}");
@@ -205,13 +205,13 @@ pub fn broken_installation() -> Result<(), Skip> {
     let program = servers.dir().join("long");
     std::fs::File::create(&program).and_then(|file| file.set_len(64 << 20)).expect("a file with a hole");
     options.program = Some(program);
-    let folder = folder(&servers, "root");
+    let folder = install_dir(&servers, "root");
     let parts = || {
         let entries = folder.read_dir().into_iter().flatten().flatten();
         entries.filter(|entry| entry.file_name().to_string_lossy().ends_with(".part")).count()
     };
     let text = std::thread::scope(|scope| {
-        let refused = scope.spawn(|| refusal(&servers, &host, &options));
+        let refused = scope.spawn(|| setup_error(&servers, &host, &options));
         wait_until("half a program", || parts() > 0);
         for session in processes("sshd: root") {
             let _ = kill(Pid::from_raw(session), Signal::SIGKILL);
@@ -226,11 +226,11 @@ pub fn broken_installation() -> Result<(), Skip> {
 }
 
 /// Some disks lose the end of what they said was written.
-pub fn half_a_program() -> Result<(), Skip> {
+pub fn truncated_binary() -> Result<(), Skip> {
     let servers = Servers::start(1)?;
     let (host, options) = (servers.host(0, "root"), servers.options());
-    visit(&servers, &host, &options, true);
-    let mut programs = folder(&servers, "root").read_dir().expect("the folder");
+    connect_and_close(&servers, &host, &options, true);
+    let mut programs = install_dir(&servers, "root").read_dir().expect("the folder");
     let program = programs.next().expect("a program").expect("a file").path();
     let length = program.metadata().expect("a file").size();
     // Another file in its place: the agents that ran this one may take a moment to end.
@@ -239,16 +239,16 @@ pub fn half_a_program() -> Result<(), Skip> {
     std::fs::write(&half, &bytes[..1000]).expect("a file");
     std::fs::set_permissions(&half, program.metadata().expect("a file").permissions()).expect("its mode");
     std::fs::rename(&half, &program).expect("in its place");
-    visit(&servers, &host, &options, true);
+    connect_and_close(&servers, &host, &options, true);
     assert_eq!(program.metadata().expect("a file").size(), length);
     Ok(())
 }
 
 /// SIGKILL for the controller, with the network up and with it cut.
-pub fn death_of_the_controller() -> Result<(), Skip> {
+pub fn killed_controller() -> Result<(), Skip> {
     let servers = Servers::start(1)?;
     let options = servers.options();
-    let network = &servers.place.network;
+    let network = &servers.machines.network;
     for cut in [false, true] {
         let mut controller = Command::new(std::env::current_exe().expect("ourselves"))
             .arg(CONTROLLER)
@@ -261,7 +261,9 @@ pub fn death_of_the_controller() -> Result<(), Skip> {
         let mut word = [0; 6];
         let output = controller.stdout.as_mut().expect("a pipe");
         std::io::Read::read_exact(output, &mut word).expect("a world");
-        assert!(!processes("sleep 61234").is_empty() && !left(&folder(&servers, "root")).is_empty());
+        assert!(
+            !processes("sleep 61234").is_empty() && !node_dirs(&install_dir(&servers, "root")).is_empty()
+        );
         if cut {
             // Then nobody hears that the connection has ended, and only the lease is left.
             network
@@ -274,7 +276,7 @@ pub fn death_of_the_controller() -> Result<(), Skip> {
         controller.kill().expect("a controller");
         controller.wait().expect("a child of ours");
         wait_until("the server is gone", || processes("sleep 61234").is_empty());
-        wait_until("the folder is gone", || left(&folder(&servers, "root")).is_empty());
+        wait_until("the folder is gone", || node_dirs(&install_dir(&servers, "root")).is_empty());
         wait_until("the agent is gone", || processes("stormglass agent").is_empty());
     }
     Ok(())
@@ -294,9 +296,9 @@ pub fn control(arguments: &[String]) {
     runtime().block_on(async {
         let nodes = [SshNode { name: "n1", host: &host, dir: Path::new("/nowhere") }];
         let on_crash: harness::nodes::OnCrash = std::sync::Arc::new(|_, _, _| {});
-        let world = create(&nodes, &options, &on_crash).await.expect("a world");
+        let environment = create(&nodes, &options, &on_crash).await.expect("a world");
         let sleep = ProcessSpec::new(Program::Path("/bin/sleep".into()), vec!["61234".to_owned()]);
-        world.seats[0].node.perform(Task::Start(sleep)).await.expect("a server");
+        environment.seats[0].node.perform(Task::Start(sleep)).await.expect("a server");
         println!("ready");
         std::future::pending::<()>().await;
     });

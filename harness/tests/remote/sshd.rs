@@ -5,11 +5,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use harness::world::ssh::{SshHost, SshOptions};
+use harness::backend::ssh::{SshHost, SshOptions};
 use nix::mount::{MsFlags, mount};
 
 use crate::Skip;
-use crate::place::{Place, program, wait_until};
+use crate::machines::{Machines, program, wait_until};
 
 const SSHD: &str = "/usr/sbin/sshd";
 /// What the guest logs in with, and its hash for `/etc/shadow`.
@@ -21,21 +21,21 @@ pub const PASSPHRASE: &str = "open";
 
 /// Machines with an SSH server each.
 pub struct Servers {
-    pub place: Place,
+    pub machines: Machines,
     servers: Vec<Child>,
 }
 
 impl Servers {
-    /// Starts a server on each of `machines` machines. Everything is in one temporary folder: keys,
+    /// Starts a server on each of `count` machines. Everything is in one temporary folder: keys,
     /// homes, and the list of users, which is mounted over the machine's own inside the sandbox.
-    pub fn start(machines: usize) -> Result<Self, Skip> {
+    pub fn start(count: usize) -> Result<Self, Skip> {
         if !Path::new(SSHD).exists() {
             return Err(Skip(format!("there is no {SSHD}; install openssh-server")));
         }
         if fs::read_to_string("/proc/self/uid_map").is_ok_and(|map| !map.contains("4294967295")) {
             return Err(Skip("an SSH server needs real root, to become its users".to_owned()));
         }
-        let mut servers = Servers { place: Place::new(machines), servers: Vec::new() };
+        let mut servers = Servers { machines: Machines::new(count), servers: Vec::new() };
         let dir = servers.dir().to_owned();
         fs::set_permissions(&dir, fs::Permissions::from_mode(0o755)).expect("our own folder");
         fs::create_dir_all("/run/sshd").expect("a folder for sshd");
@@ -47,7 +47,7 @@ impl Servers {
         servers.make_key("locked", PASSPHRASE);
         let keys = ["id.pub", "locked.pub"].map(|name| fs::read_to_string(dir.join(name)).expect("a key"));
         fs::write(dir.join("authorized"), keys.concat()).expect("a file");
-        for machine in 0..machines {
+        for machine in 0..count {
             servers.make_key(&format!("host{machine}"), "");
             servers.serve(machine);
         }
@@ -55,7 +55,7 @@ impl Servers {
     }
 
     pub fn dir(&self) -> &Path {
-        self.place.dir.path()
+        self.machines.dir.path()
     }
 
     fn make_users(&self) {
@@ -104,18 +104,18 @@ impl Servers {
             if machine == 0 { "no" } else { "yes" }
         );
         fs::write(&config, text).expect("a file");
-        let mut command = self.place.command(machine, Path::new(SSHD));
+        let mut command = self.machines.command(machine, Path::new(SSHD));
         command.args(["-D", "-e", "-f"]).arg(&config).stdin(Stdio::null());
         let log = fs::File::create(self.dir().join(format!("sshd{machine}.log"))).expect("a file");
         let server = command.stdout(Stdio::null()).stderr(log).spawn().expect("a server");
         self.servers.insert(machine, server);
-        let address = (self.place.network.node(machine).ctl_addr(), 22);
+        let address = (self.machines.network.node(machine).ctl_addr(), 22);
         wait_until("a server that listens", || std::net::TcpStream::connect(address).is_ok());
     }
 
     /// The machine as a user would type it.
     pub fn host(&self, machine: usize, user: &str) -> SshHost {
-        let node = self.place.network.node(machine);
+        let node = self.machines.network.node(machine);
         format!("{user}@{},peer={}", node.ctl_addr(), node.peer_addr()).parse().expect("a host")
     }
 
@@ -124,7 +124,7 @@ impl Servers {
         let known = self.dir().join("known_hosts");
         let line = |machine| {
             let key = fs::read_to_string(self.dir().join(format!("host{machine}.pub"))).expect("a key");
-            format!("{} {key}", self.place.network.node(machine).ctl_addr())
+            format!("{} {key}", self.machines.network.node(machine).ctl_addr())
         };
         fs::write(&known, (0..self.servers.len()).map(line).collect::<String>()).expect("a file");
         SshOptions {

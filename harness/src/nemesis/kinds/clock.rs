@@ -3,7 +3,7 @@
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
-use super::{either_way, magnitude};
+use super::{log_uniform, random_sign};
 use crate::clock::ClockFault;
 use crate::nemesis::class::{Unit, Variety};
 
@@ -22,10 +22,10 @@ pub const VARIETIES: &[Variety] = &[
 
 /// A fault of this variety, drawn where no amount was given.
 pub fn draw(variety: &str, amount: Option<f64>, rng: &mut ChaCha8Rng) -> ClockFault {
-    let mut some = |least: f64, most: f64| {
+    let mut some = |min: f64, max: f64| {
         amount.unwrap_or_else(|| {
-            let size = magnitude(rng, least, most);
-            either_way(rng, size)
+            let size = log_uniform(rng, min, max);
+            random_sign(rng, size)
         }) as i64
     };
     match variety {

@@ -4,9 +4,12 @@ use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-use super::magnitude;
+use super::log_uniform;
 use crate::disk::{Damage, DiskConditions, FsyncError, PowerFailure};
 use crate::nemesis::class::{Unit, Variety};
+
+#[doc(hidden)]
+pub use crate::compat::faults::disk::*;
 
 /// What happens to a disk.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -74,7 +77,7 @@ pub fn split_files(text: &str) -> (String, Option<&str>) {
 }
 
 /// Why files cannot be chosen for this variety, or by this glob, if so.
-pub fn refuse_files(variety: Option<&str>, files: &str) -> Option<String> {
+pub fn files_error(variety: Option<&str>, files: &str) -> Option<String> {
     if !variety.is_some_and(|variety| AT_REST.contains(&variety)) {
         let [flip, truncate, restore] = AT_REST;
         return Some(format!(
@@ -89,14 +92,14 @@ pub fn refuse_files(variety: Option<&str>, files: &str) -> Option<String> {
 /// glob below the data directory, if not all.
 pub fn draw(variety: &str, amount: Option<f64>, files: Option<&str>, rng: &mut ChaCha8Rng) -> DiskFault {
     let well = DiskConditions::default();
-    let share = |rng: &mut ChaCha8Rng| amount.unwrap_or_else(|| magnitude(rng, 0.001, 0.1));
+    let share = |rng: &mut ChaCha8Rng| amount.unwrap_or_else(|| log_uniform(rng, 0.001, 0.1));
     let files = files.unwrap_or("**").to_owned();
     match variety {
         "lose-unsynced" | LOSE_NAMES => DiskFault::PowerFailure(PowerFailure::LoseUnsynced),
         "torn" => DiskFault::PowerFailure(PowerFailure::Torn),
         "reordered" => DiskFault::PowerFailure(PowerFailure::Reordered),
         "slow-fsync" => {
-            let fsync_delay_ms = amount.unwrap_or_else(|| magnitude(rng, 5.0, 500.0)).abs() as u64;
+            let fsync_delay_ms = amount.unwrap_or_else(|| log_uniform(rng, 5.0, 500.0)).abs() as u64;
             DiskFault::Conditions(DiskConditions { fsync_delay_ms, ..well })
         }
         "hang-fsync" => DiskFault::Conditions(DiskConditions { fsync_hangs: true, ..well }),
@@ -110,7 +113,7 @@ pub fn draw(variety: &str, amount: Option<f64>, files: Option<&str>, rng: &mut C
             DiskFault::Damage(Damage::Flip { files, bits })
         }
         "truncate" => {
-            let bytes = amount.map_or_else(|| magnitude(rng, 1.0, 10_000.0) as u64, |bytes| bytes as u64);
+            let bytes = amount.map_or_else(|| log_uniform(rng, 1.0, 10_000.0) as u64, |bytes| bytes as u64);
             DiskFault::Damage(Damage::Truncate { files, bytes })
         }
         _ => DiskFault::Damage(Damage::Restore { files }),

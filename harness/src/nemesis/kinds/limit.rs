@@ -2,7 +2,7 @@
 
 use rand_chacha::ChaCha8Rng;
 
-use super::magnitude;
+use super::log_uniform;
 use crate::nemesis::class::{Unit, Variety};
 use crate::nodes::Limits;
 
@@ -24,7 +24,7 @@ pub const VARIETIES: &[Variety] = &[
 
 /// Limits of this variety, drawn where no amount was given.
 pub fn draw(variety: &str, amount: Option<f64>, rng: &mut ChaCha8Rng) -> Limits {
-    let count = amount.unwrap_or_else(|| magnitude(rng, 1.0, 64.0)) as u64;
+    let count = amount.unwrap_or_else(|| log_uniform(rng, 1.0, 64.0)) as u64;
     match variety {
         "memory" => Limits { more_memory_mb: Some(count), more_files: None },
         _ => Limits { more_memory_mb: None, more_files: Some(count) },

@@ -10,11 +10,11 @@ use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
 /// A magnitude between two, every order of magnitude as likely.
-fn magnitude(rng: &mut ChaCha8Rng, least: f64, most: f64) -> f64 {
-    (rng.random_range(least.ln()..=most.ln())).exp()
+fn log_uniform(rng: &mut ChaCha8Rng, min: f64, max: f64) -> f64 {
+    (rng.random_range(min.ln()..=max.ln())).exp()
 }
 
 /// Ahead or behind.
-fn either_way(rng: &mut ChaCha8Rng, amount: f64) -> f64 {
+fn random_sign(rng: &mut ChaCha8Rng, amount: f64) -> f64 {
     if rng.random() { amount } else { -amount }
 }

@@ -3,7 +3,7 @@
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
-use super::magnitude;
+use super::log_uniform;
 use crate::nemesis::class::{Unit, Variety};
 use crate::net::{Conditions, Delay, Distribution, Loss};
 
@@ -33,7 +33,7 @@ pub const VARIETIES: &[Variety] = &[
 /// Conditions of this variety, drawn where no amount was given.
 pub fn draw(variety: &str, amount: Option<f64>, rng: &mut ChaCha8Rng) -> Conditions {
     let calm = Conditions::default();
-    let share = |rng: &mut ChaCha8Rng, most: f64| amount.unwrap_or_else(|| magnitude(rng, 0.02, most));
+    let share = |rng: &mut ChaCha8Rng, max: f64| amount.unwrap_or_else(|| log_uniform(rng, 0.02, max));
     match variety {
         "delay" => Conditions { delay: Some(delay(amount, rng)), ..calm },
         "lag" => {
@@ -51,7 +51,7 @@ pub fn draw(variety: &str, amount: Option<f64>, rng: &mut ChaCha8Rng) -> Conditi
         "corrupt" => Conditions { corrupt: share(rng, 0.2), ..calm },
         "tamper" => Conditions { tamper: share(rng, 0.05), ..calm },
         "rate" => {
-            let rate = amount.unwrap_or_else(|| magnitude(rng, 200.0, 5000.0));
+            let rate = amount.unwrap_or_else(|| log_uniform(rng, 200.0, 5000.0));
             Conditions { rate_kbit: Some(rate as u32), ..calm }
         }
         _ => Conditions {
@@ -65,7 +65,7 @@ pub fn draw(variety: &str, amount: Option<f64>, rng: &mut ChaCha8Rng) -> Conditi
 }
 
 fn delay(amount_ms: Option<f64>, rng: &mut ChaCha8Rng) -> Delay {
-    let mean_us = (amount_ms.unwrap_or_else(|| magnitude(rng, 5.0, 200.0)) * 1000.0).abs() as u64;
+    let mean_us = (amount_ms.unwrap_or_else(|| log_uniform(rng, 5.0, 200.0)) * 1000.0).abs() as u64;
     let distribution = match rng.random_range(0..3) {
         0 => Distribution::Uniform,
         1 => Distribution::Normal,

@@ -4,7 +4,7 @@ use crate::nodes::fake::{FakeTarget, cluster, done};
 use crate::nodes::{Answer, Limits, Task};
 
 /// The complaint of a deploy that fails.
-async fn complaint(target: FakeTarget) -> String {
+async fn deploy_error(target: FakeTarget) -> String {
     let dir = tempfile::tempdir().unwrap();
     let (cluster, _) = cluster(target, 2, dir.path());
     let error = cluster.deploy().await.expect_err("no deploy").to_string();
@@ -15,7 +15,7 @@ async fn complaint(target: FakeTarget) -> String {
 #[tokio::test]
 async fn a_server_that_dies_at_start_is_told_with_the_end_of_its_log() {
     let command = &["sh", "-c", "echo the disk is on fire >&2; exit 3"];
-    let error = complaint(FakeTarget { command, answers: false, primary: None }).await;
+    let error = deploy_error(FakeTarget { command, answers: false, primary: None }).await;
     for part in ["node n1", "while starting (exit code 3)", "n1/server.log", "the disk is on fire"] {
         assert!(error.contains(part), "`{part}` is missing in {error}");
     }
@@ -26,14 +26,14 @@ async fn a_server_that_dies_before_there_is_a_primary_is_told_without_waiting_fo
     // It lives long enough to be asked, and to answer.
     let command = &["sh", "-c", "sleep 0.3; exit 4"];
     let target = FakeTarget { command, answers: true, primary: None };
-    let error = tokio::time::timeout(Duration::from_secs(10), complaint(target)).await;
+    let error = tokio::time::timeout(Duration::from_secs(10), deploy_error(target)).await;
     let error = error.expect("no waiting for a primary that cannot be");
     assert!(error.contains("while starting (exit code 4)"), "{error}");
 }
 
 #[tokio::test]
 async fn a_program_that_is_not_there_is_named() {
-    let error = complaint(FakeTarget { command: &["/nowhere/server"], ..FakeTarget::default() }).await;
+    let error = deploy_error(FakeTarget { command: &["/nowhere/server"], ..FakeTarget::default() }).await;
     assert!(error.contains("cannot start `/nowhere/server`: No such file"), "{error}");
 }
 
@@ -72,12 +72,12 @@ async fn a_server_that_dies_by_itself_is_a_crash_with_the_end_of_its_log() {
     let (cluster, crashes) = cluster(FakeTarget { command, ..FakeTarget::default() }, 1, dir.path());
     // It may die before or after it has been asked.
     let _ = cluster.deploy().await;
-    let told = async {
+    let reported = async {
         while crashes.lock().unwrap().is_empty() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(10), told).await.expect("a crash");
+    tokio::time::timeout(Duration::from_secs(10), reported).await.expect("a crash");
     let crash = crashes.lock().unwrap().clone();
     assert_eq!(crash, [("n1".to_owned(), "killed by SIGSEGV".to_owned(), "out of luck".to_owned())]);
 }
@@ -88,17 +88,17 @@ async fn a_server_that_is_told_to_end_may_take_its_time_but_not_more() {
     let command = &["sh", "-c", "trap 'exit 0' TERM; while :; do sleep 0.01; done"];
     let (cluster, crashes) = cluster(FakeTarget { command, ..FakeTarget::default() }, 1, dir.path());
     cluster.deploy().await.unwrap();
-    let patient = Task::Terminate { grace_ms: 20_000 };
-    let ended = done(&cluster, "n1", patient.clone()).await.expect("a running server");
+    let graceful = Task::Terminate { grace_ms: 20_000 };
+    let ended = done(&cluster, "n1", graceful.clone()).await.expect("a running server");
     assert!(["exit code 0", "killed by SIGTERM"].contains(&ended["reaped"].as_str().unwrap()), "{ended}");
-    assert!(cluster.look("n1").await.unwrap().ended_by_us);
+    assert!(cluster.server_state("n1").await.unwrap().ended_by_us);
 
     cluster.start("n1").await.unwrap();
     // Stopped, it cannot obey.
     done(&cluster, "n1", Task::Pause).await.expect("a running server");
     let ended = done(&cluster, "n1", Task::Terminate { grace_ms: 50 }).await.expect("a running server");
     assert_eq!(ended["reaped"], "killed by SIGKILL");
-    assert_eq!(done(&cluster, "n1", patient).await, None);
+    assert_eq!(done(&cluster, "n1", graceful).await, None);
     assert_eq!(*crashes.lock().unwrap(), [], "an end that we wanted is no crash");
 }
 
@@ -111,9 +111,9 @@ async fn a_slow_server_is_seen_stopped_and_running_and_a_pause_outlasts_it() {
     assert!(slow["seen_running"].as_f64().unwrap() < 1.0, "{slow}");
     done(&cluster, "n1", Task::Pause).await.expect("a running server");
     assert_eq!(done(&cluster, "n1", Task::Throttle { share: 1.0 }).await, None, "it is not slow, it stands");
-    assert!(cluster.look("n1").await.unwrap().stopped, "whoever ends the slowness does not wake it");
+    assert!(cluster.server_state("n1").await.unwrap().stopped, "whoever ends the slowness does not wake it");
     done(&cluster, "n1", Task::Resume).await.expect("a running server");
-    assert!(!cluster.look("n1").await.unwrap().stopped);
+    assert!(!cluster.server_state("n1").await.unwrap().stopped);
     cluster.teardown().await;
 }
 

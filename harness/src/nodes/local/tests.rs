@@ -26,14 +26,14 @@ fn state(pid: i32) -> Option<char> {
 }
 
 /// How many processes have this word in their command line.
-fn called(word: &str) -> usize {
+fn count_processes(word: &str) -> usize {
     let entries = std::fs::read_dir("/proc").unwrap().flatten();
     let commands = entries.filter_map(|entry| std::fs::read(entry.path().join("cmdline")).ok());
     commands.filter(|command| command.split(|byte| *byte == 0).any(|part| part == word.as_bytes())).count()
 }
 
-async fn look(cluster: &Cluster) -> crate::nodes::Look {
-    cluster.look("n1").await.unwrap()
+async fn server_state(cluster: &Cluster) -> crate::nodes::ServerState {
+    cluster.server_state("n1").await.unwrap()
 }
 
 #[tokio::test]
@@ -57,7 +57,7 @@ async fn children_in_sessions_of_their_own_share_the_fate_of_their_server() {
     };
     tokio::time::timeout(LIMIT, stopped).await.expect("a slow child");
     done(&cluster, "n1", Task::Throttle { share: 1.0 }).await.expect("a running server");
-    assert!(!look(&cluster).await.stopped && state(child) != Some('T'));
+    assert!(!server_state(&cluster).await.stopped && state(child) != Some('T'));
 
     done(&cluster, "n1", Task::Kill).await.expect("a running server");
     assert!(matches!(state(child), None | Some('Z')), "{:?}", state(child));
@@ -72,14 +72,14 @@ async fn a_server_that_forks_cannot_outrun_its_end() {
     for _ in 0..3 {
         cluster.start("n1").await.unwrap();
         pid_in(&dir.path().join("n1/pid")).await;
-        let crowd = async {
-            while called("600.1234321") < 5 {
+        let forked = async {
+            while count_processes("600.1234321") < 5 {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
-        tokio::time::timeout(LIMIT, crowd).await.expect("children");
+        tokio::time::timeout(LIMIT, forked).await.expect("children");
         done(&cluster, "n1", Task::Kill).await.expect("a running server");
-        assert_eq!(called("600.1234321"), 0);
+        assert_eq!(count_processes("600.1234321"), 0);
     }
 }
 

@@ -1,0 +1,42 @@
+//! The network that the containers of a run share.
+
+use std::io::ErrorKind;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use bollard::Docker;
+use bollard::models::NetworkCreateRequest;
+use tokio::net::TcpStream;
+
+use super::engine::{DockerError, engine_error};
+use super::owner::Owner;
+
+/// A port where no server listens: an answer is an answer, also if it says no.
+const DISCARD: u16 = 9;
+/// How long that answer may take.
+const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+
+/// Makes the network of a run, and returns its name. The engine chooses addresses that are free on
+/// its machine.
+pub(super) async fn create(docker: &Docker, owner: &Owner) -> Result<String, DockerError> {
+    let name = format!("stormglass-{}", owner.run);
+    let request = NetworkCreateRequest {
+        name: name.clone(),
+        driver: Some("bridge".to_owned()),
+        labels: Some(owner.labels()),
+        ..NetworkCreateRequest::default()
+    };
+    docker.create_network(request).await.map_err(engine_error("make a network"))?;
+    Ok(name)
+}
+
+/// Finds out whether we can speak to a container at all.
+pub(super) async fn reach(address: IpAddr) -> Result<(), DockerError> {
+    let reason = match tokio::time::timeout(ANSWER_LIMIT, TcpStream::connect((address, DISCARD))).await {
+        Ok(Ok(_)) => return Ok(()),
+        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => return Ok(()),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => format!("no answer within {} s", ANSWER_LIMIT.as_secs()),
+    };
+    Err(DockerError::OutOfReach { address, reason })
+}

@@ -1,0 +1,35 @@
+//! What can happen on a host: the program that is brought there tells.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde_json::Value as Json;
+use tokio::time::timeout;
+
+use super::session::ExitStatus;
+use super::{Connector, SshError, SshHost, SshOptions};
+
+/// How long a host may take to try everything.
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// Has `stormglass doctor` run on a host, as somebody who would be a node there, and returns what it
+/// says: `capabilities` and `faults`.
+///
+/// # Errors
+/// When nobody lets us in, or it does not answer.
+pub async fn examine(host: &SshHost, options: &SshOptions) -> Result<Json, SshError> {
+    let (session, installed) = Connector::new(options)?.connect(host).await?;
+    let sudo: &[&str] = if installed.by_sudo { &["sudo", "-n"] } else { &[] };
+    let program: Vec<&str> = installed.program.iter().map(String::as_str).collect();
+    let words = [sudo, &program, &["doctor", "--as-node", "--json"]].concat();
+    let result = timeout(LIMIT, session.run(r#"exec "$@""#, &words, Bytes::new())).await;
+    session.close().await;
+    let unreachable = |reason: String| SshError::Unreachable { host: host.to_string(), reason };
+    let result = result.map_err(|_| unreachable(format!("no answer within {} s", LIMIT.as_secs())))?;
+    let result = result.map_err(|error| unreachable(error.to_string()))?;
+    if result.end != ExitStatus::Code(0) {
+        return Err(unreachable(result.describe()));
+    }
+    serde_json::from_str(&result.output)
+        .map_err(|error| unreachable(format!("it answered nonsense: {error}")))
+}

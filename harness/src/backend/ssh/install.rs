@@ -1,0 +1,272 @@
+//! This program brought to a host, once for each version of it.
+
+use std::net::IpAddr;
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+use data_encoding::HEXLOWER;
+use ring::digest;
+use tokio::time::timeout;
+
+use super::SshOptions;
+use super::error::SshError;
+use super::session::{CommandResult, ExitStatus, Session};
+use crate::backend::libraries::{self, Library};
+
+/// Where programs and the folders of nodes are kept if nobody names a place, below the user's home.
+const INSTALL_DIR: &str = ".cache/stormglass";
+/// What a host may need beside the program itself, megabytes.
+const EXTRA_SPACE_MB: u64 = 16;
+/// What our script begins lines with: shells greet, and greetings are no answers.
+const MARK: &str = "stormglass:";
+
+/// How long a host may take to tell what there is: `df` and `sudo` may wait for machines that are gone.
+const INSPECT_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the program may be on its way.
+const STORE_LIMIT: Duration = Duration::from_secs(600);
+
+/// Makes the folder and tells what there is. Arguments: the folder or nothing, the program's name,
+/// whether sudo is wanted, the program's length.
+const INSPECT: &str = r#"
+d=${1:-$HOME/.cache/stormglass}; mkdir -p "$d" && cd "$d" || exit 1
+echo "stormglass:folder $(pwd -P)"
+echo "stormglass:machine $(uname -s) $(uname -m)"
+echo "stormglass:free $(df -Pk . | awk 'END { print $4 }')"
+echo "stormglass:user $(id -u)"
+test -x "$2" && test "$(wc -c < "$2")" -eq "$4" && echo "stormglass:installed yes" &&
+  "./$2" --version >/dev/null 2>&1 && echo "stormglass:runs yes"
+set -- "$1" "$2" "$3" $SSH_CONNECTION; echo "stormglass:address $6"
+if test "$3" = sudo && test "$(id -u)" != 0; then sudo -n true && echo "stormglass:sudo yes"; fi
+exit 0"#;
+
+/// Stores what it reads. What is not whole gets no name: a connection that broke looks like an end.
+/// Arguments: the folder, the program's name, its length.
+const STORE: &str = r#"
+mkdir -p "$1" && cd "$1" || exit 1
+t=$2.$$.part
+cat > "$t" && test "$(wc -c < "$t")" -eq "$3" && chmod 755 "$t" && mv -f "$t" "$2" && exit 0
+rm -f "$t"; echo "only a part of it was stored" >&2; exit 1"#;
+
+/// Whether the program runs: it does not where the C library is older than ours.
+const TRY: &str = r#"exec "$@" --version"#;
+
+/// There when all libraries are.
+const COMPLETE: &str = "complete";
+
+/// The program that is to be installed.
+pub(super) struct Package {
+    content: Bytes,
+    /// The hash of its content.
+    name: String,
+    /// The machine that it is for, if it is this one's.
+    machine: Option<&'static str>,
+    /// What it needs where libraries are older.
+    libraries: Vec<Library>,
+}
+
+/// Where a host has the program, and what we may do there.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Installed {
+    /// The folder for everything of ours, by absolute path.
+    pub(super) dir: String,
+    /// The words that start the program.
+    pub(super) program: Vec<String>,
+    /// Whether it has to be run by sudo.
+    pub(super) by_sudo: bool,
+    /// The host's own name for the address that we reached it by.
+    pub(super) own_address: Option<IpAddr>,
+}
+
+/// Enough for a build with full debug information.
+const MAX_PROGRAM_MIB: u64 = 2048;
+
+impl Package {
+    /// This very program, or one that was named. Of that we do not know the libraries, unless it was said
+    /// that they shall be ours.
+    pub(super) fn read(named: Option<&Path>, libraries: bool) -> Result<Self, SshError> {
+        // The very file that runs now, even if it has been replaced on disk since.
+        let file = named.unwrap_or(Path::new("/proc/self/exe"));
+        let content = targets::user_file::read(file, MAX_PROGRAM_MIB)
+            .map_err(|source| SshError::Program { file: file.display().to_string(), source })?;
+        let unread = |source| SshError::Program { file: "a library of this program".to_owned(), source };
+        let libraries = match named {
+            Some(_) if !libraries => Vec::new(),
+            _ => libraries::of_this_program().map_err(unread)?,
+        };
+        let hash = digest::digest(&digest::SHA256, &content);
+        Ok(Package {
+            name: HEXLOWER.encode(&hash.as_ref()[..16]),
+            content: content.into(),
+            machine: named.is_none().then_some(std::env::consts::ARCH),
+            libraries,
+        })
+    }
+}
+
+/// What the look at a host found.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct HostInfo {
+    dir: String,
+    machine: String,
+    free_kb: u64,
+    is_root: bool,
+    is_installed: bool,
+    runs: bool,
+    has_sudo: bool,
+    address: Option<IpAddr>,
+    /// What was said besides.
+    stderr: String,
+}
+
+impl HostInfo {
+    fn read(output: &str) -> Self {
+        let value = |name: &str| {
+            let mut lines = output.lines().filter_map(|line| line.trim().strip_prefix(MARK));
+            lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).unwrap_or_default().to_owned()
+        };
+        HostInfo {
+            dir: value("folder"),
+            machine: value("machine"),
+            free_kb: value("free").parse().unwrap_or(u64::MAX),
+            is_root: value("user") == "0",
+            is_installed: value("installed") == "yes",
+            runs: value("runs") == "yes",
+            has_sudo: value("sudo") == "yes",
+            // One of IPv6 may name its interface as well.
+            address: value("address").split('%').next().and_then(|address| address.parse().ok()),
+            stderr: String::new(),
+        }
+    }
+}
+
+/// Brings the program to a host if it is not there, and finds out whether it may do there what it
+/// must. Its libraries come along if it does not run with the host's own, or if they are `wanted` anyway.
+///
+/// # Errors
+/// No room, another kind of machine, no sudo, or a connection that broke. Nothing runs there then.
+pub(super) async fn install(
+    session: &Session,
+    package: &Package,
+    options: &SshOptions,
+) -> Result<Installed, SshError> {
+    let host = session.host.to_string();
+    let requested = options.folder.clone().unwrap_or_else(|| format!("~/{INSTALL_DIR}"));
+    let mut uploader = Uploader { session, package, dir: requested };
+    let found = uploader.inspect(options).await?;
+    uploader.dir = found.dir;
+    if options.sudo && !found.is_root && !found.has_sudo {
+        return Err(SshError::NoSudo { host, said: found.stderr });
+    }
+    if let Some(machine) = package.machine.filter(|machine| found.machine != format!("Linux {machine}")) {
+        return Err(SshError::Machine { host, theirs: found.machine, ours: format!("Linux {machine}") });
+    }
+    if !found.is_installed {
+        let (free_mb, needed_mb) =
+            (found.free_kb >> 10, (package.content.len() as u64 >> 20) + EXTRA_SPACE_MB);
+        if free_mb < needed_mb {
+            return Err(SshError::NoRoom { host, folder: uploader.dir, free_mb, needed_mb });
+        }
+        uploader.store(&uploader.dir, &package.name, package.content.clone()).await?;
+    }
+    let plain = vec![format!("{}/{}", uploader.dir, package.name)];
+    let runs = found.runs || uploader.succeeds(TRY, &plain).await?;
+    let program =
+        if runs && !options.libraries { plain } else { uploader.upload_libraries(&plain[0]).await? };
+    Ok(Installed {
+        program,
+        by_sudo: options.sudo && !found.is_root,
+        own_address: found.address,
+        dir: uploader.dir,
+    })
+}
+
+/// Brings files to a host.
+struct Uploader<'a> {
+    session: &'a Session,
+    package: &'a Package,
+    dir: String,
+}
+
+impl Uploader<'_> {
+    fn failed(&self, reason: String) -> SshError {
+        SshError::Install {
+            host: self.session.host.to_string(),
+            reason,
+            copy: format!("{}/{}.*.part", self.dir, self.package.name),
+        }
+    }
+
+    async fn run(
+        &self,
+        script: &str,
+        arguments: &[&str],
+        input: Bytes,
+        limit: Duration,
+        what: &str,
+    ) -> Result<CommandResult, SshError> {
+        match timeout(limit, self.session.run(script, arguments, input)).await {
+            Ok(result) => result.map_err(|error| self.failed(error.to_string())),
+            Err(_) => Err(self.failed(format!("it was not done within {} s{what}", limit.as_secs()))),
+        }
+    }
+
+    async fn inspect(&self, options: &SshOptions) -> Result<HostInfo, SshError> {
+        let (sudo, length) = (if options.sudo { "sudo" } else { "" }, self.package.content.len().to_string());
+        // Programs begin in the home directory, and nobody there expands a `~` that was quoted.
+        let wanted = options.folder.as_deref().map_or("", |dir| dir.strip_prefix("~/").unwrap_or(dir));
+        let inspect = [wanted, &self.package.name, sudo, &length];
+        let inspected = self
+            .run(INSPECT, &inspect, Bytes::new(), INSPECT_TIMEOUT, ": a look at its disk, and at sudo")
+            .await?;
+        if inspected.end != ExitStatus::Code(0) {
+            return Err(self.failed(inspected.describe()));
+        }
+        Ok(HostInfo { stderr: inspected.describe(), ..HostInfo::read(&inspected.output) })
+    }
+
+    async fn store(&self, dir: &str, name: &str, content: Bytes) -> Result<(), SshError> {
+        let length = content.len().to_string();
+        let stored = self.run(STORE, &[dir, name, &length], content, STORE_LIMIT, "").await?;
+        if stored.end == ExitStatus::Code(0) { Ok(()) } else { Err(self.failed(stored.describe())) }
+    }
+
+    async fn succeeds(&self, script: &str, words: &[String]) -> Result<bool, SshError> {
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        Ok(self.run(script, &words, Bytes::new(), INSPECT_TIMEOUT, "").await?.end == ExitStatus::Code(0))
+    }
+
+    /// Returns the words that start the program with our libraries.
+    async fn upload_libraries(&self, program: &str) -> Result<Vec<String>, SshError> {
+        let dir = format!("{program}.libraries");
+        if !self.succeeds(r#"test -e "$1""#, &[format!("{dir}/{COMPLETE}")]).await? {
+            for library in &self.package.libraries {
+                self.store(&dir, &library.name, library.content.clone().into()).await?;
+            }
+            self.store(&dir, COMPLETE, Bytes::new()).await?;
+        }
+        Ok(libraries::start(program, &self.package.libraries, &dir))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_shell_says_besides_is_no_answer() {
+        let output = "Welcome!\nstormglass:folder /home/me/.cache/stormglass\nstormglass:machine Linux x86_64\n\
+                      stormglass:free 2048\nstormglass:user 1000\nstormglass:address fe80::1%eth0\n\
+                      stormglass:sudo yes\n";
+        let found = HostInfo::read(output);
+        assert_eq!(
+            (found.dir.as_str(), found.machine.as_str()),
+            ("/home/me/.cache/stormglass", "Linux x86_64")
+        );
+        assert_eq!(
+            (found.free_kb, found.is_root, found.is_installed, found.has_sudo),
+            (2048, false, false, true)
+        );
+        assert_eq!(found.address, Some("fe80::1".parse().unwrap()));
+    }
+}

@@ -1,0 +1,285 @@
+//! A connection to a host, and programs that run there.
+
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use russh::client::{self, Handle};
+use russh::keys::PublicKeyOrCertificate;
+use russh::{Channel, ChannelMsg, Preferred};
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::error::SshError;
+use super::host::SshHost;
+use super::known_hosts::KnownHosts;
+use super::login::{Credentials, log_in};
+use crate::agent::Pipe;
+
+/// How long a host may take to answer at all.
+const CONNECT_LIMIT: Duration = Duration::from_secs(10);
+/// How long greeting and login may take.
+const LOGIN_LIMIT: Duration = Duration::from_secs(30);
+/// After so long a silence the other side is asked whether it lives.
+const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(2);
+/// So many questions may stay without an answer.
+const MAX_MISSED_KEEP_ALIVES: usize = 3;
+/// How much of what a program says is kept.
+const MAX_OUTPUT_BYTES: usize = 16 << 10;
+/// What an agent has written and nobody has read yet.
+const PIPE_BYTES: usize = 256 << 10;
+/// The number that SSH gives to standard error.
+const STDERR: u32 = 1;
+
+/// A host that let us in.
+pub(super) struct Session {
+    handle: Handle<HostKeyCheck>,
+    pub(super) host: SshHost,
+    /// The address that was connected to.
+    pub(super) address: IpAddr,
+}
+
+/// How a program ended there.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) enum ExitStatus {
+    Code(u32),
+    /// By its name, without `SIG`.
+    Signal(String),
+    /// Nobody said: the connection went first.
+    #[default]
+    Lost,
+}
+
+/// What came of a program.
+#[derive(Clone, Debug, Default)]
+pub(super) struct CommandResult {
+    pub(super) end: ExitStatus,
+    pub(super) output: String,
+    pub(super) stderr: String,
+}
+
+/// The end of what a program says on standard error, and how it ended.
+pub(super) type SharedResult = Arc<Mutex<CommandResult>>;
+
+impl Session {
+    pub(super) async fn open(
+        host: &SshHost,
+        known: KnownHosts,
+        credentials: &Credentials,
+    ) -> Result<Self, SshError> {
+        let unreachable = |reason: String| SshError::Unreachable { host: host.to_string(), reason };
+        let stream = match timeout(CONNECT_LIMIT, TcpStream::connect((host.host.as_str(), host.port))).await {
+            Ok(stream) => stream.map_err(|error| unreachable(error.to_string()))?,
+            Err(_) => return Err(unreachable(format!("no answer within {} s", CONNECT_LIMIT.as_secs()))),
+        };
+        let address = stream.peer_addr().map_err(|error| unreachable(error.to_string()))?.ip().to_canonical();
+        // Requests are short, and each waits for its answer.
+        let _ = stream.set_nodelay(true);
+        let config = client::Config {
+            keepalive_interval: Some(KEEP_ALIVE_EVERY),
+            keepalive_max: MAX_MISSED_KEEP_ALIVES,
+            preferred: Preferred {
+                key: known.prefer(host, &Preferred::DEFAULT.key).into(),
+                ..Preferred::DEFAULT
+            },
+            ..client::Config::default()
+        };
+        let key_check = HostKeyCheck { host: host.clone(), known };
+        let login = async {
+            let mut handle = client::connect_stream(Arc::new(config), stream, key_check).await?;
+            log_in(&mut handle, host, credentials).await?;
+            Ok(handle)
+        };
+        let handle = match timeout(LOGIN_LIMIT, login).await {
+            Ok(Ok(handle)) => handle,
+            Ok(Err(LoginError::Rejected(error))) => return Err(error),
+            Ok(Err(LoginError::Protocol(error))) => return Err(unreachable(error.to_string())),
+            Err(_) => return Err(unreachable(format!("no login within {} s", LOGIN_LIMIT.as_secs()))),
+        };
+        Ok(Session { handle, host: host.clone(), address })
+    }
+
+    /// Runs a script of the Bourne shell to its end. `input` is what it reads.
+    pub(super) async fn run(
+        &self,
+        script: &str,
+        arguments: &[&str],
+        input: Bytes,
+    ) -> Result<CommandResult, russh::Error> {
+        let (mut reader, writer) = self.exec(script, arguments).await?.split();
+        let feed = async {
+            // A program that does not read to the end says itself why.
+            let _ = writer.data_bytes(input).await;
+            let _ = writer.eof().await;
+            std::future::pending::<()>().await;
+        };
+        let mut result = CommandResult::default();
+        let listen = async {
+            while let Some(message) = reader.wait().await {
+                if let Some(data) = result.process_message(message) {
+                    append(&mut result.output, &data);
+                }
+            }
+        };
+        tokio::select! {
+            () = feed => {}
+            () = listen => {}
+        }
+        Ok(result)
+    }
+
+    /// Starts a program that goes on, and speaks with it over a pipe.
+    pub(super) async fn start(
+        &self,
+        script: &str,
+        arguments: &[&str],
+    ) -> Result<(Pipe, SharedResult), russh::Error> {
+        let (mut reader, writer) = self.exec(script, arguments).await?.split();
+        let (near, mut far) = tokio::io::duplex(PIPE_BYTES);
+        let shared = SharedResult::default();
+        tokio::spawn({
+            let shared = Arc::clone(&shared);
+            async move {
+                while let Some(message) = reader.wait().await {
+                    let data = shared.lock().unwrap_or_else(PoisonError::into_inner).process_message(message);
+                    // When nobody reads any more, the rest is still heard, so that it can be said why.
+                    if let Some(data) = data {
+                        let _ = far.write_all(&data).await;
+                    }
+                }
+            }
+        });
+        Ok((Pipe { reader: Box::new(near), writer: Box::new(Box::pin(writer.make_writer())) }, shared))
+    }
+
+    async fn exec(&self, script: &str, arguments: &[&str]) -> Result<Channel<client::Msg>, russh::Error> {
+        let channel = self.handle.channel_open_session().await?;
+        // The user's shell may be any; it only has to start this one.
+        let words = ["sh", "-c", script, "stormglass"].into_iter().chain(arguments.iter().copied());
+        let command: Vec<String> = words.map(quote).collect();
+        channel.exec(false, command.join(" ")).await?;
+        Ok(channel)
+    }
+
+    pub(super) async fn close(&self) {
+        let _ = self.handle.disconnect(russh::Disconnect::ByApplication, "", "en").await;
+    }
+}
+
+impl CommandResult {
+    /// Notes what a message says; returns what the program wrote to standard output.
+    fn process_message(&mut self, message: ChannelMsg) -> Option<Bytes> {
+        match message {
+            ChannelMsg::Data { data } => return Some(data),
+            ChannelMsg::ExtendedData { data, ext: STDERR } => append(&mut self.stderr, &data),
+            ChannelMsg::ExitStatus { exit_status } => self.end = ExitStatus::Code(exit_status),
+            ChannelMsg::ExitSignal { signal_name, .. } => {
+                self.end = ExitStatus::Signal(format!("{signal_name:?}"))
+            }
+            _ => {}
+        }
+        None
+    }
+
+    /// The complaint, and how it ended, in one line.
+    pub(super) fn describe(&self) -> String {
+        let stderr: Vec<&str> = self.stderr.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+        let end = match &self.end {
+            ExitStatus::Code(code) => format!("exit code {code}"),
+            ExitStatus::Signal(signal) => format!("killed by SIG{signal}"),
+            ExitStatus::Lost => "the connection broke".to_owned(),
+        };
+        if stderr.is_empty() { end } else { format!("{} ({end})", stderr.join(" / ")) }
+    }
+}
+
+/// Keeps the last of what was said.
+fn append(text: &mut String, data: &[u8]) {
+    text.push_str(&String::from_utf8_lossy(data));
+    if text.len() > MAX_OUTPUT_BYTES {
+        let mut cut = text.len() - MAX_OUTPUT_BYTES;
+        while !text.is_char_boundary(cut) {
+            cut += 1;
+        }
+        text.drain(..cut);
+    }
+}
+
+/// A word that any shell takes for itself.
+fn quote(word: &str) -> String {
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
+/// Looks whether a server is who it should be.
+pub(super) struct HostKeyCheck {
+    host: SshHost,
+    known: KnownHosts,
+}
+
+/// What goes wrong until we are in.
+#[derive(Debug)]
+pub(super) enum LoginError {
+    /// With SSH itself.
+    Protocol(russh::Error),
+    /// With keys, theirs or ours.
+    Rejected(SshError),
+}
+
+impl From<russh::Error> for LoginError {
+    fn from(error: russh::Error) -> Self {
+        LoginError::Protocol(error)
+    }
+}
+
+impl client::Handler for HostKeyCheck {
+    type Error = LoginError;
+
+    async fn check_server_key(&mut self, key: &PublicKeyOrCertificate) -> Result<bool, LoginError> {
+        match key {
+            PublicKeyOrCertificate::PublicKey { key, .. } => {
+                self.known.check(&self.host, key).map_err(LoginError::Rejected)?;
+                Ok(true)
+            }
+            // None was asked for: nobody has said which authorities are trusted.
+            PublicKeyOrCertificate::Certificate(_) => Ok(false),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn words_reach_a_program_as_they_are() {
+        let words = ["plain", "two words", "it's", "$HOME `date` \\ !!", ""];
+        let command = format!("printf '%s|' {}", words.map(quote).join(" "));
+        let output = std::process::Command::new("sh").args(["-c", &command]).output().expect("a shell");
+        assert_eq!(String::from_utf8_lossy(&output.stdout), "plain|two words|it's|$HOME `date` \\ !!||");
+    }
+
+    #[test]
+    fn a_program_that_was_killed_has_no_exit_code() {
+        let mut result =
+            CommandResult { stderr: "  cannot\n\nlive \n".to_owned(), ..CommandResult::default() };
+        assert_eq!(result.describe(), "cannot / live (the connection broke)");
+        let (lang_tag, error_message) = (String::new(), String::new());
+        result.process_message(ChannelMsg::ExitSignal {
+            signal_name: russh::Sig::KILL,
+            core_dumped: false,
+            error_message,
+            lang_tag,
+        });
+        assert_eq!(result.describe(), "cannot / live (killed by SIGKILL)");
+    }
+
+    #[test]
+    fn only_the_end_of_long_complaints_is_kept() {
+        let mut text = String::new();
+        append(&mut text, "ä".repeat(MAX_OUTPUT_BYTES).as_bytes());
+        append(&mut text, b"the end");
+        assert!(text.len() <= MAX_OUTPUT_BYTES && text.ends_with("the end"));
+    }
+}

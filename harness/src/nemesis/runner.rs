@@ -1,0 +1,595 @@
+//! The storm: carries out a schedule. Each fault is observed to have worked before it is recorded
+//! as installed, and observed to be gone after healing.
+//!
+//! | module | what lives there |
+//! |---|---|
+//! | `pacer`, `uptime`, `dispatch` | when each step begins, given how fast the system recovers |
+//! | `selection` | who is primary, or recovering, when a fault begins |
+//! | `triggers` | what a fault waits for |
+//! | `partitions`, `link_faults` | cuts and bad links in force, imposed together |
+//! | `processes` | servers brought down or paused, and whether that still holds |
+//! | `node_faults` | what servers suffer while they run |
+//! | `membership` | members that leave and come back |
+//! | `failpoints` | servers that die at a named place |
+//! | [`expected_crashes`] | servers that have a reason to die by themselves |
+//! | `outcome` | what became of an injection or a healing |
+
+mod dispatch;
+pub mod expected_crashes;
+mod failpoints;
+mod link_faults;
+mod membership;
+mod node_faults;
+mod outcome;
+mod pacer;
+mod partitions;
+mod processes;
+mod selection;
+mod triggers;
+mod uptime;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use checkers::{Event, EventType, Extra, Process, Value};
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
+use results::nemesis::NO_EFFECT;
+use serde_json::{Value as Json, json};
+use tokio::sync::watch;
+use tokio::task::JoinError;
+use tokio::time::Instant;
+
+use super::class::FaultClass;
+use super::fault::Fault;
+use super::grudge::Grudge;
+use super::kinds::disk::DiskFault;
+use super::schedule::{Schedule, Step};
+use super::shape::{PartitionKind, moves};
+use crate::backend::{LinkCheck, LinkError, Links};
+use crate::disk::{Damage, DiskConditions};
+use crate::nodes::cluster::{StartError, futures_all};
+use crate::nodes::{Answer, Cluster, Limits, Task};
+use crate::recorder::Recorder;
+pub(crate) use dispatch::{Delays, LoadStatus};
+use expected_crashes::{CrashScope, ExpectedCrashes};
+use link_faults::LinkFaults;
+use membership::Members;
+use node_faults::{NodeFault, NodeFaults};
+use outcome::{Healing, Injection};
+pub(crate) use pacer::{MAX_EXTENSION, Pacing};
+use partitions::Partitions;
+use processes::Processes;
+
+#[doc(hidden)]
+pub use crate::compat::faults::runner::*;
+
+/// How long a rolling partition leaves a new primary in peace: enough to replicate what it
+/// inherited, and too short for much of its own, which is when figure 8 of the Raft paper happens.
+const ROLL_AFTER: Duration = Duration::from_millis(4);
+
+/// How long after a fault found nobody to strike it is tried again.
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How often wrong clocks are asked how wrong they are, for the report.
+const CLOCK_SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// What was still not right after everything was healed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Unhealed {
+    /// Links still blocked, processes still stopped: our trouble.
+    pub ours: Vec<String>,
+    /// Servers that do not come up: the system's.
+    pub servers: Vec<String>,
+    /// Nodes whose servers stay down for what was done to them, which no system can mend.
+    pub lost: Vec<String>,
+}
+
+/// Carries out faults on a cluster.
+pub struct FaultRunner {
+    cluster: Arc<Cluster>,
+    recorder: Arc<Recorder>,
+    partitions: Partitions,
+    link_faults: LinkFaults,
+    processes: Arc<Processes>,
+    node_faults: NodeFaults,
+    members: Members,
+    expected_crashes: Arc<ExpectedCrashes>,
+    /// Faults in force, in words, for the status line.
+    active_faults: Mutex<BTreeMap<u64, String>>,
+    waiting: Mutex<Option<pacer::Wait>>,
+}
+
+impl FaultRunner {
+    /// A storm over this cluster, calm so far. `expected_crashes` are shared with whoever records servers that
+    /// die by themselves.
+    pub fn new(
+        cluster: Arc<Cluster>,
+        links: Arc<dyn Links>,
+        recorder: Arc<Recorder>,
+        expected_crashes: Arc<ExpectedCrashes>,
+    ) -> Self {
+        let processes = Arc::new(Processes::new(Arc::clone(&cluster), Arc::clone(&expected_crashes)));
+        FaultRunner {
+            partitions: Partitions::new(Arc::clone(&links)),
+            link_faults: LinkFaults::new(links, cluster.target().has_independent_servers()),
+            node_faults: NodeFaults::new(
+                Arc::clone(&cluster),
+                Arc::clone(&processes),
+                Arc::clone(&expected_crashes),
+            ),
+            members: Members::new(
+                Arc::clone(&cluster),
+                Arc::clone(&processes),
+                Arc::clone(&expected_crashes),
+            ),
+            processes,
+            cluster,
+            recorder,
+            expected_crashes,
+            active_faults: Mutex::default(),
+            waiting: Mutex::default(),
+        }
+    }
+
+    /// For servers that do not talk to each other: partitions then separate this many clients, too.
+    pub(crate) fn with_partitioned_clients(mut self, clients: u32) -> Self {
+        self.partitions.include_clients(clients, self.cluster.names());
+        self
+    }
+
+    /// Faults in force now, in words.
+    pub fn active_faults(&self) -> Vec<String> {
+        self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+    }
+
+    /// Sees to what must be so before the schedule can be carried out: a node that is to be added is left
+    /// out.
+    pub async fn prepare(&self, schedule: &Schedule) {
+        if let Some(left_out) = schedule.left_out() {
+            let (outcome, evidence) = self.members.leave_out(left_out).await.into_record();
+            self.note("left-out", json!({"node": left_out}), Some(outcome), Some(evidence));
+        }
+    }
+
+    /// Carries out the schedule from now on until `stop` turns true, then heals what is in force.
+    /// Ends when every step has ended.
+    ///
+    /// # Errors
+    /// A step that panicked: what it did or left undone nobody knows.
+    pub async fn run(
+        self: Arc<Self>,
+        schedule: Schedule,
+        stop: watch::Receiver<bool>,
+    ) -> Result<(), JoinError> {
+        self.run_schedule(schedule, stop, None).await.map(drop)
+    }
+
+    /// As [`FaultRunner::run`]. With a `load`, steps wait until the system serves, and only `stop` ends the call.
+    pub(crate) async fn run_schedule(
+        self: Arc<Self>,
+        schedule: Schedule,
+        stop: watch::Receiver<bool>,
+        load: Option<Arc<LoadStatus>>,
+    ) -> Result<Delays, JoinError> {
+        let clocks = schedule.classes().contains(&FaultClass::Clock).then(|| {
+            let runner = Arc::clone(&self);
+            tokio::spawn(async move { runner.watch_clocks().await })
+        });
+        let result = self.dispatch(schedule.steps, &stop, load.as_deref()).await;
+        if let Some(clocks) = clocks {
+            clocks.abort();
+            self.record_clock_offsets(&mut BTreeMap::new()).await;
+        }
+        result
+    }
+
+    /// Records by how much clocks are wrong, for as long as it is polled.
+    async fn watch_clocks(&self) {
+        let mut last = BTreeMap::new();
+        loop {
+            self.record_clock_offsets(&mut last).await;
+            tokio::time::sleep(CLOCK_SAMPLE_INTERVAL).await;
+        }
+    }
+
+    /// Records it if anything has changed since `last`.
+    async fn record_clock_offsets(&self, last: &mut BTreeMap<String, Json>) {
+        let mut offsets = BTreeMap::new();
+        for name in self.cluster.names() {
+            if let Ok(Answer::Done(seen)) = self.cluster.perform(name, Task::ClockOffset).await {
+                offsets.insert(name.clone(), seen["offset_ms"].clone());
+            }
+        }
+        if offsets != *last {
+            self.note("clock-offsets", json!({"offset_ms": offsets}), None, None);
+            *last = offsets;
+        }
+    }
+
+    /// Lifts every fault there may be: links open, processes running and not stopped. Records
+    /// what was found, and returns what is still not right.
+    pub async fn heal_all(&self) -> Unhealed {
+        let mut unhealed = Unhealed::default();
+        let links = all_open(self.partitions.end_all().await, "blocked", &mut unhealed);
+        let link_conditions = all_open(self.link_faults.end_all().await, "bad", &mut unhealed);
+        unhealed.ours.extend(self.node_faults.end_all().await);
+        self.processes.forget_all();
+        let names = self.cluster.names();
+        for resumed in futures_all(names.iter().map(|name| self.cluster.perform(name, Task::Resume))).await {
+            unhealed.ours.extend(resumed.err().map(|error| error.to_string()));
+        }
+        // A removed node can only join a cluster that has a quorum. A node whose removal is in doubt may
+        // be part of that quorum, so it is started with the members.
+        if !self.members.absent().is_empty() {
+            let others = names.iter().filter(|name| !self.members.is_removed(name));
+            // Who does not come up is told below.
+            let _ = futures_all(others.map(|name| self.processes.start_one(name))).await;
+            unhealed.servers.extend(self.members.end_all().await);
+        }
+        let mut running = Vec::new();
+        let started = futures_all(names.iter().map(|name| self.processes.start_one(name))).await;
+        for (name, started) in names.iter().zip(started) {
+            match started {
+                Ok(evidence) => running.push(evidence),
+                Err(StartError::Ours(error)) => unhealed.ours.push(error.to_string()),
+                Err(StartError::Server(error)) => match self.expected_crashes.for_good(name) {
+                    Some(why) => {
+                        running.push(json!({"node": name, "stays_down": error.reason, "because": why}));
+                        unhealed.lost.push(name.clone());
+                    }
+                    None => unhealed.servers.push(error.to_string()),
+                },
+            }
+        }
+        self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        let healed = unhealed.ours.is_empty() && unhealed.servers.is_empty();
+        let outcome = if healed { "healed" } else { "indeterminate" };
+        let errors: Vec<&String> = unhealed.ours.iter().chain(&unhealed.servers).collect();
+        let evidence = json!({
+            "links": links, "weather": link_conditions, "processes": running, "troubles": errors
+        });
+        self.note("heal", json!({"action": "heal", "kind": "everything"}), Some(outcome), Some(evidence));
+        unhealed
+    }
+
+    /// Injects a fault, lets it last and heals it. Returns whether it took effect.
+    async fn run_step(&self, step: Step, waited: Duration, mut stop: watch::Receiver<bool>) -> bool {
+        // A step that waits for something ends when it would have ended without waiting, so that
+        // it never runs into the next of its class.
+        let mut end = Instant::now() + Duration::from_millis(step.for_ms);
+        let mut seen_at = None;
+        if let Some(trigger) = &step.after {
+            let seen = tokio::select! {
+                seen = tokio::time::timeout_at(end, triggers::seen(&self.cluster, trigger)) => seen.is_ok(),
+                _ = stop.wait_for(|stop| *stop) => false,
+            };
+            if !seen {
+                let reason = format!("what it waits for ({trigger}) was not seen in the time of this step");
+                self.report_install(&step, &step.fault, Injection::Skipped(reason));
+                return false;
+            }
+            seen_at = Some(Instant::now());
+        }
+        let half = end - Duration::from_millis(step.for_ms / 2);
+        let (fault, mut injection) = self.inject_with_retries(half, &step, &stop).await;
+        if let (Some(seen_at), Injection::Installed(Json::Object(evidence))) = (seen_at, &mut injection) {
+            let took_ms = seen_at.elapsed().as_secs_f64() * 1000.0;
+            evidence.insert("in_force_ms_after_trigger".to_owned(), json!(took_ms));
+        }
+        if let (false, Injection::Installed(Json::Object(evidence))) = (waited.is_zero(), &mut injection) {
+            evidence.insert("waited_for_system_ms".to_owned(), json!(waited.as_millis() as u64));
+        }
+        if step.after.is_none() {
+            // A slow injection must not use up the time in which clients meet the fault.
+            end = end.max(Instant::now() + Duration::from_millis(step.for_ms / 2));
+        }
+        let is_installed = matches!(injection, Injection::Installed(_));
+        let mut again = 0;
+        let is_skipped = matches!(injection, Injection::Skipped(_));
+        if !is_skipped {
+            let label = format!("{} {}", fault.class(), fault.kind());
+            self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).insert(step.id, label);
+        }
+        self.report_install(&step, &fault, injection);
+        if is_skipped {
+            return false;
+        }
+        tokio::select! {
+            () = self.hold_until(end, &step, &fault, &mut again) => {}
+            _ = stop.wait_for(|stop| *stop) => {}
+        }
+        let healing_began = self.recorder.now();
+        let mut healing = self.heal(step.id, &fault).await;
+        if again > 0 {
+            healing.evidence["killed_again"] = json!(again);
+        }
+        self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).remove(&step.id);
+        let took_effect = is_installed && healing.evidence[NO_EFFECT].is_null();
+        let (outcome, evidence) = match healing.error {
+            None => ("healed", healing.evidence),
+            Some(error) => ("indeterminate", json!({"reason": error, "found": healing.evidence})),
+        };
+        let mut value = describe(step.id, "heal", &fault);
+        value["began"] = json!(healing_began);
+        self.note(fault.class().name(), value, Some(outcome), Some(evidence));
+        took_effect
+    }
+
+    /// Injects, and tries again until `deadline` while there is nobody to strike: with every server
+    /// down for another fault, or an election going on, there will be somebody soon.
+    async fn inject_with_retries(
+        &self,
+        deadline: Instant,
+        step: &Step,
+        stop: &watch::Receiver<bool>,
+    ) -> (Fault, Injection) {
+        loop {
+            let fault = selection::resolve(&self.cluster, step.id, step.fault.clone()).await;
+            let injection = self.inject(step, &fault, deadline, stop).await;
+            let is_skipped = matches!(injection, Injection::Skipped(_));
+            if !is_skipped || *stop.borrow() || Instant::now() >= deadline {
+                return (fault, injection);
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Lets a fault last. Some change meanwhile, and each move of a partition is recorded.
+    async fn hold_until(&self, end: Instant, step: &Step, fault: &Fault, again: &mut u64) {
+        let holding = async {
+            match fault {
+                Fault::Partition { kind, grudge: Some(first) } if kind == PartitionKind::Rolling.name() => {
+                    self.roll(step, kind, first).await;
+                }
+                Fault::Partition { kind, grudge: Some(whole) } => self.follow_moves(step, kind, whole).await,
+                Fault::CrashLoop { up_ms, .. } => {
+                    self.processes.crash_again(step.id, Duration::from_millis(*up_ms), again).await;
+                }
+                _ => {}
+            }
+            std::future::pending::<()>().await;
+        };
+        let _ = tokio::time::timeout_at(end, holding).await;
+    }
+
+    /// How a partition changes while it lasts; the step fixes it, so that a replay does the same.
+    fn moves(step: &Step, kind: &str, whole: &Grudge) -> Vec<(Duration, Grudge)> {
+        // When and for how long it is follows from the seed; its number alone would be the same in all runs.
+        let mut rng = ChaCha8Rng::seed_from_u64(step.id ^ (step.at_ms << 20) ^ (step.for_ms << 42));
+        moves(kind, whole, Duration::from_millis(step.for_ms), &mut rng)
+    }
+
+    async fn follow_moves(&self, step: &Step, kind: &str, whole: &Grudge) {
+        let began = Instant::now();
+        for (at, grudge) in Self::moves(step, kind, whole).into_iter().skip(1) {
+            tokio::time::sleep_until(began + at).await;
+            self.shift(step.id, kind, grudge).await;
+        }
+    }
+
+    /// Moves a partition to each new primary, for as long as it is polled.
+    async fn roll(&self, step: &Step, kind: &str, first: &Grudge) {
+        let mut cut_off = first.smaller_side();
+        for turn in 1.. {
+            let before = selection::claims(&self.cluster).await;
+            let new = selection::new_primary(&self.cluster, &before).await;
+            tokio::time::sleep(ROLL_AFTER).await;
+            // Its company comes from those who elected it: whoever was cut off comes back with
+            // what it wrote meanwhile, and has the others' votes to win.
+            let names = self.cluster.names();
+            let turn = step.id.wrapping_mul(1000).wrapping_add(turn);
+            let grudge = selection::grudge_around(&[new], names, kind, turn, &cut_off);
+            cut_off = grudge.smaller_side();
+            self.shift(step.id, kind, grudge).await;
+        }
+    }
+
+    async fn shift(&self, id: u64, kind: &str, grudge: Grudge) {
+        let value = json!({"id": id, "action": "move", "kind": kind, "grudge": grudge});
+        let (outcome, evidence) =
+            match self.partitions.shift(id, self.partitions.with_clients(kind, &grudge)).await {
+                Ok(check) if check.holds => ("installed", check.evidence),
+                Ok(check) => ("indeterminate", check.evidence),
+                Err(LinkError::Cannot(reason) | LinkError::Failed(reason)) => {
+                    ("indeterminate", json!({"reason": reason}))
+                }
+            };
+        self.note("partition-move", value, Some(outcome), Some(evidence));
+    }
+
+    async fn inject(
+        &self,
+        step: &Step,
+        fault: &Fault,
+        deadline: Instant,
+        stop: &watch::Receiver<bool>,
+    ) -> Injection {
+        let id = step.id;
+        if let Fault::Partition { kind, grudge } = fault {
+            let whole = grudge.clone().unwrap_or_default();
+            let first = Self::moves(step, kind, &whole).into_iter().next().map(|(_, grudge)| grudge);
+            return match first.filter(|grudge| !grudge.is_empty()) {
+                Some(first) => self.partitions.begin(id, self.partitions.with_clients(kind, &first)).await,
+                None => Injection::Skipped("no node says that it is primary".to_owned()),
+            };
+        }
+        let nodes = match fault.nodes().unwrap_or_default() {
+            [] if fault.selector() == Some(super::NodeSelector::Recovering) => {
+                return Injection::Skipped("no server has just been started".to_owned());
+            }
+            [] => return Injection::Skipped("no node says that it is primary".to_owned()),
+            nodes => nodes,
+        };
+        // A server that is stopped while it joins would block every later change of members.
+        let absent = if fault.class() == FaultClass::Membership { [].into() } else { self.members.absent() };
+        let nodes: &Vec<String> = &nodes.iter().filter(|name| !absent.contains(*name)).cloned().collect();
+        if nodes.is_empty() {
+            return Injection::Skipped("its nodes are leaving or joining the cluster".to_owned());
+        }
+        let kill = &Task::Kill;
+        match fault {
+            Fault::Kill { .. } | Fault::CrashLoop { .. } => self.processes.bring_down(id, nodes, kill).await,
+            Fault::Terminate { grace_ms, .. } => {
+                // A run must not wait for a server that will not go.
+                let grace_ms = (*grace_ms).min(step.for_ms);
+                self.processes.bring_down(id, nodes, &Task::Terminate { grace_ms }).await
+            }
+            Fault::Disk { disk: DiskFault::PowerFailure(failure), .. } => {
+                self.processes.bring_down(id, nodes, &Task::PowerFailure(*failure)).await
+            }
+            Fault::Disk { disk: DiskFault::Damage(damage), .. } => {
+                let injection = self.processes.bring_down(id, nodes, &Task::Damage(damage.clone())).await;
+                if !matches!(damage, Damage::Restore { .. }) {
+                    let affected = self.processes.brought_down_by(id);
+                    self.expected_crashes.begin(id, &affected, "its files were damaged", &CrashScope::Damage);
+                }
+                injection
+            }
+            Fault::Pause { .. } => self.processes.pause(id, nodes).await,
+            Fault::Network { conditions, .. } => {
+                self.link_faults.begin(id, nodes, self.cluster.names(), *conditions).await
+            }
+            Fault::Slow { share, .. } => {
+                let (task, undo) = (Task::Throttle { share: *share }, Task::Throttle { share: 1.0 });
+                let slowness = NodeFault { task, undo, crash_reason: None, ends_with_server: false };
+                self.node_faults.begin(id, nodes, slowness).await
+            }
+            Fault::Limit { kind, limits, .. } => {
+                let limit = NodeFault {
+                    task: Task::Limit(*limits),
+                    undo: Task::Limit(Limits::default()),
+                    crash_reason: Some(format!("it could have no more {kind}")),
+                    ends_with_server: true,
+                };
+                self.node_faults.begin(id, nodes, limit).await
+            }
+            Fault::Clock { clock, .. } => {
+                let (task, undo) = (Task::Clock(Some(*clock)), Task::Clock(None));
+                let error = NodeFault { task, undo, crash_reason: None, ends_with_server: false };
+                self.node_faults.begin(id, nodes, error).await
+            }
+            Fault::Disk { kind, disk: DiskFault::Conditions(conditions), .. } => {
+                // Nobody dies of a disk that is merely slow.
+                let slow =
+                    DiskConditions { fsync_delay_ms: conditions.fsync_delay_ms, ..DiskConditions::default() };
+                let disk_fault = NodeFault {
+                    task: Task::Disk(*conditions),
+                    undo: Task::Disk(DiskConditions::default()),
+                    crash_reason: (*conditions != slow).then(|| format!("its disk was bad ({kind})")),
+                    ends_with_server: false,
+                };
+                self.node_faults.begin(id, nodes, disk_fault).await
+            }
+            Fault::Failpoint { point, .. } => self.arm(id, nodes, point, deadline, stop).await,
+            Fault::Membership { change, .. } => self.members.begin(id, nodes, *change).await,
+            Fault::Partition { .. } => unreachable!("returned above"),
+        }
+    }
+
+    async fn heal(&self, id: u64, fault: &Fault) -> Healing {
+        match fault {
+            Fault::Partition { .. } => self.partitions.end(id).await,
+            Fault::Network { .. } => self.link_faults.end(id).await,
+            Fault::Pause { .. } => self.processes.resume(id).await,
+            Fault::Membership { change, nodes, .. } => {
+                self.members.end(id, nodes.as_deref().unwrap_or_default(), *change).await
+            }
+            Fault::Slow { .. }
+            | Fault::Limit { .. }
+            | Fault::Clock { .. }
+            | Fault::Disk { disk: DiskFault::Conditions(_), .. } => self.node_faults.end(id).await,
+            Fault::Kill { .. }
+            | Fault::CrashLoop { .. }
+            | Fault::Terminate { .. }
+            | Fault::Failpoint { .. }
+            | Fault::Disk { .. } => {
+                let healing = self.processes.restart(id).await;
+                // A server that refuses damaged files is right to do so, for as long as it has them.
+                if !matches!(fault, Fault::Disk { .. }) {
+                    self.expected_crashes.end(id);
+                }
+                healing
+            }
+        }
+    }
+
+    fn report_install(&self, step: &Step, fault: &Fault, injection: Injection) {
+        let (outcome, evidence) = injection.into_record();
+        let mut value = describe(step.id, "install", fault);
+        if outcome == "installed" {
+            narrow_to_affected(&mut value, &evidence);
+        }
+        self.note(fault.class().name(), value, Some(outcome), Some(evidence));
+    }
+
+    fn note(&self, f: &str, value: Json, outcome: Option<&str>, evidence: Option<Json>) {
+        record(&self.recorder, f, value, outcome, evidence);
+    }
+}
+
+/// Records an event of the nemesis.
+pub fn record(recorder: &Recorder, f: &str, value: Json, outcome: Option<&str>, evidence: Option<Json>) {
+    let value: Value = serde_json::from_value(value).unwrap_or_default();
+    let mut event = Event::new(0, Process::NEMESIS, EventType::Info, f, value);
+    if outcome.is_some() || evidence.is_some() {
+        let outcome = outcome.map(str::to_owned);
+        event.extra = Some(Box::new(Extra {
+            outcome,
+            evidence: evidence.as_ref().map(checkers::value::to_value),
+            ..Extra::default()
+        }));
+    }
+    recorder.record(event);
+}
+
+/// Takes note of links that would not open.
+fn all_open(found: Result<LinkCheck, LinkError>, how: &str, unhealed: &mut Unhealed) -> Json {
+    match found {
+        Ok(check) => {
+            if !check.holds {
+                unhealed.ours.push(format!("links are still {how} after healing"));
+            }
+            check.evidence
+        }
+        Err(LinkError::Cannot(reason) | LinkError::Failed(reason)) => {
+            unhealed.ours.push(format!("links cannot be opened: {reason}"));
+            json!({"error": reason})
+        }
+    }
+}
+
+fn describe(id: u64, action: &str, fault: &Fault) -> Json {
+    let mut value = json!({"id": id, "action": action, "kind": fault.kind()});
+    match fault {
+        Fault::Partition { grudge, .. } => value["grudge"] = json!(grudge),
+        _ => value["nodes"] = json!(fault.nodes()),
+    }
+    match fault {
+        Fault::Network { conditions, .. } => value["conditions"] = json!(conditions),
+        Fault::Slow { share, .. } => value["share"] = json!(share),
+        Fault::CrashLoop { up_ms, .. } => value["up_ms"] = json!(up_ms),
+        Fault::Limit { limits, .. } => value["limits"] = json!(limits),
+        Fault::Clock { clock, .. } => value["clock"] = json!(clock),
+        Fault::Disk { disk, .. } => value["disk"] = json!(disk),
+        _ => {}
+    }
+    value
+}
+
+/// Corrects `nodes` to those that the evidence names: others were down already, or had their turn
+/// before.
+fn narrow_to_affected(value: &mut Json, evidence: &Json) {
+    let Some(selected) = value["nodes"].as_array().cloned() else { return };
+    let seen = evidence["nodes"].as_array().into_iter().flatten().chain([evidence]);
+    let affected: Vec<&Json> = seen.map(|seen| &seen["node"]).filter(|node| node.is_string()).collect();
+    let unaffected: Vec<&Json> = selected.iter().filter(|node| !affected.contains(node)).collect();
+    if !affected.is_empty() && !unaffected.is_empty() {
+        value["passed_over"] = json!(unaffected);
+        value["nodes"] = json!(affected);
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,169 @@
+//! Starts the steps of a schedule as the pacer allows, and reports how long they waited.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+
+use serde_json::json;
+use tokio::sync::watch;
+use tokio::task::{JoinError, JoinSet};
+
+use super::FaultRunner;
+use super::outcome::Injection;
+use super::pacer::{Pacer, Pacing};
+use crate::nemesis::schedule::Step;
+
+/// How often the pacer learns of the clients' successes.
+const TICK: Duration = Duration::from_millis(10);
+
+/// What the load and the nemesis share. They run on different threads.
+#[derive(Debug)]
+pub(crate) struct LoadStatus {
+    pacing: Pacing,
+    /// When the load began, in ns of the run.
+    began: u64,
+    /// When the latest successful operation started, in ns of the run; 0 before the first.
+    served: AtomicU64,
+    has_refused: AtomicBool,
+    needs_load: AtomicBool,
+}
+
+impl LoadStatus {
+    pub(crate) fn new(pacing: Pacing, began: u64) -> Self {
+        LoadStatus {
+            pacing,
+            began,
+            served: AtomicU64::new(0),
+            has_refused: AtomicBool::new(false),
+            needs_load: AtomicBool::new(false),
+        }
+    }
+
+    /// An operation that started at this time of the run has succeeded.
+    pub(crate) fn note_success(&self, started: u64) {
+        self.served.fetch_max(started, Relaxed);
+    }
+
+    /// The system has rightly refused an operation, such as a request for a lock that is held.
+    pub(crate) fn note_refusal(&self) {
+        self.has_refused.store(true, Relaxed);
+    }
+
+    /// Whether the load has to go on after its time limit.
+    pub(crate) fn needs_load(&self) -> bool {
+        self.needs_load.load(Relaxed)
+    }
+
+    fn served(&self) -> Option<Duration> {
+        self.served.load(Relaxed).checked_sub(self.began.max(1)).map(Duration::from_nanos)
+    }
+}
+
+/// How a run differed from its schedule.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Delays {
+    pub(crate) steps_planned: usize,
+    /// The steps that began, with the times that they really had.
+    pub(crate) begun: Vec<Step>,
+    pub(crate) waited_seconds: f64,
+    pub(crate) slowest_recovery_seconds: f64,
+}
+
+impl FaultRunner {
+    /// What the next fault is waiting for, for the status line.
+    pub(crate) fn waiting_for(&self) -> Option<String> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner).map(|wait| wait.to_string())
+    }
+
+    pub(super) async fn dispatch(
+        self: &Arc<Self>,
+        steps: Vec<Step>,
+        stop: &watch::Receiver<bool>,
+        load: Option<&LoadStatus>,
+    ) -> Result<Delays, JoinError> {
+        let began = load.map_or_else(|| self.recorder.now(), |load| load.began);
+        let elapsed = || Duration::from_nanos(self.recorder.now().saturating_sub(began));
+        let mut delays = Delays { steps_planned: steps.len(), ..Delays::default() };
+        let mut pacer = Pacer::new(steps, load.map(|load| load.pacing.clone()));
+        let mut running = RunningSteps::default();
+        while !*stop.borrow() && stop.has_changed().is_ok() {
+            let now = elapsed();
+            pacer.observe(now, load.and_then(LoadStatus::served));
+            if load.is_some_and(|load| load.has_refused.swap(false, Relaxed)) {
+                pacer.observe_refusal();
+            }
+            while let Some((step, waited)) = pacer.start_next(now) {
+                delays.begun.push(Step { at_ms: now.as_millis() as u64, ..step.clone() });
+                running.start(self, step, waited);
+            }
+            for id in pacer.to_heal_early(now) {
+                running.stop(|step| step == id);
+                if let Some(step) = delays.begun.iter_mut().rfind(|step| step.id == id) {
+                    step.for_ms = step.for_ms.min(now.as_millis() as u64 - step.at_ms);
+                }
+            }
+            *self.waiting.lock().unwrap_or_else(PoisonError::into_inner) = pacer.waiting();
+            match load {
+                Some(load) => load.needs_load.store(pacer.needs_load(now), Relaxed),
+                None if running.tasks.is_empty() && pacer.next_due().is_none() => break,
+                None => {}
+            }
+            let until_due = pacer.next_due().and_then(|due| due.checked_sub(now));
+            tokio::select! {
+                Some((id, took_effect)) = running.next_ended(self) => pacer.ended(id, elapsed(), took_effect),
+                () = tokio::time::sleep(until_due.map_or(TICK, |time| time.min(TICK))) => {}
+            }
+        }
+        delays.waited_seconds = pacer.waited(elapsed()).as_secs_f64();
+        delays.slowest_recovery_seconds = pacer.slowest_recovery().as_secs_f64();
+        let waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).take();
+        running.stop(|_| true);
+        while let Some((id, took_effect)) = running.next_ended(self).await {
+            pacer.ended(id, elapsed(), took_effect);
+        }
+        if let Some(wait) = waiting {
+            for step in pacer.never_begun() {
+                let reason = format!("the load ended while it waited for {wait}");
+                self.report_install(step, &step.fault, Injection::Skipped(reason));
+            }
+        }
+        running.panic.map_or(Ok(delays), Err)
+    }
+}
+
+/// The tasks of the steps that have begun.
+#[derive(Default)]
+struct RunningSteps {
+    tasks: JoinSet<bool>,
+    /// For each task, the id of its step and the signal to heal now.
+    steps: HashMap<tokio::task::Id, (u64, watch::Sender<bool>)>,
+    panic: Option<JoinError>,
+}
+
+impl RunningSteps {
+    fn start(&mut self, runner: &Arc<FaultRunner>, step: Step, waited: Duration) {
+        let (stop, stopped) = watch::channel(false);
+        let (runner, id) = (Arc::clone(runner), step.id);
+        let task = self.tasks.spawn(async move { runner.run_step(step, waited, stopped).await });
+        self.steps.insert(task.id(), (id, stop));
+    }
+
+    fn stop(&self, which: impl Fn(u64) -> bool) {
+        for (_, stop) in self.steps.values().filter(|(id, _)| which(*id)) {
+            stop.send_replace(true);
+        }
+    }
+
+    /// The next step that ends, and whether its fault took effect; `None` if no step runs.
+    async fn next_ended(&mut self, runner: &FaultRunner) -> Option<(u64, bool)> {
+        let (task, took_effect) = self.tasks.join_next_with_id().await?.unwrap_or_else(|error| {
+            tracing::error!(%error, "a step of the schedule failed");
+            runner.note("nemesis-error", json!({"error": error.to_string()}), None, None);
+            let task = error.id();
+            self.panic.get_or_insert(error);
+            (task, false)
+        });
+        self.steps.remove(&task).map(|(id, _)| (id, took_effect))
+    }
+}

@@ -1,0 +1,115 @@
+//! Servers that die at a named place of their program.
+
+use std::time::Duration;
+
+use nix::sys::signal::Signal;
+use serde_json::{Value as Json, json};
+use targets::NodeAddress;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::expected_crashes::CrashScope;
+use super::outcome::Injection;
+use super::{FaultRunner, futures_all};
+use crate::nodes::process::describe_signal;
+use crate::nodes::{ServerState, Task};
+
+/// How often an armed server is looked at.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// Why a death does not count.
+const EXITED_ELSEWHERE: &str = "the server ended otherwise before it passed that place";
+
+impl FaultRunner {
+    /// Arms these servers, and waits until they have died of it, or the deadline. Those that have not
+    /// passed the place by then are disarmed.
+    pub(super) async fn arm(
+        &self,
+        id: u64,
+        nodes: &[String],
+        point: &str,
+        deadline: Instant,
+        stop: &watch::Receiver<bool>,
+    ) -> Injection {
+        let scope = CrashScope::End(describe_signal(Signal::SIGKILL));
+        self.expected_crashes.begin(id, nodes, &format!("it was told to die at `{point}`"), &scope);
+        let is_late = || Instant::now() >= deadline || *stop.borrow();
+        let died = nodes.iter().map(async |name| {
+            let crash = self.crash_at(name, point, is_late).await;
+            if let Ok((pid, _)) = &crash {
+                // At once: others of this step may take their time.
+                self.processes.hold_down(id, name, *pid);
+            }
+            crash
+        });
+        let died = futures_all(died).await;
+        let (mut evidence, mut reasons) = (Vec::new(), Vec::new());
+        for (name, crash) in nodes.iter().zip(died) {
+            match crash {
+                Ok((_, seen)) => evidence.push(seen),
+                Err(reason) => {
+                    self.expected_crashes.withdraw(id, name);
+                    reasons.push(reason);
+                }
+            }
+        }
+        if evidence.is_empty() {
+            return Injection::Skipped(reasons.into_iter().next().unwrap_or_default());
+        }
+        Injection::Installed(json!({"nodes": evidence}))
+    }
+
+    async fn crash_at(
+        &self,
+        name: &String,
+        point: &str,
+        is_late: impl Fn() -> bool,
+    ) -> Result<(i64, Json), String> {
+        let state = async || self.cluster.server_state(name).await.map_err(|error| error.to_string());
+        let before = state().await?;
+        let Some(pid) = before.pid.filter(|_| before.running) else {
+            return Err(crate::nodes::local::NO_SERVER.to_owned());
+        };
+        if before.stopped {
+            return Err("the server is stopped, and would hear of it too late".to_owned());
+        }
+        let address = self.cluster.addresses().iter().find(|address| address.name.as_str() == name.as_str());
+        let address = address.ok_or_else(|| format!("there is no node `{name}`"))?;
+        // A busy server can reach the failpoint before it confirms the order, so it is watched after an error too.
+        let unconfirmed = self.cluster.target().arm(address, point).await.err();
+        let died = |now: &ServerState| match &now.end {
+            _ if now.pid != Some(pid) => Some(Err(EXITED_ELSEWHERE.to_owned())),
+            Some(_) if now.ended_by_us => Some(Err(EXITED_ELSEWHERE.to_owned())),
+            // A failpoint is an end as if by SIGKILL; a panic is none.
+            Some(end) if *end != describe_signal(Signal::SIGKILL) => Some(Err(EXITED_ELSEWHERE.to_owned())),
+            Some(end) => {
+                Some(Ok((pid.into(), json!({"node": name, "pid": pid, "point": point, "end": end}))))
+            }
+            None => None,
+        };
+        while !is_late() {
+            if let Some(crash) = died(&state().await?) {
+                return crash;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        self.disarm(name, address).await?;
+        // It may have died while it was being told not to.
+        match died(&state().await?) {
+            Some(Ok(crash)) => Ok(crash),
+            _ => Err(unconfirmed.unwrap_or_else(|| format!("the server did not pass `{point}` in time"))),
+        }
+    }
+
+    /// A server that does not listen must not die of it later: it is started anew.
+    async fn disarm(&self, name: &str, address: &NodeAddress) -> Result<(), String> {
+        let is_down = async || self.cluster.server_state(name).await.is_ok_and(|state| !state.running);
+        if self.cluster.target().disarm(address).await.is_ok() || is_down().await {
+            return Ok(());
+        }
+        self.cluster.perform(name, Task::Kill).await.map_err(|error| error.to_string())?;
+        if self.processes.is_held_down(name) {
+            return Ok(());
+        }
+        self.processes.start_one(name).await.map(drop).map_err(|error| error.to_string())
+    }
+}

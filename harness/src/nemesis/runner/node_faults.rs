@@ -1,0 +1,209 @@
+//! What nodes suffer while they run: slowness, limits, wrong clocks, bad disks.
+
+use std::collections::BTreeMap;
+use std::mem::discriminant;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::expected_crashes::{CrashScope, ExpectedCrashes};
+use super::outcome::{Answers, Healing, Injection};
+use super::processes::Processes;
+use crate::nodes::cluster::futures_all;
+use crate::nodes::local::NO_SERVER;
+use crate::nodes::{Answer, Cluster, Task};
+
+/// How long a server may take to die of what has just ended.
+const CRASH_DELAY: Duration = Duration::from_millis(200);
+/// The same for a server that no longer answers. PostgreSQL takes 5 s to exit after a failed recovery.
+const SHUTDOWN_LIMIT: Duration = Duration::from_secs(8);
+
+/// The afflictions of all steps in force.
+pub(super) struct NodeFaults {
+    cluster: Arc<Cluster>,
+    processes: Arc<Processes>,
+    expected_crashes: Arc<ExpectedCrashes>,
+    affected: Mutex<BTreeMap<u64, ActiveNodeFault>>,
+}
+
+/// What nodes are to suffer.
+#[derive(Clone)]
+pub(super) struct NodeFault {
+    pub(super) task: Task,
+    /// Ends it.
+    pub(super) undo: Task,
+    /// Of what a server may die, if it may.
+    pub(super) crash_reason: Option<String>,
+    /// Whether it ends with the server that suffers: the next one is well.
+    pub(super) ends_with_server: bool,
+}
+
+#[derive(Clone)]
+struct ActiveNodeFault {
+    /// The nodes, each with the pid that its server had, if that matters.
+    nodes: BTreeMap<String, Option<i32>>,
+    fault: NodeFault,
+}
+
+impl NodeFaults {
+    pub(super) fn new(
+        cluster: Arc<Cluster>,
+        processes: Arc<Processes>,
+        expected_crashes: Arc<ExpectedCrashes>,
+    ) -> Self {
+        NodeFaults { cluster, processes, expected_crashes, affected: Mutex::default() }
+    }
+
+    /// Has nodes suffer until the step ends. Those that suffer the same for another step are passed over:
+    /// the end of one would be the end of both.
+    pub(super) async fn begin(&self, id: u64, nodes: &[String], fault: NodeFault) -> Injection {
+        let Some(fresh) = self.reserve(id, nodes, &fault) else {
+            return Injection::Skipped("another fault of this kind is in force there".to_owned());
+        };
+        let mut affected = BTreeMap::new();
+        let injections = fresh.iter().map(async |name| {
+            let pid = match self.cluster.server_state(name).await {
+                _ if !fault.ends_with_server => None,
+                Ok(state) if state.running => state.pid,
+                // One that starts meanwhile would suffer with nobody knowing which one it was.
+                Ok(_) => return (None, Ok(Answer::Nothing(NO_SERVER.to_owned()))),
+                Err(error) => return (None, Err(error)),
+            };
+            if let Some(reason) = &fault.crash_reason {
+                let scope = pid.map_or(CrashScope::Everything, CrashScope::Server);
+                self.expected_crashes.begin(id, std::slice::from_ref(name), reason, &scope);
+            }
+            (pid, self.cluster.perform(name, fault.task.clone()).await)
+        });
+        let mut answers = Answers::default();
+        for (name, (pid, answer)) in fresh.iter().zip(futures_all(injections).await) {
+            if matches!(answer, Ok(Answer::Nothing(_) | Answer::Cannot(_))) {
+                self.expected_crashes.withdraw(id, name);
+            } else {
+                affected.insert(name.clone(), pid);
+            }
+            answers.extend([answer]);
+        }
+        if affected.is_empty() {
+            self.affected().remove(&id);
+        } else {
+            self.affected().insert(id, ActiveNodeFault { nodes: affected, fault });
+        }
+        answers.injection("none of the nodes has a running server")
+    }
+
+    /// Cures what this step has afflicted, and starts servers that died of it. A cure that does not
+    /// take is tried again when everything is healed.
+    pub(super) async fn end(&self, id: u64) -> Healing {
+        let Some(active) = self.of(id) else {
+            return Healing::done(json!({"nothing_to_heal": true}));
+        };
+        let ended_early = self.ended_early(&active).await;
+        let mut healing = self.undo(id, &active).await;
+        if !ended_early.is_empty() {
+            healing.evidence["ended_early"] = json!(ended_early);
+        }
+        if active.fault.crash_reason.is_some() {
+            tokio::time::sleep(CRASH_DELAY).await;
+            let outcomes = futures_all(active.nodes.keys().map(|name| self.answers_or_exits(name)));
+            let _ = tokio::time::timeout(SHUTDOWN_LIMIT, outcomes).await;
+            self.expected_crashes.end(id);
+            let mut dead = Vec::new();
+            for name in active.nodes.keys().filter(|name| !self.processes.is_held_down(name)) {
+                // Whoever has killed it will start it.
+                if self
+                    .cluster
+                    .server_state(name)
+                    .await
+                    .is_ok_and(|state| !state.running && !state.ended_by_us)
+                {
+                    dead.push(name);
+                }
+            }
+            if !dead.is_empty() {
+                let restarted = self.processes.start(dead.into_iter()).await;
+                healing.evidence["died_of_it"] = restarted.evidence;
+                healing.error = healing.error.or(restarted.error);
+            }
+        }
+        healing
+    }
+
+    /// Waits while a server runs and does not answer: it may be about to exit, and then needs a restart.
+    async fn answers_or_exits(&self, name: &str) {
+        let Some(address) = self.cluster.addresses().iter().find(|address| address.name.as_str() == name)
+        else {
+            return;
+        };
+        while self.cluster.server_state(name).await.is_ok_and(|state| state.running && !state.stopped)
+            && self.cluster.target().status(address).await.is_err()
+        {
+            tokio::time::sleep(CRASH_DELAY).await;
+        }
+    }
+
+    /// Cures everything, and says what would not be cured. Servers that died are not looked after, but
+    /// have died when this returns.
+    pub(super) async fn end_all(&self) -> Vec<String> {
+        let all: Vec<(u64, ActiveNodeFault)> =
+            self.affected().iter().map(|(id, active)| (*id, active.clone())).collect();
+        let mut errors = Vec::new();
+        for (id, active) in &all {
+            errors.extend(self.undo(*id, active).await.error);
+        }
+        if all.iter().any(|(_, active)| active.fault.crash_reason.is_some()) {
+            tokio::time::sleep(CRASH_DELAY).await;
+        }
+        all.iter().for_each(|(id, _)| self.expected_crashes.end(*id));
+        errors
+    }
+
+    /// Servers that were started anew since, and so have not suffered to the end.
+    async fn ended_early(
+        &self,
+        ActiveNodeFault { nodes, fault }: &ActiveNodeFault,
+    ) -> Vec<serde_json::Value> {
+        let mut found = Vec::new();
+        for (name, pid) in nodes.iter().filter(|_| fault.ends_with_server) {
+            if self.cluster.server_state(name).await.is_ok_and(|state| state.running && state.pid != *pid) {
+                found.push(json!({"node": name, "found": "restarted meanwhile"}));
+            }
+        }
+        found
+    }
+
+    async fn undo(&self, id: u64, ActiveNodeFault { nodes, fault }: &ActiveNodeFault) -> Healing {
+        let undone = nodes.keys().map(|name| self.cluster.perform(name, fault.undo.clone()));
+        let healing = futures_all(undone).await.into_iter().collect::<Answers>().healing();
+        self.expected_crashes.note_failed_fsyncs(id, &healing.evidence);
+        if healing.error.is_none() {
+            self.affected().remove(&id);
+        }
+        healing
+    }
+
+    /// Those of the nodes that suffer nothing of the kind; from now on they are this step's.
+    fn reserve(&self, id: u64, nodes: &[String], fault: &NodeFault) -> Option<Vec<String>> {
+        let mut affected = self.affected();
+        let kind = discriminant(&fault.undo);
+        let same: Vec<&ActiveNodeFault> =
+            affected.values().filter(|other| discriminant(&other.fault.undo) == kind).collect();
+        let is_affected = |name: &&String| same.iter().any(|other| other.nodes.contains_key(*name));
+        let fresh: Vec<String> = nodes.iter().filter(|name| !is_affected(name)).cloned().collect();
+        if fresh.is_empty() {
+            return None;
+        }
+        let nodes = fresh.iter().map(|name| (name.clone(), None)).collect();
+        affected.insert(id, ActiveNodeFault { nodes, fault: fault.clone() });
+        Some(fresh)
+    }
+
+    fn of(&self, id: u64) -> Option<ActiveNodeFault> {
+        self.affected().get(&id).cloned()
+    }
+
+    fn affected(&self) -> MutexGuard<'_, BTreeMap<u64, ActiveNodeFault>> {
+        self.affected.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,223 @@
+//! Servers that were brought down or paused: who was struck by which step, and whether it still
+//! holds.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use serde_json::{Value as Json, json};
+use tokio::sync::RwLock;
+
+use super::expected_crashes::ExpectedCrashes;
+use super::outcome::{Answers, Healing, Injection};
+use crate::nodes::cluster::{StartError, futures_all};
+use crate::nodes::{Answer, Cluster, NodeError, Task};
+
+/// Nodes by the step that struck them, each with the pid that its server had then, if that is known.
+type AffectedNodes = Mutex<BTreeMap<u64, BTreeMap<String, Option<i64>>>>;
+
+/// How often a server is started that was still dying of an earlier kill.
+const MAX_START_ATTEMPTS: usize = 3;
+/// How often a crash loop looks at least whether a server may live again.
+const MIN_UPTIME: Duration = Duration::from_millis(5);
+
+/// The process faults of all steps in force.
+pub(super) struct Processes {
+    cluster: Arc<Cluster>,
+    expected_crashes: Arc<ExpectedCrashes>,
+    down: AffectedNodes,
+    paused: AffectedNodes,
+    /// Those that steps are bringing down at this moment.
+    stopping: AffectedNodes,
+    /// Read by kills of crash loops that are on their way; whoever starts servers again waits for them.
+    killing: Arc<RwLock<()>>,
+}
+
+impl Processes {
+    pub(super) fn new(cluster: Arc<Cluster>, expected_crashes: Arc<ExpectedCrashes>) -> Self {
+        Processes {
+            cluster,
+            expected_crashes,
+            down: Mutex::default(),
+            paused: Mutex::default(),
+            stopping: Mutex::default(),
+            killing: Arc::default(),
+        }
+    }
+
+    /// Brings servers down by `how`, which is a task that ends a server; those that do not run are
+    /// passed over.
+    pub(super) async fn bring_down(&self, id: u64, nodes: &[String], how: &Task) -> Injection {
+        let stopping = nodes.iter().map(|name| (name.clone(), None)).collect();
+        self.stopping.lock().unwrap_or_else(PoisonError::into_inner).insert(id, stopping);
+        let answers = self.perform_on(nodes.iter(), how).await;
+        remember(&self.down, id, &answers);
+        forget(&self.stopping, id);
+        answers.injection("none of the nodes has a running server")
+    }
+
+    /// Takes note that a step has brought a server down in another way.
+    pub(super) fn hold_down(&self, id: u64, node: &str, pid: i64) {
+        let mut down = self.down.lock().unwrap_or_else(PoisonError::into_inner);
+        down.entry(id).or_default().insert(node.to_owned(), Some(pid));
+    }
+
+    /// The nodes that this step has brought down, or may have.
+    pub(super) fn brought_down_by(&self, id: u64) -> Vec<String> {
+        let down = self.down.lock().unwrap_or_else(PoisonError::into_inner);
+        down.get(&id).into_iter().flat_map(BTreeMap::keys).cloned().collect()
+    }
+
+    /// Takes note that a step holds this node down no more.
+    pub(super) fn release(&self, id: u64, node: &str) {
+        if let Some(nodes) = self.down.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&id) {
+            nodes.remove(node);
+        }
+    }
+
+    /// Starts what this step brought down, and nothing that another one holds down.
+    pub(super) async fn restart(&self, id: u64) -> Healing {
+        let affected = forget(&self.down, id);
+        drop(self.killing.write().await);
+        self.start(affected.keys().filter(|name| !self.is_held_down(name))).await
+    }
+
+    /// Starts these servers, unless they run.
+    pub(super) async fn start(&self, nodes: impl Iterator<Item = &String>) -> Healing {
+        let started = futures_all(nodes.map(async |name| match self.start_one(name).await {
+            Ok(seen) => Ok(Answer::Done(seen)),
+            Err(StartError::Ours(error)) => Err(error),
+            Err(StartError::Server(_)) if self.is_held_down(name) => {
+                Ok(Answer::Done(json!({"node": name, "down_again": "for another fault"})))
+            }
+            // The fault that keeps it from starting will see to it when it ends.
+            Err(StartError::Server(error)) => match self.expected_crashes.reason(name, None) {
+                Some(why) => {
+                    Ok(Answer::Done(json!({"node": name, "stays_down": error.reason, "because": why})))
+                }
+                None => Err(error),
+            },
+        }));
+        started.await.into_iter().collect::<Answers>().healing()
+    }
+
+    /// Starts this server, unless it runs.
+    pub(super) async fn start_one(&self, name: &str) -> Result<Json, StartError> {
+        for _ in 1..MAX_START_ATTEMPTS {
+            let seen = self.start_once(name).await?;
+            let is_wanted_down = self.is_held_down(name) || holder(&self.stopping, name).is_some();
+            let was_dying = !seen["ended_while_starting"].is_null() && !is_wanted_down;
+            if !was_dying {
+                return Ok(seen);
+            }
+        }
+        self.start_once(name).await
+    }
+
+    async fn start_once(&self, name: &str) -> Result<Json, StartError> {
+        self.expected_crashes.during_start(name, self.cluster.start(name)).await
+    }
+
+    /// Whether some step keeps this node's server down.
+    pub(super) fn is_held_down(&self, node: &str) -> bool {
+        holder(&self.down, node).is_some()
+    }
+
+    fn is_held_down_by_others(&self, id: u64, node: &str) -> bool {
+        let down = self.down.lock().unwrap_or_else(PoisonError::into_inner);
+        down.iter().any(|(other, nodes)| *other != id && nodes.contains_key(node))
+    }
+
+    /// Starts and kills what this step brought down, again and again, for as long as it is polled.
+    /// `count` is how often, so far.
+    pub(super) async fn crash_again(&self, id: u64, up: Duration, count: &mut u64) {
+        let affected = self.down.lock().unwrap_or_else(PoisonError::into_inner).get(&id).cloned();
+        let affected: Vec<String> = affected.unwrap_or_default().into_keys().collect();
+        loop {
+            let lives = affected.iter().map(async |name| {
+                if self.is_held_down_by_others(id, name) {
+                    tokio::time::sleep(up.max(MIN_UPTIME)).await;
+                    return false;
+                }
+                let killed = async {
+                    tokio::time::sleep(up).await;
+                    // The loop may end at any moment, and no kill is to be given up half-way.
+                    let in_flight = Arc::clone(&self.killing).read_owned().await;
+                    let (cluster, name) = (Arc::clone(&self.cluster), name.clone());
+                    let killing = tokio::spawn(async move {
+                        let killed = cluster.perform(&name, Task::Kill).await;
+                        drop(in_flight);
+                        killed
+                    });
+                    killing.await
+                };
+                // It is killed whether or not it answers by then: that is the point.
+                let (_, killed) = futures_util::future::join(self.start_once(name), killed).await;
+                matches!(killed, Ok(Ok(Answer::Done(_))))
+            });
+            *count += futures_all(lives).await.into_iter().filter(|killed| *killed).count() as u64;
+        }
+    }
+
+    /// SIGSTOP; nodes that are stopped already, or have no running server, are passed over.
+    pub(super) async fn pause(&self, id: u64, nodes: &[String]) -> Injection {
+        let fresh: Vec<&String> = nodes.iter().filter(|name| holder(&self.paused, name).is_none()).collect();
+        let answers = self.perform_on(fresh.into_iter(), &Task::Pause).await;
+        remember(&self.paused, id, &answers);
+        answers.injection("none of the nodes has a running server that is not stopped already")
+    }
+
+    /// SIGCONT to what this step stopped. Looks first: a server that was killed and started again
+    /// meanwhile was not paused until now, and the evidence says so.
+    pub(super) async fn resume(&self, id: u64) -> Healing {
+        let affected = forget(&self.paused, id);
+        let mut ended_early = Vec::new();
+        for (name, pid) in &affected {
+            let found = match self.cluster.server_state(name).await {
+                Ok(state) if !state.running => "killed meanwhile",
+                Ok(state) if pid.is_some() && state.pid.map(i64::from) != *pid => "restarted meanwhile",
+                Ok(state) if !state.stopped => "running",
+                // What cannot be looked at is told by the task that follows.
+                Ok(_) | Err(_) => continue,
+            };
+            ended_early.push(json!({"node": name, "found": found}));
+        }
+        let mut healing = self.perform_on(affected.keys(), &Task::Resume).await.healing();
+        if !ended_early.is_empty() {
+            healing.evidence["ended_early"] = json!(ended_early);
+        }
+        healing
+    }
+
+    /// Has these nodes do the same, side by side.
+    async fn perform_on(&self, nodes: impl Iterator<Item = &String>, task: &Task) -> Answers {
+        let answers: Vec<Result<Answer, NodeError>> =
+            futures_all(nodes.map(|name| self.cluster.perform(name, task.clone()))).await;
+        answers.into_iter().collect()
+    }
+
+    /// Forgets every step; whoever calls this starts and resumes all nodes.
+    pub(super) fn forget_all(&self) {
+        for affected in [&self.down, &self.paused] {
+            affected.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        }
+    }
+}
+
+/// Also those where it went wrong: whoever may have been struck must be healed.
+fn remember(affected: &AffectedNodes, id: u64, answers: &Answers) {
+    let seen = answers.evidence.iter();
+    let seen = seen.filter_map(|found| Some((found["node"].as_str()?.to_owned(), found["pid"].as_i64())));
+    let nodes = seen.chain(answers.failed_nodes.iter().map(|node| (node.clone(), None)));
+    affected.lock().unwrap_or_else(PoisonError::into_inner).entry(id).or_default().extend(nodes);
+}
+
+fn forget(affected: &AffectedNodes, id: u64) -> BTreeMap<String, Option<i64>> {
+    affected.lock().unwrap_or_else(PoisonError::into_inner).remove(&id).unwrap_or_default()
+}
+
+/// The step that has struck this node, if one has.
+fn holder(affected: &AffectedNodes, name: &str) -> Option<u64> {
+    let affected = affected.lock().unwrap_or_else(PoisonError::into_inner);
+    affected.iter().find(|(_, nodes)| nodes.contains_key(name)).map(|(id, _)| *id)
+}

@@ -1,0 +1,444 @@
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+
+use std::collections::BTreeSet;
+
+use async_trait::async_trait;
+
+use super::*;
+use crate::backend::{LinkCheck, LinkConditions};
+use crate::nemesis::NodeSelector;
+use crate::nodes::fake::{FakeTarget, cluster_of, done};
+use crate::nodes::{LocalNode, Node, NodeError};
+
+/// Links that remember what was imposed on them.
+#[derive(Default)]
+struct FakeLinks {
+    imposed: Mutex<Vec<Grudge>>,
+    link_conditions: Mutex<Vec<LinkConditions>>,
+    /// Whether probes find something else.
+    fails_probes: AtomicBool,
+}
+
+impl FakeLinks {
+    fn imposed(&self) -> Vec<String> {
+        self.imposed.lock().unwrap().iter().map(Grudge::to_string).collect()
+    }
+}
+
+#[async_trait]
+impl Links for FakeLinks {
+    async fn impose(&self, grudge: &Grudge) -> Result<LinkCheck, LinkError> {
+        self.imposed.lock().unwrap().push(grudge.clone());
+        Ok(LinkCheck { holds: !self.fails_probes.load(SeqCst), evidence: json!({"links": 6}) })
+    }
+
+    async fn change_weather(&self, link_conditions: &LinkConditions) -> Result<LinkCheck, LinkError> {
+        self.link_conditions.lock().unwrap().push(link_conditions.clone());
+        Ok(LinkCheck {
+            holds: !self.fails_probes.load(SeqCst),
+            evidence: json!({"links": link_conditions.len()}),
+        })
+    }
+}
+
+struct Fixture {
+    runner: Arc<FaultRunner>,
+    links: Arc<FakeLinks>,
+    recorder: Arc<Recorder>,
+    dir: tempfile::TempDir,
+}
+
+impl Fixture {
+    /// Three nodes with servers, all calm.
+    async fn new() -> Self {
+        Fixture::of(|node| Arc::new(node)).await
+    }
+
+    /// The same with nodes that are something else besides.
+    async fn of(make: impl Fn(LocalNode) -> Arc<dyn Node>) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let (cluster, _) = cluster_of(FakeTarget::default(), 3, dir.path(), make);
+        cluster.deploy().await.unwrap();
+        let recorder = Arc::new(Recorder::create(&dir.path().join("history.jsonl")).unwrap());
+        let links = Arc::new(FakeLinks::default());
+        let runner = FaultRunner::new(
+            cluster,
+            Arc::clone(&links) as Arc<dyn Links>,
+            Arc::clone(&recorder),
+            Arc::default(),
+        );
+        Fixture { runner: Arc::new(runner), links, recorder, dir }
+    }
+
+    /// Carries out steps that begin at once, until `stop` finds that it is enough.
+    async fn run(&self, faults: &[(u64, Fault)], enough: impl Fn() -> bool) {
+        let step = |(id, (for_ms, fault)): (usize, &(u64, Fault))| Step {
+            id: id as u64,
+            at_ms: 0,
+            for_ms: *for_ms,
+            after: None,
+            fault: fault.clone(),
+        };
+        let steps = faults.iter().enumerate().map(step).collect();
+        let (stop_tx, stop) = watch::channel(false);
+        let running = tokio::spawn(Arc::clone(&self.runner).run(Schedule { format: 1, steps }, stop));
+        let waited = async {
+            while !enough() && !running.is_finished() {
+                tokio::time::sleep(Duration::from_millis(2)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(20), waited).await.expect("the storm gets there");
+        // Nobody listens any more when every step has ended.
+        let _ = stop_tx.send(true);
+        tokio::time::timeout(Duration::from_secs(20), running).await.expect("calm comes").unwrap().unwrap();
+    }
+
+    /// What was recorded: `f action outcome`, and the reason where there is one.
+    async fn events(self) -> Vec<(String, String)> {
+        self.runner.cluster.teardown().await;
+        self.recorder.close().unwrap();
+        let text = std::fs::read_to_string(self.dir.path().join("history.jsonl")).unwrap();
+        let events = text.lines().map(|line| serde_json::from_str::<Json>(line).unwrap());
+        let word = |json: &Json| json.as_str().unwrap_or_default().to_owned();
+        let events = events.map(|event| {
+            let what = [&event["f"], &event["value"]["action"], &event["outcome"]].map(word).join(" ");
+            (what, word(&event["evidence"]["reason"]))
+        });
+        events.collect()
+    }
+}
+
+fn cut(grudge: &str) -> Fault {
+    Fault::Partition { kind: "custom".to_owned(), grudge: Some(grudge.parse().unwrap()) }
+}
+
+fn on_n1(fault: fn(NodeSelector, Option<Vec<String>>) -> Fault) -> Fault {
+    fault(NodeSelector::One, Some(vec!["n1".to_owned()]))
+}
+
+fn kill(aim: NodeSelector, nodes: Option<Vec<String>>) -> Fault {
+    Fault::Kill { aim, nodes }
+}
+
+fn pause(aim: NodeSelector, nodes: Option<Vec<String>>) -> Fault {
+    Fault::Pause { aim, nodes }
+}
+
+#[tokio::test]
+async fn a_fault_on_a_server_that_does_not_run_is_skipped() {
+    let fixture = Fixture::new().await;
+    done(&fixture.runner.cluster, "n1", Task::Kill).await.expect("a running server");
+    fixture.run(&[(0, on_n1(kill)), (0, on_n1(pause))], || false).await;
+    assert!(fixture.runner.active_faults().is_empty());
+    let mut events = fixture.events().await;
+    events.sort();
+    let expected = [
+        ("kill install skipped", "none of the nodes has a running server"),
+        ("pause install skipped", "none of the nodes has a running server that is not stopped already"),
+    ]
+    .map(|(what, why)| (what.to_owned(), why.to_owned()));
+    assert_eq!(events, expected, "and nothing is healed that was not done");
+}
+
+#[tokio::test]
+async fn a_grudge_that_probes_do_not_find_is_in_doubt() {
+    let fixture = Fixture::new().await;
+    fixture.links.fails_probes.store(true, SeqCst);
+    fixture.run(&[(0, cut("n1:n2"))], || false).await;
+    assert_eq!(fixture.links.imposed(), ["n1:n2", ""], "in doubt, it is healed all the same");
+    let events = fixture.events().await;
+    let expected = [
+        ("partition install indeterminate", "probes found links other than the grudge says"),
+        ("partition heal indeterminate", "probes found links other than the grudge says"),
+    ];
+    assert_eq!(events, expected.map(|(what, why)| (what.to_owned(), why.to_owned())));
+}
+
+#[tokio::test]
+async fn calm_heals_what_is_in_force() {
+    let fixture = Fixture::new().await;
+    const LONG: u64 = 600_000;
+    let faults = [(LONG, cut("n1:n2")), (LONG, on_n1(pause))];
+    fixture.run(&faults, || fixture.runner.active_faults().len() == 2).await;
+    assert!(fixture.runner.active_faults().is_empty());
+    assert_eq!(fixture.links.imposed(), ["n1:n2", ""]);
+    let resumed = done(&fixture.runner.cluster, "n1", Task::Resume).await.expect("a running server");
+    assert_eq!(resumed["state"], "running");
+    let events: BTreeSet<_> = fixture.events().await.into_iter().map(|(what, _)| what).collect();
+    let expected = [
+        "partition install installed",
+        "partition heal healed",
+        "pause install installed",
+        "pause heal healed",
+    ];
+    assert_eq!(events, expected.map(str::to_owned).into());
+}
+
+#[tokio::test]
+async fn a_step_that_calm_comes_before_is_not_begun() {
+    let fixture = Fixture::new().await;
+    let (stop_tx, stop) = watch::channel(true);
+    let steps = vec![Step { id: 0, at_ms: 600_000, for_ms: 1, after: None, fault: cut("n1:n2") }];
+    Arc::clone(&fixture.runner).run(Schedule { format: 1, steps }, stop).await.unwrap();
+    drop(stop_tx);
+    assert_eq!(fixture.links.imposed(), [""; 0]);
+    assert_eq!(fixture.events().await, []);
+}
+
+#[tokio::test]
+async fn partitions_that_overlap_add_up_and_heal_one_by_one() {
+    let fixture = Fixture::new().await;
+    let partitions = &fixture.runner.partitions;
+    let begin = |id, grudge: &str| partitions.begin(id, grudge.parse().unwrap());
+    assert!(matches!(begin(1, "n1:n2").await, Injection::Installed(_)));
+    assert!(matches!(begin(2, "n1:n2,n3;n2:n1").await, Injection::Installed(_)));
+    assert!(matches!(begin(3, "n1:n3").await, Injection::Skipped(_)), "that link is cut already");
+    let healed = partitions.end(1).await;
+    assert_eq!(healed.evidence["links_still_cut_by_other_partitions"], 1);
+    assert_eq!(partitions.end(2).await.error, None);
+    let union = "n1:n2,n3;n2:n1";
+    // The link that both had cut stays cut until both are healed.
+    assert_eq!(fixture.links.imposed(), ["n1:n2", union, union, ""]);
+    let _ = fixture.events().await;
+}
+
+#[tokio::test]
+async fn whoever_is_primary_is_found_out_when_the_fault_begins() {
+    let fixture = Fixture::new().await;
+    let around = Fault::Partition { kind: "primaries".to_owned(), grudge: None };
+    fixture.run(&[(0, around)], || false).await;
+    assert_eq!(fixture.links.imposed(), ["n1:n2,n3;n2:n1;n3:n1", ""]);
+    let _ = fixture.events().await;
+}
+
+#[tokio::test]
+async fn healing_everything_starts_and_continues_every_server() {
+    let fixture = Fixture::new().await;
+    let cluster = &fixture.runner.cluster;
+    done(cluster, "n1", Task::Kill).await.expect("a running server");
+    done(cluster, "n2", Task::Pause).await.expect("a running server");
+    fixture.runner.partitions.begin(7, "n1:n2".parse().unwrap()).await;
+    assert_eq!(fixture.runner.heal_all().await, Unhealed::default());
+    assert_eq!(fixture.links.imposed(), ["n1:n2", ""]);
+    let started = cluster.start("n1").await.unwrap();
+    assert_eq!(started["already_running"], true);
+    fixture.links.fails_probes.store(true, SeqCst);
+    let still = ["links are still blocked after healing", "links are still bad after healing"];
+    assert_eq!(fixture.runner.heal_all().await.ours, still);
+    let events: Vec<_> = fixture.events().await.into_iter().map(|(what, _)| what).collect();
+    assert_eq!(events, ["heal heal healed", "heal heal indeterminate"]);
+}
+
+#[tokio::test]
+async fn a_pause_that_a_kill_cut_short_is_not_said_to_have_lasted() {
+    let fixture = Fixture::new().await;
+    let (processes, n1) = (&fixture.runner.processes, ["n1".to_owned()]);
+    assert!(matches!(processes.pause(1, &n1).await, Injection::Installed(_)));
+    assert!(matches!(processes.pause(2, &n1).await, Injection::Skipped(_)), "it is stopped already");
+    assert!(matches!(processes.bring_down(3, &n1, &Task::Kill).await, Injection::Installed(_)));
+    assert_eq!(processes.restart(3).await.error, None);
+    let resumed = processes.resume(1).await;
+    assert_eq!(resumed.evidence["ended_early"][0]["found"], "restarted meanwhile");
+    assert!(matches!(processes.pause(4, &n1).await, Injection::Installed(_)));
+    assert!(processes.resume(4).await.evidence.get("ended_early").is_none());
+}
+
+#[tokio::test]
+async fn a_restart_starts_only_what_its_own_step_killed() {
+    let fixture = Fixture::new().await;
+    let (processes, both) = (&fixture.runner.processes, ["n1".to_owned(), "n2".to_owned()]);
+    processes.bring_down(1, &both[..1], &Task::Kill).await;
+    processes.bring_down(2, &both, &Task::Kill).await;
+    processes.restart(2).await;
+    let running = async |node| fixture.runner.cluster.server_state(node).await.unwrap().running;
+    assert!(!running("n1").await, "step 1 still holds it down");
+    assert!(running("n2").await);
+    processes.restart(1).await;
+    assert!(running("n1").await);
+}
+
+#[tokio::test]
+async fn what_servers_suffer_begins_is_seen_and_ends() {
+    let fixture = Fixture::new().await;
+    const LONG: u64 = 600_000;
+    let n1 = || Some(vec!["n1".to_owned()]);
+    let conditions = crate::net::Conditions { duplicate: 0.5, ..crate::net::Conditions::default() };
+    let limits = crate::nodes::Limits { more_files: Some(3), ..Limits::default() };
+    let faults = [
+        (LONG, Fault::Slow { aim: NodeSelector::One, nodes: n1(), share: 0.5 }),
+        (
+            LONG,
+            Fault::Network { kind: "duplicate".to_owned(), aim: NodeSelector::One, nodes: n1(), conditions },
+        ),
+        (LONG, Fault::Limit { kind: "files".to_owned(), aim: NodeSelector::One, nodes: n1(), limits }),
+        (
+            LONG,
+            Fault::Terminate { aim: NodeSelector::One, nodes: Some(vec!["n2".to_owned()]), grace_ms: 1000 },
+        ),
+    ];
+    fixture.run(&faults, || fixture.runner.active_faults().len() == 4).await;
+    let link_conditions = fixture.links.link_conditions.lock().unwrap().clone();
+    assert_eq!(
+        link_conditions.iter().map(LinkConditions::len).collect::<Vec<_>>(),
+        [4, 0],
+        "both ways between n1 and two others"
+    );
+    assert!(fixture.runner.cluster.server_state("n2").await.unwrap().running, "it was started again");
+    let events: BTreeSet<_> = fixture.events().await.into_iter().map(|(what, _)| what).collect();
+    let expected = ["slow", "network", "limit", "terminate"]
+        .into_iter()
+        .flat_map(|class| [format!("{class} install installed"), format!("{class} heal healed")]);
+    assert_eq!(events, expected.collect());
+}
+
+#[tokio::test]
+async fn what_a_server_suffers_is_as_long_as_it_is_said_to_be() {
+    let fixture = Fixture::new().await;
+    let (runner, n1) = (&fixture.runner, ["n1".to_owned()]);
+    let slow = |share| NodeFault {
+        task: Task::Throttle { share },
+        undo: Task::Throttle { share: 1.0 },
+        crash_reason: None,
+        ends_with_server: false,
+    };
+    assert!(matches!(runner.node_faults.begin(1, &n1, slow(0.5)).await, Injection::Installed(_)));
+    let second = runner.node_faults.begin(2, &n1, slow(0.1)).await;
+    assert!(matches!(second, Injection::Skipped(_)), "the end of one would be the end of both: {second:?}");
+
+    let limits = Limits { more_files: Some(3), ..Limits::default() };
+    let limit = NodeFault {
+        task: Task::Limit(limits),
+        undo: Task::Limit(Limits::default()),
+        crash_reason: Some("want".to_owned()),
+        ends_with_server: true,
+    };
+    runner.processes.bring_down(2, &n1, &Task::Kill).await;
+    let without_server = runner.node_faults.begin(3, &n1, limit.clone()).await;
+    assert!(matches!(without_server, Injection::Skipped(_)), "{without_server:?}");
+    runner.processes.restart(2).await;
+    let pid = runner.cluster.server_state("n1").await.unwrap().pid.unwrap();
+    let end = |pid| crate::nodes::UnexpectedExit { pid, status: "exit code 1".to_owned() };
+    assert_eq!(
+        runner.expected_crashes.reason("n1", Some(&end(pid))),
+        None,
+        "nobody was there to want for anything"
+    );
+    assert!(matches!(runner.node_faults.begin(3, &n1, limit).await, Injection::Installed(_)));
+    assert_eq!(runner.expected_crashes.reason("n1", Some(&end(pid))).as_deref(), Some("want"));
+    runner.processes.bring_down(4, &n1, &Task::Kill).await;
+    runner.processes.restart(4).await;
+    let after = runner.cluster.server_state("n1").await.unwrap().pid.unwrap();
+    assert_eq!(
+        runner.expected_crashes.reason("n1", Some(&end(after))),
+        None,
+        "the next server wants for nothing"
+    );
+    let healed = runner.node_faults.end(3).await;
+    assert_eq!(healed.evidence["ended_early"][0]["found"], "restarted meanwhile", "{healed:?}");
+    let slowed = runner.node_faults.end(1).await;
+    assert_eq!(slowed.evidence["nodes"][0]["pid"], after, "slow again, and well now: {slowed:?}");
+}
+
+#[tokio::test]
+async fn a_crash_loop_kills_again_and_again_and_leaves_a_running_server() {
+    let fixture = Fixture::new().await;
+    let fault = Fault::CrashLoop { aim: NodeSelector::One, nodes: Some(vec!["n3".to_owned()]), up_ms: 1 };
+    let step = Step { id: 5, at_ms: 0, for_ms: 600, after: None, fault };
+    let (_calm_down, stop) = watch::channel(false);
+    Arc::clone(&fixture.runner).run(Schedule { format: 1, steps: vec![step] }, stop).await.unwrap();
+    assert!(fixture.runner.cluster.server_state("n3").await.unwrap().running);
+    let path = fixture.dir.path().join("history.jsonl");
+    let _ = fixture.recorder.close();
+    let text = std::fs::read_to_string(path).unwrap();
+    let heal: Json = serde_json::from_str(text.lines().last().unwrap()).unwrap();
+    assert!(heal["evidence"]["killed_again"].as_u64().unwrap() > 1, "{heal}");
+}
+
+#[tokio::test]
+async fn a_fault_waits_for_a_text_in_a_log_and_for_a_recovery() {
+    let fixture = Fixture::new().await;
+    let log = fixture.dir.path().join("n1/server.log");
+    let step = |id, after, node: &str| Step {
+        id,
+        at_ms: 0,
+        for_ms: 20_000,
+        after: Some(after),
+        fault: Fault::Kill { aim: NodeSelector::One, nodes: Some(vec![node.to_owned()]) },
+    };
+    let steps = vec![
+        step(0, crate::nemesis::Trigger::Logged("compacted".to_owned()), "n2"),
+        step(1, crate::nemesis::Trigger::Recovery, "n3"),
+    ];
+    let (stop_tx, stop) = watch::channel(false);
+    let running = tokio::spawn(Arc::clone(&fixture.runner).run(Schedule { format: 1, steps }, stop));
+    let down = async |node: &str| {
+        while fixture.runner.cluster.server_state(node).await.unwrap().running {
+            // Written and restarted again and again: the first ones may be too early to be waited for.
+            let mut file = std::fs::OpenOptions::new().append(true).open(&log).unwrap();
+            std::io::Write::write_all(&mut file, b"it was compacted\n").unwrap();
+            done(&fixture.runner.cluster, "n1", Task::Kill).await;
+            fixture.runner.cluster.start("n1").await.unwrap();
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(20), down("n2")).await.expect("the text is seen");
+    tokio::time::timeout(Duration::from_secs(20), down("n3")).await.expect("the start is seen");
+    let _ = stop_tx.send(true);
+    running.await.unwrap().unwrap();
+    let _ = fixture.events().await;
+}
+
+#[tokio::test]
+async fn what_a_system_cannot_do_is_skipped_with_the_reason() {
+    let fixture = Fixture::new().await;
+    let n1 = || Some(vec!["n1".to_owned()]);
+    let change = crate::nemesis::kinds::membership::Change::Remove;
+    let faults = [
+        (0, Fault::Membership { aim: NodeSelector::One, nodes: n1(), change }),
+        (0, Fault::Failpoint { aim: NodeSelector::One, nodes: n1(), point: "there".to_owned() }),
+    ];
+    fixture.run(&faults, || false).await;
+    let events = fixture.events().await;
+    for (what, why) in [
+        ("membership install skipped", "fake cannot change its members while it runs"),
+        ("failpoint install skipped", "fake has no failpoint \"there\""),
+    ] {
+        assert!(events.contains(&(what.to_owned(), why.to_owned())), "{events:?}");
+    }
+}
+
+/// A node that fails at the first cure.
+struct FailsFirstUndo(LocalNode, AtomicBool);
+
+#[async_trait]
+impl Node for FailsFirstUndo {
+    async fn perform(&self, task: Task) -> Result<Answer, NodeError> {
+        if task == (Task::Throttle { share: 1.0 }) && !self.1.swap(true, SeqCst) {
+            return Err(NodeError { node: "n1".to_owned(), reason: "not now".to_owned() });
+        }
+        self.0.perform(task).await
+    }
+}
+
+#[tokio::test]
+async fn a_cure_that_did_not_take_is_tried_again_when_everything_is_healed() {
+    let fixture = Fixture::of(|node| Arc::new(FailsFirstUndo(node, AtomicBool::new(false)))).await;
+    let slow = on_n1(|aim, nodes| Fault::Slow { aim, nodes, share: 0.5 });
+    fixture.run(&[(400, slow)], || false).await;
+    assert_eq!(fixture.runner.heal_all().await, Unhealed::default());
+    let events: Vec<String> = fixture.events().await.into_iter().map(|(what, _)| what).collect();
+    assert_eq!(events, ["slow install installed", "slow heal indeterminate", "heal heal healed"]);
+}
+
+#[tokio::test]
+async fn what_was_passed_over_is_not_called_struck() {
+    let fixture = Fixture::new().await;
+    done(&fixture.runner.cluster, "n2", Task::Kill).await.expect("a running server");
+    let all = ["n1", "n2", "n3"].map(str::to_owned).to_vec();
+    fixture.run(&[(10, Fault::Kill { aim: NodeSelector::All, nodes: Some(all) })], || false).await;
+    fixture.runner.cluster.teardown().await;
+    fixture.recorder.close().unwrap();
+    let text = std::fs::read_to_string(fixture.dir.path().join("history.jsonl")).unwrap();
+    let installed: Json = serde_json::from_str(text.lines().next().unwrap()).unwrap();
+    assert_eq!(installed["value"]["nodes"], json!(["n1", "n3"]));
+    assert_eq!(installed["value"]["passed_over"], json!(["n2"]));
+}

@@ -1,0 +1,43 @@
+//! What a fault waits for.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::selection;
+use crate::nemesis::schedule::Trigger;
+use crate::nodes::{Answer, Cluster, Task};
+
+/// How often logs are read for a text.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// Waits until what `trigger` says is seen.
+pub(super) async fn seen(cluster: &Cluster, trigger: &Trigger) {
+    match trigger {
+        Trigger::NewPrimary => {
+            let before = selection::claims(cluster).await;
+            selection::new_primary(cluster, &before).await;
+        }
+        Trigger::Recovery => cluster.next_start().await,
+        Trigger::Logged(text) => logged(cluster, text).await,
+    }
+}
+
+/// Waits until a server writes `text` to its log. Nodes whose log cannot be read are passed over.
+async fn logged(cluster: &Cluster, text: &str) {
+    let mut read_to: BTreeMap<&String, u64> = BTreeMap::new();
+    loop {
+        for name in cluster.names() {
+            let from = read_to.get(name).copied();
+            let Ok(Answer::Done(read)) = cluster.perform(name, Task::ReadLog { from }).await else {
+                continue;
+            };
+            // The text may be written in two pieces, so the end of what was read is read again.
+            let next = read["next"].as_u64().unwrap_or(0);
+            read_to.insert(name, next.saturating_sub(text.len() as u64).max(from.unwrap_or(next)));
+            if from.is_some() && read["text"].as_str().is_some_and(|new| new.contains(text)) {
+                return;
+            }
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}

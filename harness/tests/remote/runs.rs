@@ -1,0 +1,220 @@
+//! Runs on hosts behind SSH, as a user starts them.
+
+use std::fs;
+use std::process::{Command, Stdio};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use crate::Skip;
+use crate::cleanup::tables;
+use crate::machines::{processes, wait_until};
+use crate::ssh::{install_dir, node_dirs};
+use crate::sshd::Servers;
+use crate::suite::{InMidStorm, weathers_the_storm};
+
+/// A run on all hosts, by a user who knows them.
+fn run(servers: &Servers) -> Command {
+    run_on(servers, &[0, 1, 2].map(|machine| servers.host(machine, "root").typed()))
+}
+
+fn run_on(servers: &Servers, hosts: &[String]) -> Command {
+    command_for(servers, &["run", "raft-kv"], hosts)
+}
+
+/// A command about hosts.
+fn command_for(servers: &Servers, words: &[&str], hosts: &[String]) -> Command {
+    let options = servers.options();
+    let home = servers.dir().join("user");
+    fs::create_dir_all(home.join(".ssh")).expect("a home");
+    fs::copy(options.known_hosts.expect("a file"), home.join(".ssh/known_hosts")).expect("a copy");
+    let mut command = Command::new(options.program.expect("a program"));
+    command.env("HOME", home).args(words).arg("--identity").args(options.identities);
+    for host in hosts {
+        command.args(["--node", host]);
+    }
+    command
+}
+
+pub fn full_run() -> Result<(), Skip> {
+    let servers = Servers::start(3)?;
+    weathers_the_storm(run(&servers), &servers.dir().join("runs"));
+    assert_no_leftovers(&servers);
+    Ok(())
+}
+
+/// There is no room here for the log of one node.
+pub fn fetch_failure() -> Result<(), Skip> {
+    let servers = Servers::start(3)?;
+    let out = servers.dir().join("runs");
+    let mut command = run(&servers);
+    command.args(["--faults", "none", "--time-limit", "2s", "--rate", "100", "--quiet", "--out"]).arg(&out);
+    command.args(["--remote-dir", "~/there"]);
+    let running = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the program starts");
+    let obstacle = out.join("latest/nodes/n3/server.log");
+    wait_until("a folder for logs", || fs::create_dir(&obstacle).is_ok());
+    let output = running.wait_with_output().expect("a child of ours");
+    let (stdout, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert_eq!(output.status.code(), Some(0), "{stdout}{errors}");
+    assert!(stdout.starts_with("valid: "), "{stdout}");
+    assert!(errors.contains("warning: after the run, node n3: cannot fetch server.log"), "{errors}");
+    let there = servers.dir().join("home/root/there");
+    assert_eq!(there.read_dir().expect("the folder that was named").count(), 1, "the program alone");
+    assert_no_leftovers(&servers);
+    Ok(())
+}
+
+/// A host that has another address than the one by which it is reached.
+pub fn behind_nat() -> Result<(), Skip> {
+    const OUTSIDE: &str = "192.0.2.1";
+    let servers = Servers::start(1)?;
+    let inside = servers.machines.network.node(0).ctl_addr().to_string();
+    let route = ["ip", "route", "add", OUTSIDE, "via", &inside];
+    let translate =
+        ["iptables", "-t", "nat", "-A", "OUTPUT", "-d", OUTSIDE, "-j", "DNAT", "--to-destination", &inside];
+    for command in [&route[..], &translate[..]] {
+        let output = Command::new(command[0]).args(&command[1..]).output();
+        if !output.is_ok_and(|output| output.status.success()) {
+            return Err(Skip(format!("no addresses are translated here: `{}` fails", command.join(" "))));
+        }
+    }
+    let mut command = run_on(&servers, &[format!("root@{OUTSIDE}")]);
+    command.args(["--accept-new-hosts", "--faults", "none", "--time-limit", "1s", "--rate", "100", "--out"]);
+    let output = command.arg(servers.dir().join("runs")).output().expect("the program starts");
+    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
+    assert_no_leftovers(&servers);
+
+    // So does a program of the user's, which is brought there: Redis binds the address that is its own.
+    let Ok(redis) = Command::new("sh").args(["-c", "command -v redis-server"]).output() else {
+        return Ok(());
+    };
+    let (program, file) = (servers.dir().join("store"), servers.dir().join("store.toml"));
+    if fs::copy(String::from_utf8_lossy(&redis.stdout).trim(), program).is_err() {
+        return Err(Skip("there is no redis-server".to_owned()));
+    }
+    fs::write(&file, STORE).expect("a file");
+    let file = file.to_str().expect("a path of ours");
+    let mut command =
+        command_for(&servers, &["run", file, "--opt", "password=hush"], &[format!("root@{OUTSIDE}")]);
+    let out = servers.dir().join("others");
+    command.args([
+        "--faults",
+        "kill",
+        "--accept-new-hosts",
+        "--fault-interval",
+        "1s",
+        "--time-limit",
+        "3s",
+        "--rate",
+        "100",
+        "--out",
+    ]);
+    let output = command.arg(&out).output().expect("the program starts");
+    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
+    for name in ["plan.json", "results.json", "report.html", "history.jsonl", "stormglass.log"] {
+        let text = fs::read_to_string(out.join("latest").join(name)).expect(name);
+        assert!(!text.contains("hush"), "a secret in {name}");
+    }
+    assert_no_leftovers(&servers);
+    Ok(())
+}
+
+/// A store whose program lies beside the file.
+const STORE: &str = r#"
+max_nodes = 1
+[options]
+password = { default = "", secret = true }
+[node]
+command = "./store"
+args = ["--bind", "{{ node.client_ip }}", "--port", "7000", "--dir", "{{ node.data }}", "--appendonly", "yes",
+        "--appendfsync", "always", "--requirepass", "{{ opt.password }}"]
+ready = { tcp = "{{ node.client_ip }}:7000", within = 30 }
+[client]
+protocol = "redis"
+address = "{{ node.client_ip }}:7000"
+password = "{{ opt.password }}"
+"#;
+
+/// What the doctor finds out on a host, and that he leaves it as it was.
+pub fn doctor() -> Result<(), Skip> {
+    let servers = Servers::start(1)?;
+    let host = servers.host(0, "root").typed();
+    let ask = |words: &[&str]| {
+        let output =
+            command_for(&servers, words, std::slice::from_ref(&host)).output().expect("the program starts");
+        assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).expect("text")
+    };
+    let found: serde_json::Value = serde_json::from_str(&ask(&["doctor", "--json"])).expect("JSON");
+    let answers = found.as_object().expect("an answer for each host");
+    let faults = answers.values().next().expect("one host")["faults"].as_array().expect("faults").clone();
+    let kill = faults.iter().find(|fault| fault["fault"] == "kill").expect("there is nothing simpler");
+    assert!(kill["missing"].is_null(), "{kill}");
+    // For people the same, a line each.
+    let text = ask(&["doctor"]);
+    for fault in &faults {
+        let name = fault["fault"].as_str().expect("a name");
+        let line = text.lines().find(|line| line.trim_start().starts_with(name)).expect(name);
+        assert_eq!(line.trim_end().ends_with("yes"), fault["missing"].is_null(), "{line}");
+    }
+    assert_no_leftovers(&servers);
+    Ok(())
+}
+
+pub fn killed_during_faults() -> Result<(), Skip> {
+    let servers = Servers::start(3)?;
+    let mut running = InMidStorm::start(run(&servers), &servers.dir().join("runs"));
+    assert_eq!(node_dirs(&install_dir(&servers, "root")).len(), 3);
+    running.kill();
+    let killed = std::time::Instant::now();
+    assert_no_leftovers(&servers);
+    println!("     nothing was left {} ms after SIGKILL", killed.elapsed().as_millis());
+    Ok(())
+}
+
+/// Two servers that do not replicate break a counter at once. The load would last ten minutes.
+pub fn lost() -> Result<(), Skip> {
+    if !targets::target::is_installed("redis-server") {
+        return Err(Skip("there is no redis-server".to_owned()));
+    }
+    let servers = Servers::start(2)?;
+    let dir = servers.dir();
+    let target = "node = { command = 'redis-server', args = ['--protected-mode', 'no'] }\n\
+                  client = { protocol = 'redis', address = '{{ node.client_ip }}:6379' }";
+    fs::write(dir.join("store.toml"), target).expect("a file");
+    let hosts = [0, 1].map(|machine| servers.host(machine, "root").typed());
+    let case = command_for(&servers, &["./store.toml -w counter --faults none -t 10m -r 100"], &hosts);
+    let words: Vec<_> = case.get_args().map(|word| word.to_string_lossy()).collect();
+    let text = format!(
+        "title = 'Hosts'\n[[case]]\nname = 'lost'\nrun = '{}'\nexpect = 'valid'\nruns = 1",
+        words.join(" ")
+    );
+    fs::write(dir.join("suite.toml"), text).expect("a file");
+    let mut command = Command::new(case.get_program());
+    command.args(["suite", "suite.toml", "--json", "--out", "out"]).env("HOME", dir.join("user"));
+    command.current_dir(dir).stdout(fs::File::create(dir.join("printed")).expect("a file"));
+    let mut suite = InMidStorm(command.spawn().expect("the program starts"));
+    // The checkers see the history up to the host's last heartbeat.
+    wait_until("operations that span several heartbeats", || {
+        let history = fs::read_to_string(dir.join("out/suite-suite/runs/latest/history.jsonl"));
+        history.is_ok_and(|text| text.lines().count() > 600)
+    });
+    let agent = processes(" --name n2 --lease ").into_iter().max().expect("an agent");
+    kill(Pid::from_raw(agent), Signal::SIGKILL).expect("an agent");
+    wait_until("the end of the suite", || suite.0.try_wait().expect("a child").is_some());
+    let printed = fs::read_to_string(dir.join("printed")).expect("a file");
+    assert_eq!(suite.0.wait().expect("a child").code(), Some(1), "{printed}");
+    assert!(printed.contains("The harness failed later: the host or container of n2 was lost"), "{printed}");
+    assert_no_leftovers(&servers);
+    Ok(())
+}
+
+#[track_caller]
+fn assert_no_leftovers(servers: &Servers) {
+    wait_until("the servers are gone", || processes(" node raft-kv ").is_empty());
+    wait_until("the agents are gone", || processes(" agent --dir ").is_empty());
+    wait_until("the folders are gone", || node_dirs(&install_dir(servers, "root")).is_empty());
+    wait_until("the tables are gone", || {
+        tables(&servers.machines) == 0 || Command::new("nft").output().is_err()
+    });
+}
