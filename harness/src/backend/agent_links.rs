@@ -1,5 +1,5 @@
-//! Links between machines that have an agent each: the receiver of a link cuts it, and both ends are
-//! asked what they saw.
+//! Links between hosts that each run an agent. The receiving host applies the faults, and probes from
+//! both ends verify them.
 
 mod conditions;
 #[cfg(test)]
@@ -24,76 +24,77 @@ use crate::nodes::{Answer, Incoming, Node, Task};
 #[doc(hidden)]
 pub use crate::compat::faults::agent_links::*;
 
-/// How often links are sounded until they are found as they should be. A round takes as long as a cut
-/// link keeps its askers waiting.
+/// The maximum number of probe rounds per verification. With a cut link, each round lasts until its
+/// probes time out.
 const MAX_ROUNDS: usize = 12;
 
-/// A machine with an agent.
+/// A host or container that runs an agent.
 #[derive(Clone)]
 pub struct AgentHost {
     /// The node's name.
     pub name: String,
-    /// What carries out tasks there: an [`AgentNode`](crate::agent::AgentNode).
+    /// Performs tasks on the host; usually an [`AgentNode`](crate::agent::AgentNode).
     pub node: Arc<dyn Node>,
-    /// Its address for other nodes.
+    /// The address that other nodes connect to.
     pub peer: IpAddr,
-    /// Its address for clients.
+    /// The address that clients connect to.
     pub client: IpAddr,
 }
 
 /// The links of a cluster of agents.
 pub struct AgentLinks {
     mesh: Arc<Mesh>,
-    /// What is in force. Locked while links are changed and looked at.
+    /// Locked while links are changed and verified.
     applied: Arc<Mutex<AppliedState>>,
 }
 
-/// The sites, and how they know each other and us.
+/// The hosts, and the addresses by which they see each other and the controller.
 struct Mesh {
     hosts: Vec<AgentHost>,
     prober: Sounder,
     clients: Vec<ClientLink>,
-    /// The site on whose machine we are ourselves: its packets and those of clients look the same.
+    /// The host that the controller itself runs on, if any. Its packets are indistinguishable from the
+    /// clients'.
     controller_host: Option<usize>,
-    /// Pairs that hear each other also on their addresses for clients, as asker and asked.
+    /// The `(sender, receiver)` pairs that can also communicate over their client addresses.
     secondary_links: BTreeSet<(usize, usize)>,
 }
 
-/// What a site does about what arrives, by sender.
+/// A host's rules for incoming packets, by source address.
 type Rules = BTreeMap<IpAddr, Incoming>;
 
-/// What is known of the links between clients and one node.
+/// The properties of the link between the clients and one node.
 #[derive(Clone, Copy, Debug, Default)]
 struct ClientLink {
-    /// The address by which the node knows us; `None` if our datagrams do not reach it.
+    /// The controller's address as the node sees it, or `None` if probes do not reach the node.
     known_as: Option<IpAddr>,
-    /// Whether its questions reach us, too. A network may let only answers through.
+    /// Whether the node's own probes reach the controller. Some networks only let replies through.
     probes_controller: bool,
 }
 
-/// What links should be like, and what each site was told of that.
+/// The desired state of the links, and the rules that each host has confirmed.
 #[derive(Default)]
 struct AppliedState {
     grudge: Grudge,
     link_conditions: LinkConditions,
-    /// `None` if nobody knows whether a site has heard its last orders: it is told again.
+    /// An entry is `None` if the last update had an unknown outcome and must be sent again.
     rules: Vec<Option<Rules>>,
 }
 
-/// What all sides counted, at one moment.
+/// A snapshot of the probe counters of all hosts and the controller.
 struct Counts {
     hosts: Vec<Sounding>,
     clients: Sounding,
 }
 
 impl AgentLinks {
-    /// Finds out how the nodes know us, and whether they hear each other at all.
+    /// Discovers the addresses in use and verifies that all nodes can reach each other.
     ///
     /// # Errors
-    /// When some do not: nothing could be told of links between them.
+    /// Fails if probes do not pass on some link, because faults on it could not be verified.
     pub async fn open(hosts: Vec<AgentHost>) -> Result<Self, LinkError> {
         let failed = |error: std::io::Error| LinkError::Failed(format!("cannot send probes: {error}"));
-        // Where a second run is under way its nodes cannot ask us, only answer.
+        // Another run may hold the port. The nodes can then reply to the controller but cannot probe it.
         let prober = match Sounder::open(PORT).await {
             Ok(prober) => prober,
             Err(_) => Sounder::open(0).await.map_err(failed)?,
@@ -107,15 +108,16 @@ impl AgentLinks {
         let evidence = mesh.verify(&Grudge::default()).await?;
         if let Some(unreachable) = evidence.mismatches().next() {
             return Err(LinkError::Failed(format!(
-                "{} does not hear {}; let UDP port {PORT} pass between all nodes, on their addresses for each other",
+                "{} receives no probes from {}; allow UDP port {PORT} between the peer addresses of all \
+                 nodes",
                 unreachable.destination, unreachable.source
             )));
         }
         Ok(AgentLinks { mesh: Arc::new(mesh), applied: Arc::new(Mutex::new(applied)) })
     }
 
-    /// Changes what should be in force, and tells all sites. That goes on if whoever asked stops waiting:
-    /// sites must not have been told what nobody has noted.
+    /// Updates the desired state and sends it to all hosts. The update completes even if the caller is
+    /// cancelled, so that no host has rules that were not recorded.
     async fn change(
         &self,
         change: impl FnOnce(&mut Grudge, &mut LinkConditions),
@@ -133,7 +135,7 @@ impl AgentLinks {
 }
 
 impl Mesh {
-    /// Finds out who knows whom by which address.
+    /// Discovers the addresses by which the hosts and the controller see each other.
     async fn discover_addresses(&mut self) -> Result<(), LinkError> {
         let addresses: Vec<IpAddr> = self.hosts.iter().map(|host| host.client).collect();
         let known_as = self.prober.sound(&addresses).await.known_as;
@@ -175,8 +177,8 @@ impl Mesh {
         Ok(())
     }
 
-    /// A site's address for clients, if that is another one than that for nodes, and its alone: some hosts
-    /// are all behind one.
+    /// Returns a host's client address if it is unique and differs from every peer address. Several
+    /// hosts may share one behind NAT.
     fn second_address(&self, at: usize) -> Option<IpAddr> {
         let address = self.hosts[at].client;
         let is_shared = self
@@ -190,12 +192,12 @@ impl Mesh {
     fn shared_host_error(&self, controller_host: usize) -> String {
         let name = &self.hosts[controller_host].name;
         format!(
-            "clients run on the machine of {name} and come from its address: nothing can happen to links of \
-             {name} that does not happen to those of clients; run stormglass on a machine that is no node"
+            "the clients run on the machine of {name} and share its address, so faults cannot treat \
+             their links separately; run stormglass on a machine that is not a node"
         )
     }
 
-    /// Has every node ask those whom `targets` names for it.
+    /// Makes every host probe the addresses that `targets` returns for its index.
     async fn probe_all(&self, targets: impl Fn(usize) -> Vec<IpAddr>) -> Result<Vec<Sounding>, LinkError> {
         let asked = self.hosts.iter().enumerate().map(|(at, host)| host.probe(targets(at)));
         futures_all(asked).await.into_iter().collect()
@@ -207,29 +209,30 @@ impl Mesh {
 
     fn position(&self, name: &str) -> Result<usize, LinkError> {
         if client_number(name).is_some() {
-            let reason = "one client alone can be cut off only on local nodes: to others all are one address";
+            let reason = "only the local backend can partition a single client; on other backends all clients \
+                 share one address";
             return Err(LinkError::Cannot(reason.to_owned()));
         }
         let at = self.hosts.iter().position(|host| host.name == name);
-        at.ok_or_else(|| LinkError::Cannot(format!("there is no node `{name}`")))
+        at.ok_or_else(|| LinkError::Cannot(format!("unknown node `{name}`")))
     }
 
-    /// The address by which the node knows clients.
+    /// Returns the clients' address as the node sees it.
     fn clients_at(&self, at: usize) -> Result<IpAddr, LinkError> {
         self.clients[at].known_as.ok_or_else(|| {
             LinkError::Cannot(format!(
-                "clients and {} cannot be cut apart, since nobody could tell: let UDP port {PORT} pass to {}",
+                "cannot verify a partition between the clients and {}; allow UDP port {PORT} to {}",
                 self.hosts[at].name, self.hosts[at].client
             ))
         })
     }
 
-    /// What each node must do about what arrives, for this grudge in this weather.
+    /// Computes each host's rules for the given partition and link conditions.
     fn rules(&self, grudge: &Grudge, link_conditions: &LinkConditions) -> Result<Vec<Rules>, LinkError> {
         let mut rules = vec![Rules::new(); self.hosts.len()];
         for (from, to) in grudge.blocked() {
             if to == CLIENTS {
-                // Clients have no agent, so the node itself sees to it that they do not hear it.
+                // Clients have no agent, so the node drops its own packets to them.
                 let from = self.position(from)?;
                 rules[from].entry(self.clients_at(from)?).or_default().unanswered = true;
                 continue;
@@ -242,7 +245,10 @@ impl Mesh {
         for ((from, to), conditions) in link_conditions.iter().filter(|(_, conditions)| !conditions.is_calm())
         {
             if to == CLIENTS {
-                return Err(LinkError::Cannot("clients have no agent that could make weather".to_owned()));
+                return Err(LinkError::Cannot(
+                    "link conditions cannot be applied to packets sent to clients, which have no agent"
+                        .to_owned(),
+                ));
             }
             let to = self.position(to)?;
             for address in self.addresses_at(from, to)? {
@@ -263,20 +269,20 @@ impl Mesh {
         Ok(rules)
     }
 
-    /// All addresses from which what `from` sends may come to the node `to`: servers may speak with each
-    /// other over those for clients.
+    /// Returns every source address that packets from `from` can have at node `to`. Servers may also use
+    /// their client addresses with each other.
     fn addresses_at(&self, from: &str, to: usize) -> Result<Vec<IpAddr>, LinkError> {
         let first = self.address_at(from, to)?;
         let second = self.position(from).ok().and_then(|from| self.second_address(from));
         Ok([first].into_iter().chain(second).collect())
     }
 
-    /// The address by which the node `to` knows the endpoint `from`.
+    /// Returns the address of the endpoint `from` as node `to` sees it.
     fn address_at(&self, from: &str, to: usize) -> Result<IpAddr, LinkError> {
         if from == CLIENTS { self.clients_at(to) } else { Ok(self.hosts[self.position(from)?].peer) }
     }
 
-    /// Has links be so. If a node cannot do it, all are as before.
+    /// Applies the new state. If a host does not support it, rolls all hosts back.
     async fn change(
         &self,
         applied: &mut AppliedState,
@@ -295,7 +301,7 @@ impl Mesh {
         done
     }
 
-    /// Tells every node that was told something else last, or of which nobody knows.
+    /// Sends the rules to every host whose current rules are different or unknown.
     async fn send_rules(&self, applied: &mut [Option<Rules>], wanted: &[Rules]) -> Result<(), LinkError> {
         let changed: Vec<usize> =
             (0..self.hosts.len()).filter(|&at| applied[at].as_ref() != Some(&wanted[at])).collect();
@@ -305,7 +311,7 @@ impl Mesh {
         for (at, answer) in changed.into_iter().zip(answers) {
             match &answer {
                 Ok(()) => applied[at] = Some(wanted[at].clone()),
-                // Nothing has changed there.
+                // The host kept its previous rules.
                 Err(LinkError::Cannot(_)) => {}
                 Err(LinkError::Failed(_)) => applied[at] = None,
             }
@@ -316,7 +322,7 @@ impl Mesh {
         worst
     }
 
-    /// Sounds all links until each is found as it should be, or was looked at often enough.
+    /// Probes all links until they match the partition, for at most [`MAX_ROUNDS`] rounds.
     async fn verify(&self, grudge: &Grudge) -> Result<Evidence, LinkError> {
         let began = Instant::now();
         let before = self.counts().await?;
@@ -336,7 +342,7 @@ impl Mesh {
         }
     }
 
-    /// Whom a node asks: the others, and clients where that can arrive.
+    /// Returns the addresses that a host probes: the other hosts, and the controller if it is reachable.
     fn neighbours(&self, at: usize) -> Vec<IpAddr> {
         let others =
             self.hosts.iter().enumerate().filter(|(other, _)| *other != at).map(|(_, host)| host.peer);
@@ -362,7 +368,7 @@ impl Mesh {
             let (old, new) = (&before.hosts[to], &after.hosts[to]);
             for (from, sender) in self.hosts.iter().enumerate().filter(|(from, _)| *from != to) {
                 let expected = expected(&sender.name, &receiver.name);
-                // A cut that leaves a side door open is none.
+                // A link is not cut if packets still arrive from the second address.
                 let via_secondary = expected == LinkState::Cut
                     && self.second_address(from).is_some_and(|address| grew(&old.heard, &new.heard, address));
                 let found = if let Some(error) = asked.hosts[from].not_sent.get(&receiver.peer) {
@@ -394,7 +400,8 @@ impl Mesh {
             };
             let (node, name) = (Endpoint::Node(to), receiver.name.as_str());
             let (expected_there, expected_back) = (expected(CLIENTS, name), expected(name, CLIENTS));
-            // A node that does not hear us does not answer, and where it cannot ask, nobody can tell.
+            // If probes to the node are cut, it sends no replies. The return link is then observable
+            // only through the node's own probes.
             let is_observable = probes_controller || expected_there == LinkState::Open;
             links.push(LinkEvidence {
                 source: Endpoint::Clients,
@@ -438,7 +445,7 @@ impl AgentHost {
     }
 }
 
-/// A link that was heard over, and how long that took at most: there and back.
+/// Returns the finding for a working link, with the round-trip time as an upper bound on its latency.
 fn reached(sender: &Sounding, peer: IpAddr) -> Finding {
     Finding::Reached { latency_us: sender.answered.get(&peer).copied().unwrap_or(0) }
 }
@@ -447,7 +454,8 @@ fn grew(before: &BTreeMap<IpAddr, u64>, after: &BTreeMap<IpAddr, u64>, peer: IpA
     after.get(&peer) > before.get(&peer)
 }
 
-/// Whether a machine has dropped something of `peer` meanwhile; `None` if it does not count.
+/// Returns whether a host dropped packets of `peer` between two snapshots, or `None` if it has no
+/// counters.
 fn drops(
     before: &Sounding,
     after: &Sounding,

@@ -1,4 +1,4 @@
-//! Machines that have an agent each, and how a run leaves them.
+//! Fetches files from agents and shuts the agents down at the end of a run.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -12,12 +12,12 @@ use crate::nodes::cluster::futures_all;
 #[doc(hidden)]
 pub use crate::compat::faults::agents::*;
 
-/// An agent, and the folder of the run that its files are brought to.
+/// An agent and the local directory for its files.
 #[derive(Clone)]
 pub struct AgentHandle {
-    /// The agent.
+    /// The connection to the agent.
     pub node: Arc<AgentNode>,
-    /// The node's folder here.
+    /// The node's directory within the stored run.
     pub dir: PathBuf,
 }
 
@@ -25,17 +25,16 @@ pub struct AgentHandle {
 pub struct Agents(pub Vec<AgentHandle>);
 
 impl AgentHandle {
-    /// Brings the node's files here.
     pub(super) async fn fetch_files(&self) -> Result<(), AgentError> {
         let fetched = self.node.fetch(&self.dir, true).await?;
         if !fetched.left_out.is_empty() {
             let (node, files) = (&self.node.hello().name, fetched.left_out.len());
-            tracing::warn!(node, files, "too much data to be fetched; the largest files stay out");
+            tracing::warn!(node, files, "the node has too much data to fetch; skipping the largest files");
         }
         Ok(())
     }
 
-    /// Brings the node's files, has the agent clean up, and says what went wrong with either.
+    /// Fetches the node's files and makes the agent clean up. Returns the errors of both steps.
     async fn shut_down(&self) -> Vec<AgentError> {
         [self.fetch_files().await.err(), self.node.leave().await.err()].into_iter().flatten().collect()
     }

@@ -1,5 +1,7 @@
-//! What a world stands on: made before the program has a second thread, and what the world is then
-//! made on.
+//! Selects and prepares a backend.
+//!
+//! Setup has two stages, because entering the sandbox and forking must happen before the program starts
+//! a second thread.
 
 use std::path::{Path, PathBuf};
 
@@ -49,40 +51,40 @@ impl BackendKind {
     }
 }
 
-/// Which kind of nodes a run wants.
+/// A [`BackendKind`] with its options.
 #[derive(Clone, Debug)]
 pub enum Backend {
     /// Sandboxed processes on this machine.
     Local(LocalOptions),
-    /// Containers.
+    /// One Docker container per node.
     Docker(docker::Options),
-    /// Real hosts, one for each node.
+    /// One remote host per node.
     Ssh {
-        /// Where they are.
+        /// The hosts, in node order.
         hosts: Vec<SshHost>,
-        /// How they are used.
+        /// The login and installation options.
         options: SshOptions,
     },
-    /// Servers that are there already.
+    /// Existing servers that Stormglass does not manage.
     Endpoints,
 }
 
-/// What a world stands on.
+/// A backend whose single-threaded setup is done.
 pub enum PreparedBackend {
-    /// Namespaces that we are in.
+    /// The controller has entered its namespaces.
     Sandbox(Sandbox, LocalOptions),
-    /// A process that removes containers after us.
+    /// The container cleanup process is running.
     Docker(CleanupProcess, docker::Options),
-    /// Nothing of ours: hosts clean up when they hear no more of us.
+    /// No setup is needed: agents clean up when they lose the controller.
     Ssh(Vec<SshHost>, SshOptions),
-    /// Nothing at all.
+    /// Existing servers need no setup.
     Endpoints,
 }
 
 type AnyError = Box<dyn std::error::Error>;
 
 impl Backend {
-    /// The name on the command line.
+    /// Returns the name used on the command line.
     pub const fn name(&self) -> &'static str {
         self.kind().name()
     }
@@ -97,11 +99,11 @@ impl Backend {
         }
     }
 
-    /// What hosts know to be missing there for faults of these classes: class, host and reason of each.
-    /// Other nodes were asked when the faults were planned.
+    /// Asks the SSH hosts which of `classes` they do not support. Returns each such class with a message
+    /// that names the host and the reason. Other backends are checked during planning.
     ///
     /// # Errors
-    /// When a host cannot be asked.
+    /// Fails if a host cannot be queried.
     pub fn missing(&self, classes: &[FaultClass]) -> Result<Vec<(FaultClass, String)>, AnyError> {
         let Backend::Ssh { hosts, options } = self else { return Ok(Vec::new()) };
         if classes.is_empty() {
@@ -115,7 +117,8 @@ impl Backend {
             let faults = found["faults"].as_array().into_iter().flatten();
             missing.extend(faults.filter_map(|fault| {
                 let class = FaultClass::named(fault["fault"].as_str()?)?;
-                // Why not of disks is known without asking, and of clocks the host's own will do if it may.
+                // The plan already reports disk faults as unsupported, and clock faults may be allowed
+                // to use the host's clock.
                 let is_known = class == FaultClass::Disk;
                 let has_other_means = class == FaultClass::Clock && options.host_clock.is_some();
                 let is_relevant = classes.contains(&class) && !is_known && !has_other_means;
@@ -127,19 +130,20 @@ impl Backend {
         Ok(missing)
     }
 
-    /// Prepares the ground. `out` is where results are written, and must stay visible.
+    /// Performs the single-threaded setup. The results directory `out` stays visible inside the sandbox.
     ///
-    /// Must be called before the program has a second thread.
+    /// This must be called before the program starts a second thread.
     ///
     /// # Errors
-    /// When this machine does not let us.
+    /// Fails if the sandbox or the cleanup process cannot be created.
     pub fn prepare(&self, out: &Path) -> Result<PreparedBackend, AnyError> {
         Ok(match self {
             Backend::Local(options) => {
                 let dirs = [Some(out), options.capture.as_deref()].into_iter().flatten();
                 let keep_visible: Vec<PathBuf> = dirs.map(Path::to_owned).collect();
                 for dir in &keep_visible {
-                    // Only what exists by now stays shared below /tmp. The code that writes there reports failures.
+                    // Under /tmp, only directories that exist now stay shared. The code that writes
+                    // there reports failures.
                     let _ = std::fs::create_dir_all(dir);
                 }
                 let sandbox = sandbox::enter(&sandbox::Options { keep_visible })?;
@@ -153,7 +157,7 @@ impl Backend {
 }
 
 impl PreparedBackend {
-    /// The same in words, for the record.
+    /// Describes the sandbox for the stored run, or returns `null` if there is none.
     pub fn record(&self) -> Json {
         match self {
             PreparedBackend::Sandbox(sandbox, _) => json!(sandbox),
@@ -161,10 +165,11 @@ impl PreparedBackend {
         }
     }
 
-    /// Makes the world. `nodes` are names and the nodes' folders here, by absolute path.
+    /// Creates the nodes and links. `nodes` has each node's name and the absolute path of its local
+    /// directory.
     ///
     /// # Errors
-    /// Whatever kept it from being made; what was made until then is gone again.
+    /// Fails if the backend fails or the run is interrupted. Everything created so far is removed.
     pub fn create_environment(
         self,
         nodes: &[(String, PathBuf)],

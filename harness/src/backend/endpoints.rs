@@ -1,4 +1,4 @@
-//! Servers that are there already: clients reach them, and nothing else can be done to them.
+//! The backend for existing servers. Clients connect to them, but no faults can be injected.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
@@ -16,10 +16,11 @@ use crate::nodes::{Answer, Node, NodeError, ServerState, Task};
 #[doc(hidden)]
 pub use crate::compat::faults::endpoints::*;
 
-/// Why nothing can happen to them.
-pub const FAULTS_UNSUPPORTED: &str = "the servers at endpoints are not ours to touch; let Stormglass start them, or name their hosts with --node";
+/// The reason given for rejecting any fault on this backend.
+pub const FAULTS_UNSUPPORTED: &str = "faults cannot be injected into servers given by --endpoint; let Stormglass start the servers, or \
+     give their hosts with --node";
 
-/// A seat for each. Where they are the target knows by their names.
+/// Creates a placeholder node for each endpoint. The target resolves the addresses by node name.
 pub fn create<'a>(nodes: impl Iterator<Item = (&'a str, &'a Path)>) -> Environment {
     let unspecified = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
     let handle = |(name, dir): (&str, &Path)| {
@@ -30,7 +31,7 @@ pub fn create<'a>(nodes: impl Iterator<Item = (&'a str, &'a Path)>) -> Environme
     Environment {
         seats: nodes.map(handle).collect(),
         links: Arc::new(NoLinks),
-        description: "servers that were there already".to_owned(),
+        description: "existing servers".to_owned(),
         keeper: Box::new(NoTeardown),
     }
 }
@@ -45,7 +46,7 @@ struct Endpoint;
 impl Node for Endpoint {
     async fn perform(&self, task: Task) -> Result<Answer, NodeError> {
         Ok(match task {
-            // As far as anybody here can tell.
+            // The process cannot be inspected, so assume that it is running.
             Task::Look => Answer::Done(json!(ServerState { running: true, ..ServerState::default() })),
             Task::Kill | Task::Resume => Answer::Nothing(FAULTS_UNSUPPORTED.to_owned()),
             _ => Answer::Cannot(FAULTS_UNSUPPORTED.to_owned()),

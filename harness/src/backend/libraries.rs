@@ -1,24 +1,23 @@
-//! The shared libraries of this program, for machines that have others, or none.
+//! Collects this binary's shared libraries for machines that have different ones or none.
 //!
-//! They lie in a folder of their own, and the program is started by its own loader, which looks for them
-//! there alone.
+//! The libraries are installed in a separate directory. The binary is started through its own dynamic
+//! loader, which loads them from there.
 
 use std::ffi::{CStr, c_int, c_void};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// One of them.
 #[derive(Clone)]
 pub(super) struct Library {
-    /// The name of its file.
+    /// The file name, without a directory.
     pub(super) name: String,
     pub(super) content: Vec<u8>,
 }
 
-/// Reads those that this program has loaded, the loader among them; none if it is static.
+/// Reads the libraries that this process has loaded, including the loader. A static binary has none.
 ///
 /// # Errors
-/// When one of the files cannot be read.
+/// Fails if a file cannot be read.
 pub(super) fn of_this_program() -> io::Result<Vec<Library>> {
     let read = |path: PathBuf| {
         let content = std::fs::read(&path)
@@ -29,7 +28,7 @@ pub(super) fn of_this_program() -> io::Result<Vec<Library>> {
     loaded().into_iter().map(read).collect()
 }
 
-/// The words that start `program` with these libraries, which lie in `dir`; its arguments follow.
+/// Returns the command that starts `program` with the libraries in `dir`, without arguments.
 pub(super) fn start(program: &str, libraries: &[Library], dir: &str) -> Vec<String> {
     match libraries.iter().find(|library| is_loader(&library.name)) {
         None => vec![program.to_owned()],
@@ -40,22 +39,22 @@ pub(super) fn start(program: &str, libraries: &[Library], dir: &str) -> Vec<Stri
     }
 }
 
-/// `ld-linux-x86-64.so.2`, `ld-musl-x86_64.so.1`, `ld64.so.2`: every loader's name begins so, and no
-/// other library's.
+/// Recognizes loaders such as `ld-linux-x86-64.so.2`, `ld-musl-x86_64.so.1` and `ld64.so.2`. No other
+/// library has this prefix.
 fn is_loader(name: &str) -> bool {
     name.starts_with("ld")
 }
 
-/// The libraries that this process has loaded, by the paths where it found them.
+/// Returns the paths of the libraries that this process has loaded.
 fn loaded() -> Vec<PathBuf> {
     /// Called for each object in memory.
     extern "C" fn login(object: *mut libc::dl_phdr_info, _: usize, found: *mut c_void) -> c_int {
-        // SAFETY: the loader passes a valid object, and `found` is the vector below, which nobody else uses.
+        // SAFETY: the loader passes a valid object, and `found` is the only pointer to the vector below.
         let (object, found) = unsafe { (&*object, &mut *found.cast::<Vec<PathBuf>>()) };
         if !object.dlpi_name.is_null() {
             // SAFETY: the loader's names are strings that live as long as their objects.
             let name = unsafe { CStr::from_ptr(object.dlpi_name) }.to_string_lossy();
-            // The program itself has no name, what the kernel maps has no path.
+            // Skip the executable, which has no name, and the vDSO, which has no path.
             if Path::new(&*name).is_absolute() {
                 found.push(PathBuf::from(&*name));
             }

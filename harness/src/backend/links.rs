@@ -1,4 +1,4 @@
-//! What the nemesis asks of a network, whatever it is made of.
+//! The interface through which the nemesis changes the network on any backend.
 
 use std::collections::BTreeMap;
 
@@ -12,56 +12,58 @@ use crate::net::Conditions;
 #[doc(hidden)]
 pub use crate::compat::faults::links::*;
 
-/// Conditions by directed link, as (from, to). Links that are not named are calm.
+/// The conditions of each directed link, keyed by `(from, to)`. Links without an entry are healthy.
 pub type LinkConditions = BTreeMap<(String, String), Conditions>;
 
-/// What changes the links between nodes, and looks at them from inside.
+/// Changes the links between nodes and verifies the result with probes.
 #[async_trait]
 pub trait Links: Send + Sync {
-    /// Puts exactly this grudge into force, and probes every link.
+    /// Replaces the current partition and probes every link.
     ///
     /// # Errors
-    /// When it cannot be done here, or went wrong.
+    /// Fails if the backend does not support the partition or cannot apply it.
     async fn impose(&self, grudge: &Grudge) -> Result<LinkCheck, LinkError>;
 
-    /// Makes exactly this weather, and looks whether it is felt. Cuts are not touched.
+    /// Replaces the current link conditions and verifies their effect. Partitions are not changed.
     ///
     /// # Errors
-    /// When it cannot be done here, or went wrong.
+    /// Fails if the backend does not support the conditions or cannot apply them.
     async fn change_weather(&self, link_conditions: &LinkConditions) -> Result<LinkCheck, LinkError>;
 
-    /// The nodes as the client of this thread is to address them: one that can be cut off by itself has
-    /// a way of its own to each.
+    /// Returns the node addresses for one client thread. A client that can be partitioned individually
+    /// has its own address for each node.
     fn nodes_for(&self, _client: u32, nodes: &[NodeAddress]) -> Vec<NodeAddress> {
         nodes.to_vec()
     }
 
-    /// What nodes have sent each other so far, where that is counted: `frames` and `bytes`.
+    /// Returns the `frames` and `bytes` that nodes have sent each other so far, if the backend counts
+    /// them.
     fn traffic(&self) -> Option<Json> {
         None
     }
 }
 
-/// What was found after links were changed.
+/// The result of probing the links after a change.
 #[derive(Clone, Debug)]
 pub struct LinkCheck {
-    /// Whether every link was found as it should be.
+    /// Whether every link behaved as requested.
     pub holds: bool,
-    /// What was found.
+    /// The probe results, for the history.
     pub evidence: Json,
 }
 
-/// Why links are not as they should be.
+/// An error in changing the links.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LinkError {
-    /// This network cannot do it: why, and what would help. Nothing has changed.
+    /// The backend does not support the change, and the links are unchanged. The message gives the cause
+    /// and a remedy.
     Cannot(String),
-    /// It went wrong, and nobody knows how the links are.
+    /// The change failed, and the state of the links is unknown.
     Failed(String),
 }
 
 impl LinkError {
-    /// The same in words.
+    /// Returns the error message.
     pub fn reason(&self) -> &str {
         match self {
             LinkError::Cannot(reason) | LinkError::Failed(reason) => reason,

@@ -1,4 +1,4 @@
-//! The world on this machine: processes in network namespaces of their own, joined by our switch.
+//! The local backend: processes in separate network namespaces, connected by the built-in switch.
 
 mod counters;
 
@@ -20,30 +20,30 @@ use crate::nodes::cluster::NodeHandle;
 use crate::nodes::local::{DATA, LOG};
 use crate::nodes::{DiskOptions, LocalNode, LocalNodeConfig, OnCrash};
 
-/// How the world on this machine is made.
+/// The options of the local backend.
 #[derive(Clone, Debug, Default)]
 pub struct LocalOptions {
-    /// What links and disks do by chance follows from it.
+    /// The seed for the random behaviour of links and disks.
     pub seed: u64,
-    /// The longest packet between nodes, bytes; 1500 by default.
+    /// The maximum packet size between nodes in bytes; 1500 by default.
     pub mtu: Option<u32>,
-    /// A folder for what nodes send each other, a file for each.
+    /// A directory for packet captures, with one file per node.
     pub capture: Option<PathBuf>,
-    /// Whether nodes keep their data on disks of ours, which can go wrong and cost a little.
+    /// Whether nodes use simulated disks, which enable disk faults at a small cost in speed.
     pub disks: bool,
-    /// Whether those keep a copy of what is there before each start, which costs more.
+    /// Whether the disks copy their data before each server start, which costs more.
     pub disk_copies: bool,
-    /// When names on them are durable.
+    /// The rule for when directory entries become durable.
     pub disk_names: NameRule,
-    /// Clients that can each be cut off alone; `None` if no client is ever cut off.
+    /// The clients that can be partitioned individually, or `None` if no partition involves clients.
     pub lone_clients: Option<BTreeSet<u32>>,
 }
 
-/// Makes the network and a node on each of its ends. `dirs` gives each node its folder, by absolute
-/// path: servers run in a directory of their own.
+/// Creates the network and its nodes. `nodes` yields each node's name and directory. The paths must be
+/// absolute, because each server has its own working directory.
 ///
 /// # Errors
-/// When the network cannot be made.
+/// Fails if the network cannot be created.
 pub fn create<'a>(
     nodes: impl ExactSizeIterator<Item = (&'a str, &'a Path)>,
     options: &LocalOptions,
@@ -81,18 +81,19 @@ pub fn create<'a>(
     Ok(Environment { seats: handles, links, description, keeper: Box::new(network) })
 }
 
-/// Everything is in the run's folders, and goes with the sandbox.
+/// There is nothing to do: the files are already in the run's directory, and the rest ends with the
+/// sandbox.
 impl Teardown for Arc<Network> {}
 
 /// The links of a sandboxed cluster.
 struct SwitchLinks {
     network: Arc<Network>,
-    /// The nodes, in the order in which the network counts them.
+    /// The node names, in the order of the network's indices.
     names: Vec<String>,
     counted: Mutex<Counted>,
 }
 
-/// What links count while they are cut, and while they are bad.
+/// The frame counters of cut links and of degraded links.
 #[derive(Debug, Default)]
 struct Counted {
     cut: LinkCounters,
@@ -108,14 +109,14 @@ impl SwitchLinks {
             return Ok(Endpoint::Client(client));
         }
         let number = self.names.iter().position(|node| node == name);
-        number.map(Endpoint::Node).ok_or_else(|| LinkError::Cannot(format!("there is no node `{name}`")))
+        number.map(Endpoint::Node).ok_or_else(|| LinkError::Cannot(format!("unknown node `{name}`")))
     }
 
     fn counted(&self) -> MutexGuard<'_, Counted> {
         self.counted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Looks at the network from inside, which waits for datagrams, without keeping others waiting.
+    /// Runs `inspect` on a blocking thread, because probing waits for datagrams.
     async fn inspect<T: Send + 'static>(
         &self,
         inspect: impl FnOnce(&Network) -> T + Send + 'static,
@@ -139,7 +140,7 @@ impl Links for SwitchLinks {
         });
         let between_nodes: BTreeSet<_> = between_nodes.collect();
         self.network.impose(&cuts).map_err(|error| match error {
-            // Nothing has changed.
+            // The links are unchanged.
             NetworkError::NoLane { .. } => LinkError::Cannot(error.to_string()),
             _ => LinkError::Failed(error.to_string()),
         })?;
@@ -161,14 +162,14 @@ impl Links for SwitchLinks {
     async fn change_weather(&self, link_conditions: &LinkConditions) -> Result<LinkCheck, LinkError> {
         let number = |name: &str| match self.endpoint(name)? {
             Endpoint::Node(number) => Ok(number),
-            _ => Err(LinkError::Cannot("links of clients can only be cut".to_owned())),
+            _ => Err(LinkError::Cannot("client links support partitions but not link conditions".to_owned())),
         };
         let links = link_conditions
             .iter()
             .map(|((from, to), conditions)| Ok(((number(from)?, number(to)?), *conditions)));
         let links: BTreeMap<(usize, usize), Conditions> = links.collect::<Result<_, _>>()?;
         self.network.set_conditions(&links).map_err(|error| match error {
-            // Nothing has changed.
+            // The links are unchanged.
             NetworkError::NoSwitch { .. } | NetworkError::Conditions { .. } => {
                 LinkError::Cannot(error.to_string())
             }
@@ -177,7 +178,7 @@ impl Links for SwitchLinks {
         let degraded: BTreeSet<_> = links.keys().copied().collect();
         let counted = self.counted().degraded.end(&degraded, CONDITION_COUNTERS, &self.network);
         let found = self.inspect(move |network| network.observe(&links)).await?;
-        // From here on: what was sent to look at them says nothing of what the fault met.
+        // Start counting only now, so that the probes do not count as affected traffic.
         self.counted().degraded.begin(&degraded, &self.network);
         let mut evidence = json!(found.summary());
         if let Some(counted) = counted {

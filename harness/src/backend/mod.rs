@@ -1,18 +1,18 @@
-//! Where a run takes place: nodes, and the links between them.
+//! Backends, which provide the nodes of a run and the links between them.
 //!
-//! A world is made before anything is deployed and vanishes with the run, however that ends. What
-//! comes after it (deployment, load, storm, recovery) does not ask which kind it is.
+//! A backend creates an [`Environment`] before deployment. The environment is removed when the run ends
+//! for any reason. Deployment, load, faults and recovery do not depend on the backend.
 //!
-//! | module | what lives there |
+//! | module | contents |
 //! |---|---|
-//! | [`links`] | what the nemesis asks of a network |
-//! | [`config`] | which kind of world a run wants, and what must be there before it is made |
-//! | [`local`] | sandboxed processes on a switch of ours |
+//! | [`links`] | the interface for changing the network |
+//! | [`config`] | selects and prepares a backend |
+//! | [`local`] | sandboxed processes on the built-in switch |
 //! | [`docker`] | containers |
-//! | [`ssh`] | real hosts, each with an agent |
-//! | [`endpoints`] | servers that are there already |
-//! | `libraries` | what our program needs on other machines |
-//! | [`agents`], [`agent_links`] | what all machines with an agent have in common |
+//! | [`ssh`] | remote hosts, each with an agent |
+//! | [`endpoints`] | existing servers |
+//! | `libraries` | the shared libraries that the agent needs on other machines |
+//! | [`agents`], [`agent_links`] | code shared by the Docker and SSH backends |
 
 pub mod agent_links;
 pub mod agents;
@@ -38,32 +38,31 @@ use crate::nodes::cluster::NodeHandle;
 #[doc(hidden)]
 pub use crate::compat::faults::backend::*;
 
-/// Nodes, ready for their servers, and the links between them.
+/// The nodes of a run, ready for deployment, and the links between them.
 pub struct Environment {
     /// The nodes, in the order of their names.
     pub seats: Vec<NodeHandle>,
-    /// What changes the network between them, and looks at it.
+    /// Changes and probes the network between the nodes.
     pub links: Arc<dyn Links>,
-    /// What it is made of, in words, for the record.
+    /// A description of the environment for the stored run.
     pub description: String,
-    /// Takes down what the run has made: when it is told to, or else when it is dropped.
+    /// Removes the environment when it is closed or dropped.
     pub keeper: Box<dyn Teardown>,
 }
 
-/// What has made a world, and takes it down after the last server has ended.
+/// Removes an environment after its last server has exited.
 #[async_trait]
 pub trait Teardown: Send {
-    /// Brings what servers have written into the run's folders, where that is not there anyway, and
-    /// takes everything down.
+    /// Fetches any remote server files into the run's directory and removes the environment.
     ///
     /// # Errors
-    /// What could not be brought, or is still there.
+    /// Lists the files that could not be fetched and the resources that remain.
     async fn close(self: Box<Self>) -> Result<(), TeardownError> {
         Ok(())
     }
 }
 
-/// What a run has left somewhere, each with what a person can do about it.
+/// The problems of a teardown, each with advice for the user.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{}", .0.join("\n"))]
 pub struct TeardownError(pub Vec<String>);

@@ -1,4 +1,4 @@
-//! Classes of faults, and the varieties of each.
+//! Fault classes and their varieties.
 
 use std::fmt;
 
@@ -6,56 +6,56 @@ use serde::{Deserialize, Serialize};
 
 use super::kinds::{clock, disk, limit, membership, network};
 
-/// A class of faults, as `--faults` names it.
+/// A class of faults, as named in `--faults`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FaultClass {
     /// Messages between nodes are dropped.
     Partition,
-    /// Server processes get SIGKILL, and are started again.
+    /// Server processes receive SIGKILL and are restarted.
     Kill,
-    /// Server processes get SIGSTOP, and SIGCONT later.
+    /// Server processes receive SIGSTOP, and later SIGCONT.
     Pause,
-    /// Messages are late, lost, doubled, out of order or damaged.
+    /// Messages are delayed, lost, duplicated, reordered or corrupted.
     Network,
-    /// Server processes get little time to run.
+    /// Server processes run for only a fraction of the time.
     Slow,
-    /// Server processes get SIGTERM, and are started again.
+    /// Server processes receive SIGTERM and are restarted.
     Terminate,
-    /// Server processes are killed again as soon as they come up.
+    /// Server processes are killed repeatedly, shortly after each start.
     CrashLoop,
-    /// Server processes may take no more memory or files.
+    /// Server processes get a tight limit on memory or open files.
     Limit,
-    /// The wall clocks of server processes go wrong.
+    /// The wall clocks of server processes are skewed.
     Clock,
-    /// Disks forget, fail, fill up or lie.
+    /// Disks lose data, return errors, fill up or corrupt files.
     Disk,
-    /// Servers die at a place of their program that was named before.
+    /// Servers crash at a named point in their code.
     Failpoint,
-    /// Members leave and come back.
+    /// Nodes leave and rejoin the cluster.
     Membership,
 }
 
-/// A variety within a class: `strobe` of `clock`.
+/// A variety of a fault class, such as `strobe` in `clock:strobe`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Variety {
     /// The name after the colon.
     pub name: &'static str,
-    /// What it does, in a few words.
+    /// A short description for `stormglass list faults`.
     pub summary: &'static str,
-    /// What may follow the `=`.
+    /// The unit of the amount after `=`, if the variety takes one.
     pub amount: Option<Unit>,
-    /// Whether it may be drawn where none was named: a system that keeps its promises should live
-    /// through it, and nothing must be prepared for it.
+    /// Whether the variety may be drawn when only its class was requested. This requires that a correct
+    /// system tolerates it and that it needs no special setup.
     pub fair: bool,
 }
 
-/// What an amount is measured in.
+/// The unit of a fault's amount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
     /// Milliseconds; written `200ms`, `-5s`, `1h`.
     Time,
-    /// A share between 0 and 1; written `10%`.
+    /// A fraction between 0 and 1; written `10%`.
     Share,
     /// Kilobits per second; written `500kbit`, `2mbit`.
     Rate,
@@ -66,7 +66,7 @@ pub enum Unit {
 }
 
 impl FaultClass {
-    /// All classes, in the order of documentation.
+    /// All classes, in documentation order.
     pub const ALL: [FaultClass; 12] = [
         FaultClass::Partition,
         FaultClass::Kill,
@@ -82,7 +82,7 @@ impl FaultClass {
         FaultClass::Membership,
     ];
 
-    /// The name on the command line, in schedules and in histories.
+    /// Returns the name used on the command line, in schedules and in histories.
     pub const fn name(self) -> &'static str {
         match self {
             FaultClass::Partition => "partition",
@@ -100,34 +100,32 @@ impl FaultClass {
         }
     }
 
-    /// The class of this name.
+    /// Looks up a class by name.
     pub fn named(name: &str) -> Option<Self> {
         FaultClass::ALL.into_iter().find(|class| class.name() == name)
     }
 
-    /// One sentence for `stormglass list faults`.
+    /// Returns a one-line description for `stormglass list faults`.
     pub const fn summary(self) -> &'static str {
         match self {
-            FaultClass::Partition => {
-                "drops frames on directed links between nodes; nothing is refused, all is silence"
-            }
-            FaultClass::Kill => "SIGKILL to server processes, then a restart on the same data",
-            FaultClass::Pause => "SIGSTOP to server processes, then SIGCONT",
-            FaultClass::Network => "makes the links of some nodes late, lossy, disorderly or narrow",
-            FaultClass::Slow => "lets server processes run for a part of the time only",
+            FaultClass::Partition => "silently drops packets on directed links between nodes",
+            FaultClass::Kill => "kills servers with SIGKILL, then restarts them on the same data",
+            FaultClass::Pause => "pauses servers with SIGSTOP, then resumes them with SIGCONT",
+            FaultClass::Network => "adds delay, loss, reordering or a rate limit to the links of some nodes",
+            FaultClass::Slow => "lets servers run for only a fraction of the time",
             FaultClass::Terminate => {
-                "SIGTERM to server processes, SIGKILL if they take too long, then a restart"
+                "stops servers with SIGTERM (SIGKILL after a grace period), then restarts them"
             }
-            FaultClass::CrashLoop => "kills servers again and again while they recover",
-            FaultClass::Limit => "lets server processes have little more than they have",
-            FaultClass::Clock => "sets the wall clock of server processes wrong; monotonic clocks stay right",
-            FaultClass::Disk => "power failures, errors, no room, slow and lying disks",
-            FaultClass::Failpoint => "lets a server die at a named place of its program, then restarts it",
-            FaultClass::Membership => "removes members, and adds them again",
+            FaultClass::CrashLoop => "kills servers repeatedly while they recover",
+            FaultClass::Limit => "limits a server's memory or open files to slightly more than it uses now",
+            FaultClass::Clock => "skews the wall clock of servers; monotonic clocks are not affected",
+            FaultClass::Disk => "simulates power failures, I/O errors, full or slow disks, and corruption",
+            FaultClass::Failpoint => "crashes a server at a named point in its code, then restarts it",
+            FaultClass::Membership => "removes nodes from the cluster and adds them back",
         }
     }
 
-    /// Its varieties; none for classes that differ only in whom they strike.
+    /// Returns the varieties of this class. Some classes have none.
     pub const fn varieties(self) -> &'static [Variety] {
         match self {
             FaultClass::Network => network::VARIETIES,
@@ -139,7 +137,7 @@ impl FaultClass {
         }
     }
 
-    /// What may follow the `=` where there are no varieties.
+    /// Returns the unit of the amount in `class=amount`, for classes without varieties.
     pub const fn amount(self) -> Option<Unit> {
         match self {
             FaultClass::Slow => Some(Unit::Share),
@@ -156,7 +154,7 @@ impl fmt::Display for FaultClass {
 }
 
 impl Unit {
-    /// Reads an amount with its unit.
+    /// Parses an amount with its unit suffix.
     pub fn parse(self, text: &str) -> Option<f64> {
         let split = text.find(|c: char| !c.is_ascii_digit() && !matches!(c, '.' | '-' | '+'));
         let (number, unit) = text.split_at(split.unwrap_or(text.len()));
@@ -175,7 +173,7 @@ impl Unit {
         Some(number * factor)
     }
 
-    /// How it is written, for messages.
+    /// Returns an example of the syntax, for error messages.
     pub const fn example(self) -> &'static str {
         match self {
             Unit::Time => "`200ms` or `5s`",
@@ -186,7 +184,7 @@ impl Unit {
         }
     }
 
-    /// Whether an amount makes sense.
+    /// Returns whether `amount` is in the valid range.
     pub fn allows(self, amount: f64) -> bool {
         const DAY_MS: f64 = 86_400_000.0;
         match self {
@@ -204,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn amounts_carry_their_unit() {
+    fn parses_amounts_with_units() {
         for (unit, text, amount) in [
             (Unit::Time, "200ms", Some(200.0)),
             (Unit::Time, "-5s", Some(-5000.0)),
@@ -222,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn every_class_and_variety_has_a_name_of_its_own() {
+    fn class_and_variety_names_are_unique() {
         for class in FaultClass::ALL {
             assert_eq!(FaultClass::named(class.name()), Some(class));
             let mut names: Vec<_> = class.varieties().iter().map(|variety| variety.name).collect();

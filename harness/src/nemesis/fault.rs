@@ -1,4 +1,4 @@
-//! Faults as values: the closed list of what the nemesis can do.
+//! The [`Fault`] type, which describes everything that the nemesis can inject.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,113 +15,114 @@ use crate::nodes::Limits;
 
 /// A fault with its target and parameters, ready to be injected.
 ///
-/// All but partitions strike nodes. `nodes` is absent where they are known only when the fault
-/// begins, as with the aim `primaries`.
+/// Every fault except a partition has a node selector (`aim`) and the selected `nodes`. `nodes` is
+/// `None` if the selector is resolved at injection, as `primaries` is.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "class", rename_all = "kebab-case", deny_unknown_fields)]
-#[expect(missing_docs, reason = "`aim` and `nodes` are the same in each, and told above")]
+#[expect(missing_docs, reason = "`aim` and `nodes` are documented once, on the enum")]
 pub enum Fault {
-    /// Drop frames between nodes.
+    /// Drops packets between nodes.
     Partition {
-        /// The shape it was drawn in: a kind's name, or `custom`.
+        /// The name of a [`PartitionKind`], or `custom`.
         kind: String,
-        /// Who refuses whom. Absent for kinds that depend on who is primary: made then.
+        /// The links to cut. `None` for shapes that depend on the primaries, which are resolved at
+        /// injection.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         grudge: Option<Grudge>,
     },
-    /// SIGKILL and restart.
+    /// Kills servers with SIGKILL and restarts them.
     Kill {
         aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
     },
-    /// SIGSTOP and SIGCONT.
+    /// Pauses servers with SIGSTOP and resumes them with SIGCONT.
     Pause {
         aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
     },
-    /// Worse links, from and to these nodes.
+    /// Degrades all links from and to the nodes.
     Network {
-        /// The variety.
+        /// The name of the variety.
         kind: String,
         aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
-        /// What the links do.
+        /// The conditions to apply to each link.
         conditions: Conditions,
     },
-    /// Little time to run.
+    /// Lets servers run for only a fraction of the time.
     Slow {
         aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
-        /// The share of time that is left, above 0 and below 1.
+        /// The fraction of time that a server runs, strictly between 0 and 1.
         share: f64,
     },
-    /// SIGTERM, SIGKILL if that takes too long, and restart.
+    /// Stops servers with SIGTERM and restarts them.
     Terminate {
         aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
-        /// How long it may take.
+        /// The time that a server has to exit before it receives SIGKILL.
         grace_ms: u64,
     },
-    /// SIGKILL, restart, and again.
+    /// Kills and restarts servers repeatedly.
     CrashLoop {
         aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
-        /// How long a server may live each time.
+        /// The time from each start to the next kill.
         up_ms: u64,
     },
-    /// Little more memory or files than it has.
+    /// Limits the memory or open files of servers.
     Limit {
-        /// The variety.
+        /// The name of the variety.
         kind: String,
         aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
-        /// What it may have.
+        /// The limits, relative to current usage.
         limits: Limits,
     },
-    /// A wall clock that is wrong.
+    /// Skews the wall clock of servers.
     Clock {
         aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
-        /// How it is wrong.
+        /// How the clock deviates from real time.
         clock: ClockFault,
     },
-    /// A disk that forgets, fails, fills up or lies.
+    /// Makes disks lose data, return errors, fill up or corrupt files.
     Disk {
-        /// The variety.
+        /// The name of the variety.
         kind: String,
         aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
-        /// What happens to it.
+        /// The effect on each disk.
         disk: DiskFault,
     },
-    /// Death at a named place of the program, and restart.
+    /// Crashes servers at a named point in their code and restarts them.
     Failpoint {
         aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
-        /// The place, as the target names it.
+        /// The name of the failpoint, as defined by the target.
         point: String,
     },
-    /// Members that leave and come back.
+    /// Changes the membership of the cluster.
     Membership {
         aim: NodeSelector,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         nodes: Option<Vec<String>>,
-        /// What happens to them.
+        /// The change to apply to each node.
         change: Change,
     },
 }
 
-/// Reads the same field of whatever fault strikes nodes.
+/// Borrows a field that all variants except `Partition` have.
 macro_rules! node_field {
     ($fault:expr, $field:ident) => {
         match $fault {
@@ -142,7 +143,7 @@ macro_rules! node_field {
 }
 
 impl Fault {
-    /// Its class.
+    /// Returns the class that the fault belongs to.
     pub const fn class(&self) -> FaultClass {
         match self {
             Fault::Partition { .. } => FaultClass::Partition,
@@ -160,12 +161,12 @@ impl Fault {
         }
     }
 
-    /// Whether it puts back what was there before, so that somebody must have kept it.
+    /// Returns whether the fault rolls data back, which requires the disk to keep an earlier copy.
     pub const fn needs_copies(&self) -> bool {
         matches!(self, Fault::Disk { disk: DiskFault::Damage(Damage::Restore { .. }), .. })
     }
 
-    /// What names on a disk must be like for it.
+    /// Returns the durability rule for directory entries that the fault requires of the disk.
     pub fn name_rule(&self) -> NameRule {
         match self {
             Fault::Disk { kind, .. } if kind == LOSE_NAMES => NameRule::Posix,
@@ -173,7 +174,8 @@ impl Fault {
         }
     }
 
-    /// Its variety, or whom it strikes where there are none, in a word.
+    /// Returns the name of the variety, shape or failpoint. For other classes, returns the selector's
+    /// name.
     pub fn kind(&self) -> &str {
         match self {
             Fault::Partition { kind, .. }
@@ -191,17 +193,17 @@ impl Fault {
         }
     }
 
-    /// How the struck nodes were chosen; `None` for partitions.
+    /// Returns the node selector, or `None` for a partition.
     pub fn selector(&self) -> Option<NodeSelector> {
         node_field!(self, aim).copied()
     }
 
-    /// The struck nodes, where they are known; `None` for partitions too.
+    /// Returns the selected nodes, or `None` for a partition or an unresolved selector.
     pub fn nodes(&self) -> Option<&[String]> {
         node_field!(self, nodes)?.as_deref()
     }
 
-    /// Whether it depends on who is primary when it begins.
+    /// Returns whether the fault depends on which nodes are primary at injection.
     pub fn depends_on_primaries(&self) -> bool {
         match self {
             Fault::Partition { kind, grudge } => {
@@ -212,7 +214,7 @@ impl Fault {
         }
     }
 
-    /// Whether servers are down while it lasts, and started again at its end.
+    /// Returns whether servers are down while the fault is active and restarted when it is healed.
     pub fn brings_down(&self) -> bool {
         match self {
             Fault::Membership { change: Change::Add, .. } => false,
@@ -232,60 +234,60 @@ impl Fault {
         }
     }
 
-    /// Whether it does nothing to a node whose server is down.
+    /// Returns whether the fault affects only nodes with a running server.
     pub fn needs_servers(&self) -> bool {
         let acts_on_machine = matches!(
             self,
             Fault::Partition { .. }
                 | Fault::Network { .. }
                 | Fault::Disk { disk: DiskFault::Conditions(_) | DiskFault::Damage(_), .. }
-                // The one that is added is down until then.
+                // The node to add is down until the fault starts it.
                 | Fault::Membership { change: Change::Add, .. }
         );
         !acts_on_machine
     }
 
-    /// Whether it would change anything. Amounts that round to nothing, and files that people write, may
-    /// not.
+    /// Validates the parameters. A rounded amount or a hand-written schedule can yield a fault with no
+    /// effect.
     ///
     /// # Errors
-    /// What is wrong with its parameters.
+    /// Returns a message if a parameter is invalid or the fault would have no effect.
     pub fn check(&self) -> Result<(), String> {
         let (has_effect, why) = match self {
             Fault::Network { conditions, .. } => {
                 conditions.check().map_err(|error| error.to_string())?;
-                (!conditions.is_calm(), "the links would be as they are")
+                (!conditions.is_calm(), "no link condition is set")
             }
             Fault::Slow { share, .. } => {
-                (*share > 0.0 && *share < 1.0, "a server that is slow runs for a share between 0 % and 100 %")
+                (*share > 0.0 && *share < 1.0, "the share of running time must be above 0% and below 100%")
             }
-            Fault::Limit { limits, .. } => (*limits != Limits::default(), "nothing is limited"),
+            Fault::Limit { limits, .. } => (*limits != Limits::default(), "no limit is set"),
             Fault::Clock { clock, .. } => {
                 clock::check(*clock).map_err(|reason| format!("`clock:{}`: {reason}", self.kind()))?;
-                (!is_no_op(clock), "the clock would stay right")
+                (!is_no_op(clock), "the clock would not change")
             }
             Fault::Disk { disk: DiskFault::Damage(damage), .. } => {
                 let files = damage.files();
-                glob::Pattern::new(files).map_err(|error| format!("`{files}` is no glob: {error}"))?;
+                glob::Pattern::new(files).map_err(|error| format!("invalid glob `{files}`: {error}"))?;
                 (true, "")
             }
             Fault::Disk { disk: DiskFault::Conditions(conditions), .. } => {
                 let shares = [conditions.read_error, conditions.write_error, conditions.flip_on_read];
                 if let Some(share) = shares.iter().find(|share| !(0.0..=1.0).contains(*share)) {
-                    return Err(format!("{share} is no share; write a number from 0 to 1"));
+                    return Err(format!("invalid probability {share}; use a number from 0 to 1"));
                 }
-                (*conditions != DiskConditions::default(), "the disk would stay as it is")
+                (*conditions != DiskConditions::default(), "no disk condition is set")
             }
             _ => (true, ""),
         };
         if has_effect {
             Ok(())
         } else {
-            Err(format!("`{}:{}` does nothing: {why}", self.class(), self.kind()))
+            Err(format!("`{}:{}` has no effect: {why}", self.class(), self.kind()))
         }
     }
 
-    /// The same fault on these nodes.
+    /// Returns the fault with its nodes replaced by `found`. A partition is returned unchanged.
     #[must_use]
     pub fn on(mut self, found: Vec<String>) -> Self {
         if let Some(nodes) = node_field!(&mut self, nodes) {
@@ -314,21 +316,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_that_changes_nothing_is_refused() {
+    fn rejects_invalid_and_ineffective_faults() {
         let error_of = |fault: &str| -> Option<String> {
             let fault: Fault = serde_json::from_str(fault).expect(fault);
             fault.check().err()
         };
         for (nothing, why) in [
-            (r#"{"class":"slow","aim":"one","share":1.0}"#, "`slow:one` does nothing"),
-            (r#"{"class":"clock","aim":"one","clock":{"kind":"offset","offset_ms":0}}"#, "stay right"),
-            (r#"{"class":"limit","kind":"files","aim":"one","limits":{}}"#, "nothing is limited"),
-            (r#"{"class":"disk","kind":"full","aim":"one","disk":{"conditions":{}}}"#, "stay as it is"),
+            (r#"{"class":"slow","aim":"one","share":1.0}"#, "`slow:one` has no effect"),
+            (r#"{"class":"clock","aim":"one","clock":{"kind":"offset","offset_ms":0}}"#, "would not change"),
+            (r#"{"class":"limit","kind":"files","aim":"one","limits":{}}"#, "no limit is set"),
+            (r#"{"class":"disk","kind":"full","aim":"one","disk":{"conditions":{}}}"#, "no disk condition"),
             (
                 r#"{"class":"disk","kind":"read-error","aim":"one","disk":{"conditions":{"read-error":1.5}}}"#,
-                "1.5 is no share",
+                "invalid probability 1.5",
             ),
-            (r#"{"class":"network","kind":"loss","aim":"one","conditions":{}}"#, "as they are"),
+            (r#"{"class":"network","kind":"loss","aim":"one","conditions":{}}"#, "no link condition"),
         ] {
             let error = error_of(nothing).unwrap_or_default();
             assert!(error.contains(why), "{nothing}: {error}");
@@ -340,7 +342,7 @@ mod tests {
             ),
             (
                 r#"{"class":"disk","kind":"flip","aim":"one","disk":{"damage":{"kind":"flip","files":"a**","bits":1}}}"#,
-                "`a**` is no glob",
+                "invalid glob `a**`",
             ),
         ] {
             let error = error_of(impossible).unwrap_or_default();

@@ -1,15 +1,15 @@
-//! The nemesis: faults as values, schedules of them, and the storm that carries them out.
+//! The nemesis: fault definitions, schedules, and the runner that injects and heals faults.
 //!
-//! | module | what lives there |
+//! | module | contents |
 //! |---|---|
-//! | [`spec`] | what `--faults` understands |
-//! | [`class`], [`kinds`] | classes of faults, and the varieties of each |
+//! | [`spec`] | the syntax of `--faults` |
+//! | [`class`], [`kinds`] | fault classes and their varieties |
 //! | [`fault`] | a fault with its target and parameters |
-//! | [`selector`] | whom it strikes |
-//! | [`grudge`], [`shape`] | partitions: who refuses whose messages, and the shapes of that |
-//! | [`schedule`] | which fault, when, for how long; pure, seeded, stored |
-//! | [`profile`] | storms with a name |
-//! | [`runner`] | carries a schedule out, with evidence |
+//! | [`selector`] | which nodes a fault affects |
+//! | [`grudge`], [`shape`] | partitions and their shapes |
+//! | [`schedule`] | when each fault starts and how long it lasts, drawn from the seed |
+//! | [`profile`] | predefined sets of faults |
+//! | [`runner`] | executes a schedule and records evidence |
 
 pub mod class;
 pub mod fault;

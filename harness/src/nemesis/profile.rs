@@ -1,27 +1,27 @@
-//! Storms with a name: which faults, how often, and how many at once.
+//! Fault profiles: which faults are injected, how often, and how many at once.
 
 use clap::ValueEnum;
 
 use super::class::FaultClass;
 use super::spec::{FaultSpec, NodeFaultSpec};
 
-/// A storm that somebody has thought about.
+/// A predefined set of faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Profile {
-    /// What happens in a good week: slow links and machines, a restart now and then, one at a time
+    /// Degraded links, slow servers and occasional restarts, one at a time
     Gentle,
     /// Partitions, kills and pauses
     Default,
-    /// Everything that this run can do, twice as often
+    /// Every fault that this run supports, twice as often
     Brutal,
-    /// Wrong clocks, with partitions and kills
+    /// Clock faults, partitions and kills
     Clock,
-    /// Disks that forget and fail, with kills
+    /// Disk faults and kills
     Disk,
 }
 
 impl Profile {
-    /// Its faults.
+    /// Returns the faults that the profile requests.
     pub fn faults(self) -> Vec<FaultSpec> {
         use FaultClass::{Clock, Disk, Kill, Network, Pause, Slow, Terminate};
         let specs = |classes: &[FaultClass]| -> Vec<FaultSpec> {
@@ -41,7 +41,7 @@ impl Profile {
         }
     }
 
-    /// How much more often faults come than with the plain interval.
+    /// Returns the factor by which the profile multiplies the frequency of faults.
     pub const fn frequency_factor(self) -> f64 {
         match self {
             Profile::Gentle => 0.5,
@@ -50,7 +50,7 @@ impl Profile {
         }
     }
 
-    /// How many faults there may be at once, where that is limited.
+    /// Returns the maximum number of concurrent faults, if there is one.
     pub const fn most_at_once(self) -> Option<usize> {
         match self {
             Profile::Gentle => Some(1),
@@ -58,13 +58,13 @@ impl Profile {
         }
     }
 
-    /// The name on the command line.
+    /// Returns the name used on the command line.
     pub fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 }
 
-/// A fault of each class.
+/// Returns one unrestricted spec for each fault class.
 pub fn every_class() -> Vec<FaultSpec> {
     let spec = |class: FaultClass| match class {
         FaultClass::Partition => FaultSpec::AnyPartition,

@@ -1,18 +1,20 @@
-//! The storm: carries out a schedule. Each fault is observed to have worked before it is recorded
-//! as installed, and observed to be gone after healing.
+//! The fault runner, which executes a schedule.
 //!
-//! | module | what lives there |
+//! The runner records a fault as installed only after observing its effect, and as healed only after
+//! observing that the effect is gone.
+//!
+//! | module | contents |
 //! |---|---|
 //! | `pacer`, `uptime`, `dispatch` | when each step begins, given how fast the system recovers |
-//! | `selection` | who is primary, or recovering, when a fault begins |
-//! | `triggers` | what a fault waits for |
-//! | `partitions`, `link_faults` | cuts and bad links in force, imposed together |
-//! | `processes` | servers brought down or paused, and whether that still holds |
-//! | `node_faults` | what servers suffer while they run |
-//! | `membership` | members that leave and come back |
-//! | `failpoints` | servers that die at a named place |
-//! | [`expected_crashes`] | servers that have a reason to die by themselves |
-//! | `outcome` | what became of an injection or a healing |
+//! | `selection` | resolves node selectors at injection |
+//! | `triggers` | waits for elections, restarts and log lines |
+//! | `partitions`, `link_faults` | active partitions and link conditions |
+//! | `processes` | killed and paused servers |
+//! | `node_faults` | throttling, limits, clock skew and disk conditions |
+//! | `membership` | removes and adds cluster members |
+//! | `failpoints` | crashes servers at named points |
+//! | [`expected_crashes`] | which crashes a fault explains |
+//! | `outcome` | the results of injecting and healing |
 
 mod dispatch;
 pub mod expected_crashes;
@@ -65,28 +67,30 @@ use processes::Processes;
 #[doc(hidden)]
 pub use crate::compat::faults::runner::*;
 
-/// How long a rolling partition leaves a new primary in peace: enough to replicate what it
-/// inherited, and too short for much of its own, which is when figure 8 of the Raft paper happens.
+/// The time before a rolling partition cuts off a new primary. It is long enough to replicate inherited
+/// entries but few new ones, which is the scenario in figure 8 of the Raft paper.
 const ROLL_AFTER: Duration = Duration::from_millis(4);
 
-/// How long after a fault found nobody to strike it is tried again.
+/// The pause before a skipped injection is retried.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How often wrong clocks are asked how wrong they are, for the report.
+/// How often clock offsets are sampled for the report.
 const CLOCK_SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// What was still not right after everything was healed.
+/// The problems that remain after [`FaultRunner::heal_all`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Unhealed {
-    /// Links still blocked, processes still stopped: our trouble.
+    /// Failures of the harness, such as links that are still blocked or processes that are still
+    /// stopped.
     pub ours: Vec<String>,
-    /// Servers that do not come up: the system's.
+    /// Failures of the system under test: servers that do not start or rejoin.
     pub servers: Vec<String>,
-    /// Nodes whose servers stay down for what was done to them, which no system can mend.
+    /// The nodes whose servers stay down because a fault damaged their files. The system is not to
+    /// blame.
     pub lost: Vec<String>,
 }
 
-/// Carries out faults on a cluster.
+/// Injects faults into a cluster and heals them.
 pub struct FaultRunner {
     cluster: Arc<Cluster>,
     recorder: Arc<Recorder>,
@@ -96,14 +100,14 @@ pub struct FaultRunner {
     node_faults: NodeFaults,
     members: Members,
     expected_crashes: Arc<ExpectedCrashes>,
-    /// Faults in force, in words, for the status line.
+    /// The labels of the active faults by step id, for the status line.
     active_faults: Mutex<BTreeMap<u64, String>>,
     waiting: Mutex<Option<pacer::Wait>>,
 }
 
 impl FaultRunner {
-    /// A storm over this cluster, calm so far. `expected_crashes` are shared with whoever records servers that
-    /// die by themselves.
+    /// Creates a runner with no active faults. `expected_crashes` is shared with the code that records
+    /// crashes.
     pub fn new(
         cluster: Arc<Cluster>,
         links: Arc<dyn Links>,
@@ -133,19 +137,18 @@ impl FaultRunner {
         }
     }
 
-    /// For servers that do not talk to each other: partitions then separate this many clients, too.
+    /// Makes partitions separate this many clients too, for servers that do not talk to each other.
     pub(crate) fn with_partitioned_clients(mut self, clients: u32) -> Self {
         self.partitions.include_clients(clients, self.cluster.names());
         self
     }
 
-    /// Faults in force now, in words.
+    /// Returns a label for each active fault.
     pub fn active_faults(&self) -> Vec<String> {
         self.active_faults.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
     }
 
-    /// Sees to what must be so before the schedule can be carried out: a node that is to be added is left
-    /// out.
+    /// Prepares the cluster for the schedule by removing the node that it will add, if any.
     pub async fn prepare(&self, schedule: &Schedule) {
         if let Some(left_out) = schedule.left_out() {
             let (outcome, evidence) = self.members.leave_out(left_out).await.into_record();
@@ -153,11 +156,11 @@ impl FaultRunner {
         }
     }
 
-    /// Carries out the schedule from now on until `stop` turns true, then heals what is in force.
-    /// Ends when every step has ended.
+    /// Runs the schedule, starting now, and returns when every step has ended. If `stop` becomes true,
+    /// heals the active faults early.
     ///
     /// # Errors
-    /// A step that panicked: what it did or left undone nobody knows.
+    /// Fails if a step panicked, in which case the state of its fault is unknown.
     pub async fn run(
         self: Arc<Self>,
         schedule: Schedule,
@@ -166,7 +169,8 @@ impl FaultRunner {
         self.run_schedule(schedule, stop, None).await.map(drop)
     }
 
-    /// As [`FaultRunner::run`]. With a `load`, steps wait until the system serves, and only `stop` ends the call.
+    /// Like [`FaultRunner::run`]. With a `load`, steps wait until the system is available, and only
+    /// `stop` ends the call.
     pub(crate) async fn run_schedule(
         self: Arc<Self>,
         schedule: Schedule,
@@ -185,7 +189,7 @@ impl FaultRunner {
         result
     }
 
-    /// Records by how much clocks are wrong, for as long as it is polled.
+    /// Records clock offsets until the future is dropped.
     async fn watch_clocks(&self) {
         let mut last = BTreeMap::new();
         loop {
@@ -194,7 +198,7 @@ impl FaultRunner {
         }
     }
 
-    /// Records it if anything has changed since `last`.
+    /// Records the clock offsets if they differ from `last`.
     async fn record_clock_offsets(&self, last: &mut BTreeMap<String, Json>) {
         let mut offsets = BTreeMap::new();
         for name in self.cluster.names() {
@@ -208,23 +212,23 @@ impl FaultRunner {
         }
     }
 
-    /// Lifts every fault there may be: links open, processes running and not stopped. Records
-    /// what was found, and returns what is still not right.
+    /// Heals all faults: opens every link, and resumes or starts every server. Records the evidence and
+    /// returns the remaining problems.
     pub async fn heal_all(&self) -> Unhealed {
         let mut unhealed = Unhealed::default();
         let links = all_open(self.partitions.end_all().await, "blocked", &mut unhealed);
-        let link_conditions = all_open(self.link_faults.end_all().await, "bad", &mut unhealed);
+        let link_conditions = all_open(self.link_faults.end_all().await, "degraded", &mut unhealed);
         unhealed.ours.extend(self.node_faults.end_all().await);
         self.processes.forget_all();
         let names = self.cluster.names();
         for resumed in futures_all(names.iter().map(|name| self.cluster.perform(name, Task::Resume))).await {
             unhealed.ours.extend(resumed.err().map(|error| error.to_string()));
         }
-        // A removed node can only join a cluster that has a quorum. A node whose removal is in doubt may
-        // be part of that quorum, so it is started with the members.
+        // A removed node can only join a cluster that has a quorum. A node whose removal is unconfirmed
+        // may be part of that quorum, so it is started with the members.
         if !self.members.absent().is_empty() {
             let others = names.iter().filter(|name| !self.members.is_removed(name));
-            // Who does not come up is told below.
+            // Failed starts are retried and reported below.
             let _ = futures_all(others.map(|name| self.processes.start_one(name))).await;
             unhealed.servers.extend(self.members.end_all().await);
         }
@@ -254,10 +258,10 @@ impl FaultRunner {
         unhealed
     }
 
-    /// Injects a fault, lets it last and heals it. Returns whether it took effect.
+    /// Injects a fault, holds it for its duration and heals it. Returns whether it took effect.
     async fn run_step(&self, step: Step, waited: Duration, mut stop: watch::Receiver<bool>) -> bool {
-        // A step that waits for something ends when it would have ended without waiting, so that
-        // it never runs into the next of its class.
+        // Waiting for a trigger does not move the end, so a step never overlaps the next one of its
+        // class.
         let mut end = Instant::now() + Duration::from_millis(step.for_ms);
         let mut seen_at = None;
         if let Some(trigger) = &step.after {
@@ -266,7 +270,7 @@ impl FaultRunner {
                 _ = stop.wait_for(|stop| *stop) => false,
             };
             if !seen {
-                let reason = format!("what it waits for ({trigger}) was not seen in the time of this step");
+                let reason = format!("the trigger `{trigger}` did not occur during this step");
                 self.report_install(&step, &step.fault, Injection::Skipped(reason));
                 return false;
             }
@@ -282,7 +286,7 @@ impl FaultRunner {
             evidence.insert("waited_for_system_ms".to_owned(), json!(waited.as_millis() as u64));
         }
         if step.after.is_none() {
-            // A slow injection must not use up the time in which clients meet the fault.
+            // A slow injection must not use up the time in which clients are exposed to the fault.
             end = end.max(Instant::now() + Duration::from_millis(step.for_ms / 2));
         }
         let is_installed = matches!(injection, Injection::Installed(_));
@@ -317,8 +321,8 @@ impl FaultRunner {
         took_effect
     }
 
-    /// Injects, and tries again until `deadline` while there is nobody to strike: with every server
-    /// down for another fault, or an election going on, there will be somebody soon.
+    /// Injects the fault, retrying until `deadline` while it is skipped. The cause is often temporary,
+    /// such as an election or servers that another fault keeps down.
     async fn inject_with_retries(
         &self,
         deadline: Instant,
@@ -336,7 +340,8 @@ impl FaultRunner {
         }
     }
 
-    /// Lets a fault last. Some change meanwhile, and each move of a partition is recorded.
+    /// Keeps a fault active until `end`, driving crash loops and moving partitions. `again` counts
+    /// repeated kills.
     async fn hold_until(&self, end: Instant, step: &Step, fault: &Fault, again: &mut u64) {
         let holding = async {
             match fault {
@@ -354,9 +359,10 @@ impl FaultRunner {
         let _ = tokio::time::timeout_at(end, holding).await;
     }
 
-    /// How a partition changes while it lasts; the step fixes it, so that a replay does the same.
+    /// Returns the successive states of a partition. They depend only on the step, so a replay repeats
+    /// them.
     fn moves(step: &Step, kind: &str, whole: &Grudge) -> Vec<(Duration, Grudge)> {
-        // When and for how long it is follows from the seed; its number alone would be the same in all runs.
+        // The step's times depend on the run's seed. Its id alone would be the same in all runs.
         let mut rng = ChaCha8Rng::seed_from_u64(step.id ^ (step.at_ms << 20) ^ (step.for_ms << 42));
         moves(kind, whole, Duration::from_millis(step.for_ms), &mut rng)
     }
@@ -369,15 +375,15 @@ impl FaultRunner {
         }
     }
 
-    /// Moves a partition to each new primary, for as long as it is polled.
+    /// Moves the partition to each new primary until the future is dropped.
     async fn roll(&self, step: &Step, kind: &str, first: &Grudge) {
         let mut cut_off = first.smaller_side();
         for turn in 1.. {
             let before = selection::claims(&self.cluster).await;
             let new = selection::new_primary(&self.cluster, &before).await;
             tokio::time::sleep(ROLL_AFTER).await;
-            // Its company comes from those who elected it: whoever was cut off comes back with
-            // what it wrote meanwhile, and has the others' votes to win.
+            // Fill the new minority with nodes that elected this primary. The previous minority then
+            // returns with the entries that it wrote meanwhile and can win the next election.
             let names = self.cluster.names();
             let turn = step.id.wrapping_mul(1000).wrapping_add(turn);
             let grudge = selection::grudge_around(&[new], names, kind, turn, &cut_off);
@@ -412,17 +418,17 @@ impl FaultRunner {
             let first = Self::moves(step, kind, &whole).into_iter().next().map(|(_, grudge)| grudge);
             return match first.filter(|grudge| !grudge.is_empty()) {
                 Some(first) => self.partitions.begin(id, self.partitions.with_clients(kind, &first)).await,
-                None => Injection::Skipped("no node says that it is primary".to_owned()),
+                None => Injection::Skipped("no node reports being primary".to_owned()),
             };
         }
         let nodes = match fault.nodes().unwrap_or_default() {
             [] if fault.selector() == Some(super::NodeSelector::Recovering) => {
-                return Injection::Skipped("no server has just been started".to_owned());
+                return Injection::Skipped("no server was started recently".to_owned());
             }
-            [] => return Injection::Skipped("no node says that it is primary".to_owned()),
+            [] => return Injection::Skipped("no node reports being primary".to_owned()),
             nodes => nodes,
         };
-        // A server that is stopped while it joins would block every later change of members.
+        // Stopping a server while it joins would block every later membership change.
         let absent = if fault.class() == FaultClass::Membership { [].into() } else { self.members.absent() };
         let nodes: &Vec<String> = &nodes.iter().filter(|name| !absent.contains(*name)).cloned().collect();
         if nodes.is_empty() {
@@ -432,7 +438,7 @@ impl FaultRunner {
         match fault {
             Fault::Kill { .. } | Fault::CrashLoop { .. } => self.processes.bring_down(id, nodes, kill).await,
             Fault::Terminate { grace_ms, .. } => {
-                // A run must not wait for a server that will not go.
+                // A server that ignores the signal must not delay the run.
                 let grace_ms = (*grace_ms).min(step.for_ms);
                 self.processes.bring_down(id, nodes, &Task::Terminate { grace_ms }).await
             }
@@ -460,7 +466,7 @@ impl FaultRunner {
                 let limit = NodeFault {
                     task: Task::Limit(*limits),
                     undo: Task::Limit(Limits::default()),
-                    crash_reason: Some(format!("it could have no more {kind}")),
+                    crash_reason: Some(format!("it was short of resources (limit:{kind})")),
                     ends_with_server: true,
                 };
                 self.node_faults.begin(id, nodes, limit).await
@@ -471,13 +477,13 @@ impl FaultRunner {
                 self.node_faults.begin(id, nodes, error).await
             }
             Fault::Disk { kind, disk: DiskFault::Conditions(conditions), .. } => {
-                // Nobody dies of a disk that is merely slow.
+                // A slow disk is no reason to crash.
                 let slow =
                     DiskConditions { fsync_delay_ms: conditions.fsync_delay_ms, ..DiskConditions::default() };
                 let disk_fault = NodeFault {
                     task: Task::Disk(*conditions),
                     undo: Task::Disk(DiskConditions::default()),
-                    crash_reason: (*conditions != slow).then(|| format!("its disk was bad ({kind})")),
+                    crash_reason: (*conditions != slow).then(|| format!("its disk was faulty ({kind})")),
                     ends_with_server: false,
                 };
                 self.node_faults.begin(id, nodes, disk_fault).await
@@ -506,7 +512,7 @@ impl FaultRunner {
             | Fault::Failpoint { .. }
             | Fault::Disk { .. } => {
                 let healing = self.processes.restart(id).await;
-                // A server that refuses damaged files is right to do so, for as long as it has them.
+                // A server may reject damaged files for as long as it has them.
                 if !matches!(fault, Fault::Disk { .. }) {
                     self.expected_crashes.end(id);
                 }
@@ -529,7 +535,7 @@ impl FaultRunner {
     }
 }
 
-/// Records an event of the nemesis.
+/// Records a nemesis event in the history.
 pub fn record(recorder: &Recorder, f: &str, value: Json, outcome: Option<&str>, evidence: Option<Json>) {
     let value: Value = serde_json::from_value(value).unwrap_or_default();
     let mut event = Event::new(0, Process::NEMESIS, EventType::Info, f, value);
@@ -544,7 +550,7 @@ pub fn record(recorder: &Recorder, f: &str, value: Json, outcome: Option<&str>, 
     recorder.record(event);
 }
 
-/// Takes note of links that would not open.
+/// Returns the evidence of restoring all links, and adds any failure to `unhealed`.
 fn all_open(found: Result<LinkCheck, LinkError>, how: &str, unhealed: &mut Unhealed) -> Json {
     match found {
         Ok(check) => {
@@ -554,7 +560,7 @@ fn all_open(found: Result<LinkCheck, LinkError>, how: &str, unhealed: &mut Unhea
             check.evidence
         }
         Err(LinkError::Cannot(reason) | LinkError::Failed(reason)) => {
-            unhealed.ours.push(format!("links cannot be opened: {reason}"));
+            unhealed.ours.push(format!("cannot restore the links: {reason}"));
             json!({"error": reason})
         }
     }
@@ -578,8 +584,8 @@ fn describe(id: u64, action: &str, fault: &Fault) -> Json {
     value
 }
 
-/// Corrects `nodes` to those that the evidence names: others were down already, or had their turn
-/// before.
+/// Restricts `nodes` to those in the evidence. The others were already down or affected by an earlier
+/// fault.
 fn narrow_to_affected(value: &mut Json, evidence: &Json) {
     let Some(selected) = value["nodes"].as_array().cloned() else { return };
     let seen = evidence["nodes"].as_array().into_iter().flatten().chain([evidence]);

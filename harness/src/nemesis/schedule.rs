@@ -1,5 +1,7 @@
-//! Schedules: which fault, when, for how long. Pure and seeded; stored with the run, and given
-//! back with `--schedule` to be replayed.
+//! Fault schedules: when each fault starts and how long it lasts.
+//!
+//! A schedule is a pure function of its options and the seed. It is stored with the run, and
+//! `--schedule` replays it.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -21,30 +23,30 @@ use super::spec::{FaultSpec, Pattern};
 
 /// The version of `schedule.json` that this program writes.
 pub const FORMAT: u32 = 1;
-/// More steps than this are a mistake, not a schedule.
+/// The maximum number of steps. A longer schedule is almost certainly a mistake.
 const MAX_STEPS: usize = 100_000;
-/// Enough for that many steps as a run stores them.
+/// Large enough for a stored schedule with [`MAX_STEPS`] steps.
 const MAX_FILE_MIB: u64 = 64;
 
-/// How often a fault is drawn again that aims at what the system does not have.
+/// The number of attempts to draw a fault that the system supports.
 const REDRAWS: usize = 100;
 
-/// Stream of the seed for patterns; those of the classes are small numbers.
+/// The random stream for patterns. The classes use the streams from 1 up.
 const PATTERN_STREAM: u64 = 50;
-/// Stream of the seed for whom faults strike instead of those that are down.
+/// The random stream for replacing selected nodes that are down.
 const RESELECTION_STREAM: u64 = 51;
-/// How long after the cut a pattern kills, ms.
+/// The time from a pattern's partition to its kill.
 const PATTERN_KILLS_AFTER_MS: u64 = 30;
-/// How long those servers are down, ms.
+/// The time for which a pattern keeps the killed servers down.
 const PATTERN_DOWN_MS: u64 = 100;
 
-/// Faults over time.
+/// The faults of a run and their timing.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Schedule {
-    /// Version of the format: [`FORMAT`].
+    /// The version of the file format; see [`FORMAT`].
     pub format: u32,
-    /// The steps, in the order of their beginnings.
+    /// The steps, ordered by start time.
     pub steps: Vec<Step>,
 }
 
@@ -52,34 +54,33 @@ pub struct Schedule {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Step {
-    /// Names the fault in the history.
+    /// Identifies the fault in the history.
     pub id: u64,
-    /// When it begins, ms since the load began.
+    /// The start time, relative to the start of the load.
     pub at_ms: u64,
-    /// How long it lasts, ms.
+    /// The duration of the fault.
     pub for_ms: u64,
-    /// Waits, from `at_ms` on, for this to be seen; if it is not within `for_ms`, the step is
-    /// skipped.
+    /// An event to wait for, starting at `at_ms`. The step is skipped if the event does not occur within
+    /// `for_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Trigger>,
-    /// What happens.
+    /// The fault to inject.
     pub fault: Fault,
 }
 
-/// Something to be seen in the cluster before a fault begins.
+/// A cluster event that a step waits for before it injects its fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Trigger {
-    /// A node says that it is primary that did not say so, or said so in an older term, when the
-    /// step began to wait.
+    /// A node becomes primary, or reports a new term as primary, after the step begins to wait.
     NewPrimary,
-    /// A server was started that had been down.
+    /// A server that was down is started.
     Recovery,
-    /// A server has written this text to its log.
+    /// A server writes this text to its log.
     Logged(String),
 }
 
-/// `election`, `recovery`, `log:TEXT`.
+/// Parses `election`, `recovery` or `log:TEXT`.
 impl std::str::FromStr for Trigger {
     type Err = String;
 
@@ -89,8 +90,8 @@ impl std::str::FromStr for Trigger {
             None if text == "recovery" => Ok(Trigger::Recovery),
             Some(("log", wanted)) if !wanted.is_empty() => Ok(Trigger::Logged(wanted.to_owned())),
             _ => Err(format!(
-                "`{text}` is nothing to wait for; write `election`, `recovery`, or `log:TEXT` with a \
-                 text that servers write to their logs"
+                "unknown trigger `{text}`; use `election`, `recovery`, or `log:TEXT` to wait for TEXT \
+                 in a server log"
             )),
         }
     }
@@ -106,124 +107,125 @@ impl std::fmt::Display for Trigger {
     }
 }
 
-/// Why a schedule cannot be used.
+/// An error in reading or validating a schedule file.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ScheduleError {
     /// The file cannot be read.
     #[error("cannot read the schedule {path}: {source}")]
     Read {
-        /// The file.
+        /// The path of the schedule.
         path: PathBuf,
-        /// The operating system's word.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// Not a schedule.
+    /// The file is not a valid schedule.
     #[error("{path}: {source}")]
     Parse {
-        /// The file.
+        /// The path of the schedule.
         path: PathBuf,
-        /// Line, column and reason.
+        /// The parse error, with its line and column.
         source: serde_json::Error,
     },
-    /// From a later version.
+    /// The file has a newer format than this version supports.
     #[error(
-        "{path}: format {found} is newer than {FORMAT}, the newest that this version reads; use a newer stormglass"
+        "{path}: format {found} is newer than {FORMAT}, the latest that this version supports; upgrade \
+         stormglass"
     )]
     Newer {
-        /// The file.
+        /// The path of the schedule.
         path: PathBuf,
-        /// The version found.
+        /// The format version of the file.
         found: u32,
     },
-    /// A grudge that cannot be.
+    /// A step has an invalid partition.
     #[error("{path}: step {id}: {source}")]
     Grudge {
-        /// The file.
+        /// The path of the schedule.
         path: PathBuf,
-        /// The step.
+        /// The id of the invalid step.
         id: u64,
-        /// What is wrong.
+        /// Why the partition is invalid.
         source: GrudgeError,
     },
-    /// A step that cannot be.
+    /// A step is invalid for another reason.
     #[error("{path}: step {id}: {reason}")]
     Step {
-        /// The file.
+        /// The path of the schedule.
         path: PathBuf,
-        /// The step.
+        /// The id of the invalid step.
         id: u64,
-        /// What is wrong, and the fix.
+        /// The problem and how to fix it.
         reason: String,
     },
-    /// Too many steps.
-    #[error("{path}: {count} steps; at most {MAX_STEPS} make sense")]
+    /// The schedule has too many steps.
+    #[error("{path}: {count} steps exceed the maximum of {MAX_STEPS}")]
     TooLong {
-        /// The file.
+        /// The path of the schedule.
         path: PathBuf,
-        /// How many.
+        /// The number of steps in the file.
         count: usize,
     },
 }
 
-/// What a schedule is drawn from.
+/// The inputs to [`Schedule::draw`].
 #[derive(Clone, Debug)]
 pub struct ScheduleOptions {
-    /// What may happen.
+    /// The faults to draw from.
     pub faults: Vec<FaultSpec>,
-    /// Mean time between the beginnings of faults of one class is about 1.3 of these.
+    /// The time scale. On average, faults of one class start about 1.3 intervals apart.
     pub interval: Duration,
-    /// How long the load lasts; every fault ends before.
+    /// The duration of the load. Every fault ends within it.
     pub time_limit: Duration,
-    /// Faults begin when this is seen, rather than by the clock alone.
+    /// An event that faults wait for after their start time.
     pub after: Option<Trigger>,
-    /// No more faults than this are in force at once.
+    /// The maximum number of concurrent faults.
     pub most_at_once: Option<usize>,
-    /// Places at which the target's servers can be told to die.
+    /// The names of the target's failpoints.
     pub failpoints: Vec<String>,
-    /// How many clients there are, of which one may be cut off alone.
+    /// The number of clients, from which `partition:one-client` chooses.
     pub clients: u32,
-    /// Whether somebody can say who is primary. If not, nobody is aimed at for being one, unless the
-    /// faults say so by name.
+    /// Whether the system reports its primaries. If not, faults that depend on primaries are drawn only
+    /// when requested by name.
     pub has_primaries: bool,
-    /// Kinds that cannot happen there: drawn only if nothing else was asked for.
+    /// Unsupported varieties, which are drawn only when requested by name.
     pub impossible: &'static [(FaultClass, &'static str)],
 }
 
 impl Schedule {
-    /// Nothing happens.
+    /// Returns a schedule without faults.
     pub fn empty() -> Self {
         Schedule { format: FORMAT, steps: Vec::new() }
     }
 
-    /// Draws a schedule. Each class has a track of its own, so that classes overlap in time and
-    /// one class never overlaps itself.
+    /// Draws a schedule. Each class has its own track, so different classes can overlap but a class
+    /// never overlaps itself.
     pub fn draw(options: &ScheduleOptions, nodes: &[String], seed: u64) -> Self {
         let mut steps = Vec::new();
         let limit = options.time_limit.as_millis() as u64;
         let interval = (options.interval.as_millis() as u64).max(10);
         let failpoints: Vec<&str> = options.failpoints.iter().map(String::as_str).collect();
         for (track, specs) in tracks(&options.faults) {
-            // A stream of its own for each track: asking for kills does not change the partitions.
+            // Each track has its own stream, so that adding kills does not change the partitions.
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
             rng.set_stream(track);
             let mut at = rng.random_range(interval / 5..=interval);
             let mut deck: Vec<&FaultSpec> = Vec::new();
             let mut points: Vec<&str> = Vec::new();
             loop {
-                // Each kind that was asked for has its turn before any comes again.
+                // Use every requested spec once before repeating any.
                 if deck.is_empty() {
                     deck = specs.clone();
                     deck.shuffle(&mut rng);
                 }
                 let Some(spec) = deck.pop() else { break };
                 let hold = rng.random_range(interval * 2 / 5..=interval * 6 / 5).max(1);
-                // The last fault of a run is cut short rather than left out.
+                // Shorten the last fault of a run instead of dropping it.
                 let hold = hold.min(limit.saturating_sub(at));
                 if hold < interval / 5 || steps.len() >= MAX_STEPS {
                     break;
                 }
-                // Servers pass some failpoints rarely, so none is drawn twice before all had their turn.
+                // Servers reach some failpoints rarely, so use each once before repeating any.
                 if points.is_empty() {
                     points.clone_from(&failpoints);
                 }
@@ -240,7 +242,7 @@ impl Schedule {
                     None
                 };
                 let step = |at_ms, for_ms, fault: Fault| {
-                    // Somebody has to fall before anybody can recover.
+                    // Faults that stop servers cause the recovery, so they cannot wait for one.
                     let waits = options.after != Some(Trigger::Recovery) || !fault.brings_down();
                     let after = options.after.clone().filter(|_| waits);
                     Step { id: 0, at_ms, for_ms, after, fault }
@@ -250,7 +252,8 @@ impl Schedule {
                 at += hold + rng.random_range(interval / 5..=interval * 4 / 5);
             }
         }
-        // Nobody is elected while all is well: who brings primaries down must not wait if others do.
+        // A healthy cluster holds no elections. If other faults wait for one, the faults that stop
+        // servers must not wait too.
         let others_wait = steps.iter().any(|step| step.after.is_some() && !step.fault.brings_down());
         if options.after == Some(Trigger::NewPrimary) && others_wait {
             let outages = steps.iter_mut().filter(|step| step.fault.brings_down());
@@ -267,10 +270,10 @@ impl Schedule {
         Schedule { format: FORMAT, steps }
     }
 
-    /// Reads a schedule that a run stored or a person wrote, and checks it against the cluster.
+    /// Reads a stored or hand-written schedule and validates it against the cluster's nodes.
     ///
     /// # Errors
-    /// File, line and reason.
+    /// Fails if the file is unreadable, malformed or has an invalid step.
     pub fn read(path: &Path, nodes: &[String]) -> Result<Self, ScheduleError> {
         let text = targets::user_file::read_text(path, MAX_FILE_MIB)
             .map_err(|source| ScheduleError::Read { path: path.to_owned(), source })?;
@@ -280,7 +283,7 @@ impl Schedule {
         Ok(schedule)
     }
 
-    /// Classes that occur.
+    /// Returns the distinct fault classes in the schedule, sorted.
     pub fn classes(&self) -> Vec<FaultClass> {
         let mut classes: Vec<_> = self.steps.iter().map(|step| step.fault.class()).collect();
         classes.sort();
@@ -288,7 +291,8 @@ impl Schedule {
         classes
     }
 
-    /// The clients that it cuts off alone; `None` if it never cuts off any, nor all together.
+    /// Returns the clients that are partitioned individually, or `None` if no partition involves
+    /// clients.
     pub fn lone_clients(&self) -> Option<BTreeSet<u32>> {
         let cut_off = self.steps.iter().filter_map(|step| match &step.fault {
             Fault::Partition { grudge: Some(grudge), .. } => grudge.lone_clients(),
@@ -297,7 +301,7 @@ impl Schedule {
         cut_off.reduce(|all, more| &all | &more)
     }
 
-    /// The node that is no member at first, if one is to be added.
+    /// Returns the node that starts outside the cluster, if the schedule adds one.
     pub fn left_out(&self) -> Option<&str> {
         self.steps.iter().find_map(|step| match &step.fault {
             Fault::Membership { change: Change::Add, nodes, .. } => {
@@ -320,7 +324,7 @@ impl Schedule {
             let id = step.id;
             let bad = |reason: String| Err(ScheduleError::Step { path: path(), id, reason });
             if !ids.insert(id) {
-                return bad("a second step with this id; give each its own".to_owned());
+                return bad("duplicate id; give each step a unique id".to_owned());
             }
             match &step.fault {
                 Fault::Partition { grudge: Some(grudge), .. } => grudge
@@ -330,7 +334,8 @@ impl Schedule {
                     if !PartitionKind::named(kind).is_some_and(PartitionKind::depends_on_primaries) =>
                 {
                     return bad(format!(
-                        "a partition of kind `{kind}` needs a `grudge`; only those around primaries have none"
+                        "a partition of kind `{kind}` needs the field `grudge`; only partitions around \
+                         primaries may omit it"
                     ));
                 }
                 Fault::Partition { .. } => {}
@@ -343,7 +348,7 @@ impl Schedule {
                             |nodes| !matches!(nodes, [one] if Some(one.as_str()) == self.left_out()),
                         )
                     {
-                        return bad("one node can be left out and added, the same each time".to_owned());
+                        return bad("every `membership:add` step must name the same single node".to_owned());
                     }
                 }
             }
@@ -354,19 +359,22 @@ impl Schedule {
 
 fn validate_nodes(fault: &Fault, nodes: &[String]) -> Result<(), String> {
     match (fault.nodes(), fault.selector()) {
-        (None, Some(aim)) if !aim.is_resolved_at_injection() => {
-            Err(format!("aim `{aim}` needs `nodes`; only those found when the fault begins have none"))
-        }
+        (None, Some(aim)) if !aim.is_resolved_at_injection() => Err(format!(
+            "the selector `{aim}` needs `nodes`; only `primaries`, `followers` and `recovering` \
+                 may omit it"
+        )),
         (None, _) => Ok(()),
-        (Some([]), _) => Err("`nodes` is empty: nothing would happen".to_owned()),
+        (Some([]), _) => Err("`nodes` is empty; list at least one node".to_owned()),
         (Some(named), _) => match named.iter().find(|name| !nodes.contains(name)) {
-            Some(name) => Err(format!("the node `{name}` does not exist; there are {}", nodes.join(", "))),
+            Some(name) => {
+                Err(format!("the node `{name}` does not exist; the nodes are {}", nodes.join(", ")))
+            }
             None => Ok(()),
         },
     }
 }
 
-/// Whom a pattern kills after this cut.
+/// Returns the kill that follows the partition `cut` in a pattern.
 fn pattern_kill(pattern: Pattern, cut: &Fault) -> Option<Fault> {
     match (pattern, cut) {
         (Pattern::Coup, _) => Some(Fault::Kill { aim: NodeSelector::Followers, nodes: None }),
@@ -377,8 +385,8 @@ fn pattern_kill(pattern: Pattern, cut: &Fault) -> Option<Fault> {
     }
 }
 
-/// Only what is possible at the time shall be drawn: a fault whose nodes all have their servers down for
-/// another one strikes others.
+/// Moves a fault to other nodes if earlier faults keep all of its servers down, because it would have no
+/// effect.
 fn avoid_down_nodes(steps: &mut [Step], nodes: &[String], seed: u64) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     rng.set_stream(RESELECTION_STREAM);
@@ -404,7 +412,7 @@ fn avoid_down_nodes(steps: &mut [Step], nodes: &[String], seed: u64) {
     }
 }
 
-/// Leaves out steps that would begin while as many as are allowed are in force.
+/// Drops the steps that would start while `max` faults are active.
 fn limit_concurrency(steps: Vec<Step>, max: usize) -> Vec<Step> {
     let mut kept: Vec<Step> = Vec::new();
     for step in steps {
@@ -416,7 +424,8 @@ fn limit_concurrency(steps: Vec<Step>, max: usize) -> Vec<Step> {
     kept
 }
 
-/// What shares a track does not overlap: each class, and each pattern by itself.
+/// Groups specs into tracks, each with its random stream: one per class and one for all patterns. Faults
+/// in a track do not overlap.
 fn tracks(faults: &[FaultSpec]) -> Vec<(u64, Vec<&FaultSpec>)> {
     let is_pattern = |spec: &&FaultSpec| matches!(spec, FaultSpec::Pattern(_));
     let mut tracks: Vec<(u64, Vec<&FaultSpec>)> = FaultClass::ALL
@@ -453,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_that_are_cut_off_alone_are_known_beforehand() {
+    fn lists_individually_partitioned_clients() {
         let lone = |faults: &[&str]| Schedule::draw(&options(faults), &nodes(5), 7).lone_clients();
         assert_eq!(lone(&["partition", "kill"]), None);
         assert_eq!(lone(&["partition:no-clients"]), Some(BTreeSet::new()));
@@ -462,7 +471,7 @@ mod tests {
     }
 
     #[test]
-    fn the_seed_fixes_everything_and_classes_do_not_disturb_one_another() {
+    fn draws_are_reproducible_and_independent_per_class() {
         let both = Schedule::draw(&options(&["partition", "kill"]), &nodes(5), 7);
         assert_eq!(both, Schedule::draw(&options(&["partition", "kill"]), &nodes(5), 7));
         assert_ne!(both, Schedule::draw(&options(&["partition", "kill"]), &nodes(5), 8));
@@ -493,7 +502,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_stored_is_read_back_and_nonsense_is_explained() {
+    fn reads_stored_schedule_and_rejects_invalid_ones() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("schedule.json");
         let schedule = Schedule::draw(&options(&["partition", "kill", "pause"]), &nodes(5), 3);
@@ -507,7 +516,7 @@ mod tests {
             ("{".to_owned(), "line 1 column 1"),
             (r#"{"format":9,"steps":[]}"#.to_owned(), "format 9 is newer than 1"),
             (step(r#"{"class":"kill","aim":"one","nodes":["n9"]}"#), "step 4: the node `n9` does not exist"),
-            (step(r#"{"class":"kill","aim":"one"}"#), "aim `one` needs `nodes`"),
+            (step(r#"{"class":"kill","aim":"one"}"#), "selector `one` needs `nodes`"),
             (
                 step(r#"{"class":"partition","kind":"custom","grudge":{"n1":["n7"]}}"#),
                 "step 4: the grudge names the node `n7`",
@@ -524,7 +533,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_faults_at_once_than_allowed() {
+    fn limits_concurrent_faults() {
         let options =
             ScheduleOptions { most_at_once: Some(1), ..options(&["partition", "kill", "clock", "disk"]) };
         for seed in 0..50 {
@@ -537,7 +546,7 @@ mod tests {
     }
 
     #[test]
-    fn a_half_open_node_is_killed_behind_its_cut() {
+    fn half_open_kills_the_partitioned_node() {
         let schedule = Schedule::draw(&options(&["half-open"]), &nodes(5), 1);
         let [cut, kill] = &schedule.steps[..2] else { panic!("two steps: {schedule:?}") };
         let Fault::Partition { grudge: Some(grudge), .. } = &cut.fault else { panic!("{cut:?}") };
@@ -546,17 +555,17 @@ mod tests {
     }
 
     #[test]
-    fn what_is_waited_for_is_read_and_written_alike() {
+    fn triggers_round_trip() {
         for text in ["election", "recovery", "log:became leader: yes"] {
             assert_eq!(text.parse::<Trigger>().unwrap().to_string(), text);
         }
         assert!("log:".parse::<Trigger>().is_err() && "lunch".parse::<Trigger>().is_err());
-        // As older schedules have it.
+        // Schedule files use this spelling.
         assert_eq!(serde_json::from_str::<Trigger>(r#""new-primary""#).unwrap(), Trigger::NewPrimary);
     }
 
     #[test]
-    fn nobody_is_aimed_at_for_being_primary_where_nobody_is() {
+    fn does_not_select_primaries_in_leaderless_system() {
         let options = ScheduleOptions { has_primaries: false, ..options(&["partition", "kill", "clock"]) };
         for seed in 0..50 {
             let schedule = Schedule::draw(&options, &nodes(5), seed);
@@ -565,7 +574,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_strike_servers_that_stand_while_others_are_down() {
+    fn avoids_nodes_that_are_down() {
         let mut met = 0;
         for seed in 0..200 {
             let schedule = Schedule::draw(&options(&["kill:one", "pause:one"]), &nodes(3), seed);
@@ -577,11 +586,11 @@ mod tests {
                 }
             }
         }
-        assert!(met > 100, "the two met {met} times only");
+        assert!(met > 100, "the faults overlapped only {met} times");
     }
 
     #[test]
-    fn whoever_waits_has_something_to_wait_for() {
+    fn faults_that_cause_a_trigger_do_not_wait_for_it() {
         for trigger in [Trigger::Recovery, Trigger::NewPrimary] {
             let options = ScheduleOptions { after: Some(trigger), ..options(&["kill", "pause"]) };
             for step in Schedule::draw(&options, &nodes(3), 1).steps {

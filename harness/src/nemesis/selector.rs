@@ -1,4 +1,4 @@
-//! Which nodes a fault strikes.
+//! Node selectors, which choose the nodes that a fault affects.
 
 use std::fmt;
 
@@ -10,28 +10,28 @@ use serde::{Deserialize, Serialize};
 #[doc(hidden)]
 pub use crate::compat::faults::selector::*;
 
-/// Which nodes a fault strikes.
+/// Chooses the nodes that a fault affects. It is written after `@` in `--faults`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NodeSelector {
     /// One random node.
     One,
-    /// A random minority, of the largest size.
+    /// A random minority of the largest possible size.
     Minority,
-    /// A random majority, of the smallest size.
+    /// A random majority of the smallest possible size.
     Majority,
-    /// Whoever says it is primary when the fault begins.
+    /// The nodes that report being primary when the fault is injected.
     Primaries,
-    /// Whoever does not say so when the fault begins.
+    /// The nodes that do not report being primary when the fault is injected.
     Followers,
-    /// Whoever was started within the last moments when the fault begins.
+    /// The nodes whose server was started shortly before the fault is injected.
     Recovering,
     /// Every node.
     All,
 }
 
 impl NodeSelector {
-    /// All aims, in the order of documentation.
+    /// All selectors, in documentation order.
     pub const ALL: [NodeSelector; 7] = [
         NodeSelector::One,
         NodeSelector::Minority,
@@ -42,7 +42,7 @@ impl NodeSelector {
         NodeSelector::All,
     ];
 
-    /// The name on the command line and in files.
+    /// Returns the name used on the command line and in files.
     pub const fn name(self) -> &'static str {
         match self {
             NodeSelector::One => "one",
@@ -55,22 +55,22 @@ impl NodeSelector {
         }
     }
 
-    /// The aim of this name.
+    /// Looks up a selector by name.
     pub fn named(name: &str) -> Option<Self> {
         NodeSelector::ALL.into_iter().find(|selector| selector.name() == name)
     }
 
-    /// Whether the nodes are known only when the fault begins.
+    /// Returns whether the nodes are known only when the fault is injected.
     pub const fn is_resolved_at_injection(self) -> bool {
         matches!(self, NodeSelector::Primaries | NodeSelector::Followers | NodeSelector::Recovering)
     }
 
-    /// Whether it asks who is primary.
+    /// Returns whether the selection depends on which nodes are primary.
     pub const fn depends_on_primaries(self) -> bool {
         matches!(self, NodeSelector::Primaries | NodeSelector::Followers)
     }
 
-    /// The nodes, drawn from `rng`; `None` for those that are known only when the fault begins.
+    /// Draws the nodes from `rng`. Returns `None` for selectors that are resolved at injection.
     pub fn draw(self, nodes: &[String], rng: &mut ChaCha8Rng) -> Option<Vec<String>> {
         let n = nodes.len();
         let count = match self {
@@ -87,7 +87,7 @@ impl NodeSelector {
         Some(order)
     }
 
-    /// Any aim: primaries most often, everything at once least.
+    /// Draws a random selector, favouring `primaries` and `one`.
     pub fn any(rng: &mut ChaCha8Rng) -> Self {
         match rng.random_range(0..8) {
             0 | 1 => NodeSelector::One,
@@ -98,7 +98,7 @@ impl NodeSelector {
         }
     }
 
-    /// One that leaves a majority in peace.
+    /// Draws a random selector that leaves a majority unaffected.
     pub fn any_minority(rng: &mut ChaCha8Rng) -> Self {
         if rng.random() { NodeSelector::One } else { NodeSelector::Minority }
     }

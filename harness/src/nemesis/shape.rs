@@ -1,4 +1,4 @@
-//! Shapes of partitions, and those that change while they last.
+//! Partition shapes, including those that change while they are active.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,50 +10,50 @@ use serde::{Deserialize, Serialize};
 
 use super::grudge::{CLIENTS, Grudge, client_name};
 
-/// The shortest and the longest time that a flapping partition stays as it is, ms.
+/// The range of times between two changes of a flapping partition.
 const FLAP_MS: std::ops::RangeInclusive<u64> = 50..=600;
-/// More moves than this would be noise.
+/// The maximum number of changes of a flapping partition. More would only add noise.
 const MAX_MOVES: usize = 200;
 
-/// Shapes of partitions that are drawn from the seed.
+/// The shape of a randomly drawn partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PartitionKind {
-    /// One random node against all others.
+    /// Isolates one random node.
     One,
-    /// Two sides as equal as can be.
+    /// Splits the cluster as evenly as possible.
     Halves,
-    /// A majority against a minority of random size.
+    /// Separates a minority of random size from the majority.
     Majority,
-    /// Every node sees a majority, no two the same one (Jepsen's majorities-ring).
+    /// Lets every node see a different majority (Jepsen's majorities-ring).
     MajoritiesRing,
-    /// Two halves that one node still joins.
+    /// Splits the cluster into two halves that can both reach one bridge node.
     Bridge,
-    /// Fewer than a third of the nodes against the others.
+    /// Separates fewer than a third of the nodes from the rest.
     MinorityThird,
-    /// Each primary alone, chosen when the fault begins.
+    /// Isolates each node that is primary at injection.
     Primaries,
-    /// The primaries in a minority with random company, chosen when the fault begins.
+    /// Puts the node that is primary at injection into a minority with random other nodes.
     PrimaryMinority,
-    /// As [`PartitionKind::PrimaryMinority`], and whenever the others have elected another
-    /// primary, the cut moves to it, without a moment of peace.
+    /// Like [`PartitionKind::PrimaryMinority`], but moves to each newly elected primary without healing
+    /// in between.
     Rolling,
-    /// One node hears nobody, or nobody hears it: one direction only.
+    /// Cuts either all incoming or all outgoing links of one node.
     OneWay,
-    /// A minority that is cut off and joined again several times a second or so.
+    /// Cuts off and reconnects a minority a few times per second.
     Flapping,
-    /// Some nodes are cut off one by one, and joined again one by one in another order.
+    /// Isolates some nodes one by one, then reconnects them one by one in another order.
     Swizzle,
-    /// One node that clients do not reach, while the others do.
+    /// Cuts one node off from all clients, but not from other nodes.
     Unreachable,
-    /// No client reaches any node.
+    /// Cuts all clients off from all nodes.
     NoClients,
-    /// One client reaches no node, while the others do.
+    /// Cuts one client off from all nodes.
     OneClient,
 }
 
 impl PartitionKind {
-    /// All kinds, in the order of documentation.
+    /// All shapes, in documentation order.
     pub const ALL: [PartitionKind; 15] = [
         PartitionKind::One,
         PartitionKind::Halves,
@@ -72,7 +72,7 @@ impl PartitionKind {
         PartitionKind::OneClient,
     ];
 
-    /// The name on the command line and in files.
+    /// Returns the name used on the command line and in files.
     pub const fn name(self) -> &'static str {
         match self {
             PartitionKind::One => "one",
@@ -93,7 +93,7 @@ impl PartitionKind {
         }
     }
 
-    /// The fewest nodes with which this shape cuts anything.
+    /// Returns the smallest cluster size at which this shape cuts a link.
     pub const fn min_nodes(self) -> usize {
         match self {
             PartitionKind::MajoritiesRing | PartitionKind::MinorityThird => 4,
@@ -106,23 +106,24 @@ impl PartitionKind {
         }
     }
 
-    /// Whether it is known only when the fault begins.
+    /// Returns whether the links to cut depend on which nodes are primary at injection.
     pub const fn depends_on_primaries(self) -> bool {
         matches!(self, PartitionKind::Primaries | PartitionKind::PrimaryMinority | PartitionKind::Rolling)
     }
 
-    /// Whether it is drawn where no shape was named. The others make clients wait, not servers quarrel.
+    /// Returns whether the shape may be drawn when none was named. Client partitions are excluded
+    /// because they cannot make servers disagree.
     pub const fn is_drawn(self) -> bool {
         !matches!(self, PartitionKind::Unreachable | PartitionKind::NoClients | PartitionKind::OneClient)
     }
 
-    /// The kind of this name.
+    /// Looks up a shape by name.
     pub fn named(name: &str) -> Option<Self> {
         PartitionKind::ALL.into_iter().find(|kind| kind.name() == name)
     }
 
-    /// The grudge of this shape between these nodes and so many clients, drawn from `rng`; `None` for
-    /// those that depend on who is primary, which is known only when the fault begins.
+    /// Draws a partition of this shape for the given nodes and number of clients. Returns `None` for
+    /// shapes that depend on the primaries.
     pub fn draw(self, nodes: &[String], clients: u32, rng: &mut ChaCha8Rng) -> Option<Grudge> {
         let mut order: Vec<&str> = nodes.iter().map(String::as_str).collect();
         order.shuffle(rng);
@@ -162,13 +163,13 @@ impl PartitionKind {
     }
 }
 
-/// Each node keeps the nodes nearest to it on a ring, just enough for a majority.
+/// Connects each node to just enough of its nearest neighbours on a ring to form a majority.
 fn majorities_ring(order: &[&str]) -> Grudge {
     let n = order.len();
     let majority = n / 2 + 1;
     let mut grudge = Grudge::default();
     for (i, node) in order.iter().enumerate() {
-        // As many to the left as to the right; with an even majority one more to the right.
+        // Keep equally many neighbours on each side, or one more on the right if the majority is even.
         let start = i + n - (majority - 1) / 2;
         let kept: BTreeSet<&str> = (0..majority).map(|k| order[(start + k) % n]).collect();
         let refused = order.iter().filter(|other| !kept.contains(*other)).map(|o| (*o).to_owned());
@@ -177,8 +178,8 @@ fn majorities_ring(order: &[&str]) -> Grudge {
     grudge
 }
 
-/// How a partition of this kind changes while it lasts: what is cut from when on, counted from its
-/// beginning. The first is what it begins with; most kinds have no other.
+/// Returns the successive states of a partition, each with its time since injection. Most shapes have
+/// only the initial state.
 pub fn moves(kind: &str, whole: &Grudge, lasts: Duration, rng: &mut ChaCha8Rng) -> Vec<(Duration, Grudge)> {
     match PartitionKind::named(kind) {
         Some(PartitionKind::Flapping) => {
@@ -199,13 +200,13 @@ pub fn moves(kind: &str, whole: &Grudge, lasts: Duration, rng: &mut ChaCha8Rng) 
     }
 }
 
-/// After FoundationDB's "swizzle-clogging": some nodes lose their links one by one, and get them back
-/// one by one in another order.
+/// Isolates nodes one by one and reconnects them in another order, like FoundationDB's
+/// "swizzle-clogging".
 fn swizzle(whole: &Grudge, lasts: Duration, rng: &mut ChaCha8Rng) -> Vec<(Duration, Grudge)> {
     let nodes: Vec<String> = whole.0.keys().cloned().collect();
     let mut cut = whole.smaller_side();
     let steps = u32::try_from(cut.len()).unwrap_or(1).max(1);
-    // Half of the time for cutting, half for joining; the last one is joined by the end of the fault.
+    // Cut during the first half and reconnect during the second. Healing reconnects the last node.
     let step = lasts / (2 * steps);
     let mut moves = Vec::new();
     cut.shuffle(rng);
@@ -231,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn shapes_cut_what_their_names_say() {
+    fn shapes_have_the_expected_sides() {
         for seed in 0..50 {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
             for n in 2..9 {
@@ -252,14 +253,14 @@ mod tests {
                     assert!(third[0] * 3 < n || third[0] == 1);
                 }
                 if n >= 3 {
-                    assert_eq!(sorted(PartitionKind::Bridge)[n - 1], n, "the bridge hears everybody");
+                    assert_eq!(sorted(PartitionKind::Bridge)[n - 1], n, "the bridge reaches all nodes");
                 }
             }
         }
     }
 
     #[test]
-    fn a_ring_of_odd_size_is_symmetric_and_leaves_everyone_a_majority() {
+    fn odd_ring_is_symmetric_and_gives_each_node_a_majority() {
         let nodes = nodes(5);
         let order: Vec<&str> = nodes.iter().map(String::as_str).collect();
         assert_eq!(circles(&majorities_ring(&order), &nodes), [3, 3, 3, 3, 3]);
@@ -279,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn one_client_of_all_is_cut_off_from_every_node() {
+    fn one_client_is_cut_off_from_every_node() {
         let nodes = nodes(3);
         let mut seen = BTreeSet::new();
         for seed in 0..50 {
@@ -294,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_swizzle_cuts_one_by_one_and_joins_one_by_one() {
+    fn swizzle_cuts_and_reconnects_one_node_at_a_time() {
         let nodes = nodes(5);
         for seed in 0..50 {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
@@ -312,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn flapping_opens_and_cuts_by_turns() {
+    fn flapping_alternates_between_cut_and_open() {
         let whole: Grudge = "n1:n2;n2:n1".parse().unwrap();
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let moves = moves("flapping", &whole, Duration::from_secs(5), &mut rng);

@@ -1,4 +1,4 @@
-//! What `--faults` understands.
+//! Parses the entries of `--faults` and draws faults from them.
 
 use std::str::FromStr;
 
@@ -20,52 +20,52 @@ use crate::cli::nearest::did_you_mean;
 #[doc(hidden)]
 pub use crate::compat::faults::spec::*;
 
-/// What `--faults` asks for: a class, perhaps narrowed, or a pattern of several.
+/// One entry of `--faults`: a class with optional restrictions, or a pattern.
 #[derive(Clone, Debug, PartialEq)]
 pub enum FaultSpec {
     /// Any shape of partition that the cluster's size allows.
     AnyPartition,
     /// Partitions of this shape.
     Partition(PartitionKind),
-    /// This very grudge.
+    /// Exactly this partition.
     Custom(Grudge),
-    /// A fault that strikes nodes.
+    /// A fault that affects selected nodes.
     Strike(NodeFaultSpec),
-    /// A pattern of partition and kill.
+    /// A partition combined with a kill.
     Pattern(Pattern),
 }
 
-/// A fault that strikes nodes, as far as it was narrowed.
+/// A request for a fault that affects selected nodes. Unspecified parts are drawn from the seed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct NodeFaultSpec {
-    /// The class.
+    /// The class to draw from.
     pub class: FaultClass,
     /// The variety, or the name of a failpoint.
     pub kind: Option<String>,
-    /// What followed the `=`, in the variety's unit.
+    /// The amount after `=`, in the variety's unit.
     pub amount: Option<f64>,
-    /// Which files of a disk, as a glob, if not all.
+    /// A glob that restricts disk damage to the matching files.
     pub files: Option<String>,
-    /// Whom it strikes.
+    /// The node selector after `@`.
     pub aim: Option<NodeSelector>,
 }
 
-/// Two faults that belong together.
+/// A partition and a kill with coordinated timing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pattern {
-    /// The primary is cut off while all others are killed and start again: they must elect
-    /// another with nothing to go by but what they wrote down.
+    /// `isolate-leader-kill-rest`: isolates the primary and restarts all other servers, which must then
+    /// elect a new primary from their persisted state alone.
     Coup,
-    /// A node is cut off and its server killed and started again behind the cut: the others keep
-    /// connections to a server that knows nothing of them.
+    /// Isolates a node and restarts its server during the partition, which leaves the other nodes with
+    /// half-open connections.
     HalfOpen,
 }
 
 impl Pattern {
-    /// All patterns, in the order of documentation.
+    /// All patterns, in documentation order.
     pub const ALL: [Pattern; 2] = [Pattern::Coup, Pattern::HalfOpen];
 
-    /// The name on the command line.
+    /// Returns the name used on the command line.
     pub const fn name(self) -> &'static str {
         match self {
             Pattern::Coup => "coup",
@@ -73,44 +73,45 @@ impl Pattern {
         }
     }
 
-    /// One sentence for `stormglass list faults`.
+    /// Returns a one-line description for `stormglass list faults`.
     pub const fn summary(self) -> &'static str {
         match self {
             Pattern::Coup => {
-                "a pattern: cuts off the primary, kills all others, starts them 0.1 s later; partition and kill in one"
+                "pattern: isolates the primary, kills all other servers and restarts them 0.1 s later"
             }
             Pattern::HalfOpen => {
-                "a pattern: cuts off a node and restarts its server behind the cut, so that others keep dead connections"
+                "pattern: isolates a node and restarts its server, leaving the others with half-open \
+                 connections"
             }
         }
     }
 }
 
-/// The kind of a partition whose grudge the user gave.
+/// The kind of a user-defined partition.
 pub const CUSTOM: &str = "custom";
 
-/// Why text names no fault.
+/// An error in parsing a [`FaultSpec`].
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum FaultError {
-    /// A name that nothing has.
-    #[error("unknown {what} `{given}`{hint}; there are: {known}")]
+    /// A class, variety, shape or selector has an unknown name.
+    #[error("unknown {what} `{given}`{hint}; expected one of: {known}")]
     Unknown {
-        /// What it should have been.
+        /// The sort of name that was expected, such as `fault`.
         what: String,
-        /// What was given.
+        /// The unknown name.
         given: String,
-        /// `, did you mean …`.
+        /// A suggestion of a similar name, or an empty string.
         hint: String,
-        /// What there is.
+        /// The valid names, separated by commas.
         known: String,
     },
-    /// An amount that makes no sense.
+    /// An amount or another parameter is invalid.
     #[error("`{given}`: {reason}")]
     Amount {
-        /// What was given.
+        /// The whole entry, as the user wrote it.
         given: String,
-        /// What is wrong, and what would be right.
+        /// The problem and how to fix it.
         reason: String,
     },
 }
@@ -126,7 +127,7 @@ impl FaultError {
     }
 }
 
-/// `class`, `class:kind`, `class:kind=amount`, each perhaps with `@aim`; `disk:flip(FILES)` as well.
+/// Parses `class[:variety[(glob)]][=amount][@selector]` or the name of a pattern.
 impl FromStr for FaultSpec {
     type Err = FaultError;
 
@@ -176,41 +177,41 @@ impl FromStr for FaultSpec {
 
 fn partition(text: &str, kind: Option<&str>, more: bool) -> Result<FaultSpec, FaultError> {
     if more {
-        let reason = "a partition has a shape and nothing else; write `partition:majority`".to_owned();
+        let reason = "a partition takes only a shape, as in `partition:majority`".to_owned();
         return Err(FaultError::Amount { given: text.to_owned(), reason });
     }
     let Some(kind) = kind else { return Ok(FaultSpec::AnyPartition) };
     let known: Vec<&str> = PartitionKind::ALL.iter().map(|kind| kind.name()).collect();
     let found = PartitionKind::named(kind);
-    found.map(FaultSpec::Partition).ok_or_else(|| FaultError::unknown("shape of partition", kind, &known))
+    found.map(FaultSpec::Partition).ok_or_else(|| FaultError::unknown("partition shape", kind, &known))
 }
 
 fn parse_selector(name: &str) -> Result<NodeSelector, FaultError> {
     let known: Vec<&str> = NodeSelector::ALL.iter().map(|aim| aim.name()).collect();
-    NodeSelector::named(name).ok_or_else(|| FaultError::unknown("aim", name, &known))
+    NodeSelector::named(name).ok_or_else(|| FaultError::unknown("node selector", name, &known))
 }
 
 impl NodeFaultSpec {
-    /// A class as a whole.
+    /// Returns a request for any fault of the class.
     pub const fn any(class: FaultClass) -> Self {
         NodeFaultSpec { class, kind: None, amount: None, files: None, aim: None }
     }
 
-    /// Takes what follows the colon: a variety, an aim, or the name of a failpoint.
+    /// Applies the word after the colon: a variety, a selector or the name of a failpoint.
     fn narrow(&mut self, word: &str) -> Result<(), FaultError> {
         if let Some(aim) = NodeSelector::named(word) {
             self.aim = Some(aim);
             return Ok(());
         }
         let varieties = self.class.varieties();
-        // Which places a program has, only its target knows; the plan asks it.
+        // Failpoint names depend on the target, so the plan validates them.
         if self.class == FaultClass::Failpoint || varieties.iter().any(|variety| variety.name == word) {
             self.kind = Some(word.to_owned());
             return Ok(());
         }
         let names = varieties.iter().map(|variety| variety.name);
         let known: Vec<&str> = names.chain(NodeSelector::ALL.iter().map(|aim| aim.name())).collect();
-        let what = if varieties.is_empty() { "aim" } else { "variety" };
+        let what = if varieties.is_empty() { "node selector" } else { "variety" };
         Err(FaultError::unknown(format!("{what} of {}", self.class), word, &known))
     }
 
@@ -234,8 +235,8 @@ impl NodeFaultSpec {
                 .map(|variety| format!("`{}:{}=…`", self.class, variety.name))
                 .collect();
             return Err(bad(match which.is_empty() {
-                true => "there is nothing here that could have an amount".to_owned(),
-                false => format!("this has no amount; these have: {}", which.join(", ")),
+                true => "this fault takes no amount".to_owned(),
+                false => format!("this fault takes no amount; these do: {}", which.join(", ")),
             }));
         };
         let value =
@@ -246,8 +247,8 @@ impl NodeFaultSpec {
         Ok(value)
     }
 
-    /// The fault, with whatever can be chosen before the run chosen from `rng`. `kinds` are what may
-    /// be drawn where no variety was named.
+    /// Draws every part of the fault that can be chosen before the run. If no variety was named, it is
+    /// one of `kinds`.
     fn draw(&self, nodes: &[String], kinds: &[&str], rng: &mut ChaCha8Rng) -> Fault {
         let kind = match &self.kind {
             Some(kind) => kind.clone(),
@@ -259,7 +260,7 @@ impl NodeFaultSpec {
             (aim, aim.draw(nodes, rng))
         };
         match self.class {
-            // Asked for by their own variants.
+            // Partitions are normally requested through the other variants of `FaultSpec`.
             FaultClass::Partition => FaultSpec::AnyPartition.draw(nodes, rng),
             FaultClass::Kill => {
                 let (aim, nodes) = select(NodeSelector::any);
@@ -299,7 +300,7 @@ impl NodeFaultSpec {
             FaultClass::Disk => {
                 let disk = disk::draw(&kind, amount, self.files.as_deref(), rng);
                 let any = match &disk {
-                    // Amnesia or damage of a majority is more than any system can bear.
+                    // No system tolerates lost or damaged data on a majority.
                     DiskFault::Damage(_) => NodeSelector::any_minority,
                     _ => NodeSelector::any,
                 };
@@ -313,7 +314,7 @@ impl NodeFaultSpec {
             FaultClass::Membership => {
                 let change = membership::named(&kind);
                 let (aim, selected) = select(|_| NodeSelector::One);
-                // One is left out, and always the same.
+                // Only one node starts outside the cluster, so it is always the one to add.
                 let left_out = || nodes.last().map(|last| vec![last.clone()]);
                 let nodes = if change == Change::Add { left_out() } else { selected };
                 Fault::Membership { aim, nodes, change }
@@ -323,7 +324,7 @@ impl NodeFaultSpec {
 }
 
 impl FaultSpec {
-    /// The classes of its faults.
+    /// Returns the classes of the faults that this spec produces.
     pub fn classes(&self) -> Vec<FaultClass> {
         match self {
             FaultSpec::AnyPartition | FaultSpec::Partition(_) | FaultSpec::Custom(_) => {
@@ -334,7 +335,7 @@ impl FaultSpec {
         }
     }
 
-    /// The class and the kind that it is narrowed to, if it is.
+    /// Returns the class and kind if the spec is restricted to one kind.
     pub fn narrowed(&self) -> Option<(FaultClass, String)> {
         match self {
             FaultSpec::Partition(kind) => Some((FaultClass::Partition, kind.name().to_owned())),
@@ -351,26 +352,25 @@ impl FaultSpec {
         }
     }
 
-    /// The fewest nodes with which it makes sense.
+    /// Returns the smallest cluster size that the fault needs.
     pub fn min_nodes(&self) -> usize {
         match self {
             FaultSpec::AnyPartition | FaultSpec::Pattern(_) => PartitionKind::One.min_nodes(),
             FaultSpec::Partition(kind) => kind.min_nodes(),
             FaultSpec::Strike(NodeFaultSpec { class: FaultClass::Network, .. }) => 2,
-            // With two the other would have to agree to its own solitude.
+            // Removing one of two members would leave a single node.
             FaultSpec::Strike(NodeFaultSpec { class: FaultClass::Membership, .. }) => 3,
             FaultSpec::Custom(_) | FaultSpec::Strike(_) => 1,
         }
     }
 
-    /// A fault of this kind, with whatever can be chosen before the run chosen from `rng`; of a
-    /// pattern the first.
+    /// Draws every part of a fault that can be chosen before the run. For a pattern, returns its first
+    /// fault.
     pub fn draw(&self, nodes: &[String], rng: &mut ChaCha8Rng) -> Fault {
         self.draw_from(nodes, 1, &[], rng)
     }
 
-    /// The same; a client that is cut off alone is one of so many, and where a failpoint is not named,
-    /// it is one of `failpoints`.
+    /// Like [`FaultSpec::draw`], with the number of clients and the failpoints to choose from.
     pub fn draw_from(
         &self,
         nodes: &[String],
@@ -380,7 +380,7 @@ impl FaultSpec {
     ) -> Fault {
         match self {
             FaultSpec::AnyPartition => {
-                // The primary is where the interesting state is; it is cut off twice as often.
+                // The primary holds the interesting state, so isolating it has double weight.
                 let legal = |kind: &PartitionKind| kind.is_drawn() && nodes.len() >= kind.min_nodes();
                 let mut kinds: Vec<_> = PartitionKind::ALL.into_iter().filter(legal).collect();
                 kinds.push(PartitionKind::Primaries);
@@ -419,7 +419,7 @@ mod tests {
     use crate::disk::Damage;
 
     #[test]
-    fn a_fault_is_a_class_a_kind_an_amount_and_an_aim() {
+    fn parses_class_variety_amount_and_selector() {
         let spec = |text: &str| match text.parse() {
             Ok(FaultSpec::Strike(spec)) => spec,
             other => panic!("{text}: {other:?}"),
@@ -442,19 +442,19 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_explained() {
+    fn explains_invalid_specs() {
         for (text, expected) in [
             ("clok", "unknown fault `clok` (did you mean `clock`?)"),
             ("clock:strobo", "unknown variety of clock `strobo` (did you mean `strobe`?)"),
-            ("kill:prim", "unknown aim of kill `prim`"),
-            ("clock:strobe@everyone", "unknown aim `everyone`"),
+            ("kill:prim", "unknown node selector of kill `prim`"),
+            ("clock:strobe@everyone", "unknown node selector `everyone`"),
             ("clock:strobe=200", "write the amount as `200ms` or `5s`"),
             ("network:loss=120%", "`120%` is out of range"),
-            ("disk:full=3", "this has no amount; these have: `disk:slow-fsync=…`"),
+            ("disk:full=3", "takes no amount; these do: `disk:slow-fsync=…`"),
             ("disk:full(*.log)", "files can be chosen for `disk:flip`"),
-            ("disk:flip(a**)", "`a**` is no glob"),
-            ("kill=3s", "there is nothing here that could have an amount"),
-            ("partition:one@all", "a partition has a shape and nothing else"),
+            ("disk:flip(a**)", "invalid glob `a**`"),
+            ("kill=3s", "this fault takes no amount"),
+            ("partition:one@all", "a partition takes only a shape"),
         ] {
             let error = text.parse::<FaultSpec>().unwrap_err().to_string();
             assert!(error.contains(expected), "{error}\nshould contain\n{expected}");
@@ -462,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_drawn_is_of_the_kind_that_was_named_and_fair_where_none_was() {
+    fn draws_the_named_variety_or_a_fair_one() {
         let nodes: Vec<String> = (1..=5).map(|i| format!("n{i}")).collect();
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         for class in FaultClass::ALL.into_iter().filter(|class| *class != FaultClass::Partition) {

@@ -1,19 +1,18 @@
-//! Processes as `/proc` shows them: who is whose child, and of which group and session.
+//! Reads processes from `/proc`, with their parent, process group and session.
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getpgid};
 use serde::{Deserialize, Serialize};
 
-/// A process, told from a later one with the same number.
+/// Identifies a process even if its pid is reused later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Identity {
-    /// Its number.
     pub(crate) pid: i32,
-    /// When it began, in ticks of the kernel's clock.
+    /// The start time, in kernel clock ticks.
     pub(crate) began: u64,
 }
 
-/// What is seen of a process that has not ended.
+/// A snapshot of a live process.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Seen {
     pub(crate) identity: Identity,
@@ -23,22 +22,22 @@ pub(crate) struct Seen {
 }
 
 impl Seen {
-    /// The process with that number now.
+    /// Reads the process that currently has this pid.
     pub(crate) fn now(pid: i32) -> Option<Self> {
         Self::parse(pid, &std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
     }
 
-    /// All that there are now.
+    /// Reads all live processes.
     pub(crate) fn all() -> Vec<Self> {
         let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
         entries.filter_map(|entry| Self::now(entry.file_name().to_str()?.parse().ok()?)).collect()
     }
 
     fn parse(pid: i32, stat: &str) -> Option<Self> {
-        // The name in parentheses may hold anything, a parenthesis too; the state follows it.
+        // The command name may contain parentheses, so split at the last one. The state follows it.
         let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
         let number = |at: usize| fields.get(at)?.parse::<i32>().ok();
-        // The first thread may have ended before the others.
+        // The main thread can be a zombie while other threads still run.
         let has_ended = matches!(*fields.first()?, "Z" | "X") && number(17)? <= 1;
         let identity = Identity { pid, began: fields.get(19)?.parse().ok()? };
         let seen = Seen { identity, parent: number(1)?, group: number(2)?, session: number(3)? };
@@ -47,20 +46,20 @@ impl Seen {
 }
 
 impl Identity {
-    /// Whether this very process has not ended.
+    /// Returns whether this process is still alive.
     pub(crate) fn lives(self) -> bool {
         Seen::now(self.pid).is_some_and(|seen| seen.identity == self)
     }
 
-    /// Sends it a signal, if it has not ended.
+    /// Sends a signal if the process is still alive.
     pub(crate) fn signal(self, signal: Signal) {
         if self.lives() {
-            // It may end at this very moment, and then it needs no signal.
+            // The process may have just exited, which is harmless.
             let _ = kill(Pid::from_raw(self.pid), signal);
         }
     }
 
-    /// Whether a signal to the group of `first` reaches it.
+    /// Returns whether the process is in the process group led by `first`.
     pub(crate) fn is_in_group_of(self, first: i32) -> bool {
         getpgid(Some(Pid::from_raw(self.pid))) == Ok(Pid::from_raw(first))
     }
@@ -71,8 +70,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn we_are_seen_with_our_parent_and_session() {
-        let us = Seen::now(std::process::id().try_into().unwrap()).expect("ourselves");
+    fn reads_own_parent_group_and_session() {
+        let us = Seen::now(std::process::id().try_into().unwrap()).expect("the test process");
         assert_eq!(us.parent, nix::unistd::getppid().as_raw());
         assert_eq!(us.group, nix::unistd::getpgrp().as_raw());
         assert_eq!(us.session, nix::unistd::getsid(None).unwrap().as_raw());
@@ -81,13 +80,13 @@ mod tests {
     }
 
     #[test]
-    fn a_name_may_hold_parentheses_and_a_zombie_is_no_process() {
+    fn parses_parentheses_in_name_and_ignores_zombies() {
         let stat = |state, threads| {
             format!("7 (a) Z (b) {state} 3 7 5 0 -1 0 0 0 0 0 0 0 0 0 20 0 {threads} 0 4711 0 0")
         };
         let seen = Seen::parse(7, &stat("S", 1)).expect("a process");
         assert_eq!((seen.parent, seen.group, seen.session, seen.identity.began), (3, 7, 5, 4711));
         assert!(Seen::parse(7, &stat("Z", 1)).is_none());
-        assert!(Seen::parse(7, &stat("Z", 2)).is_some(), "its other threads go on");
+        assert!(Seen::parse(7, &stat("Z", 2)).is_some(), "other threads are still running");
     }
 }

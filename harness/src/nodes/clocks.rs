@@ -1,8 +1,8 @@
-//! The wall clock of a server: the clocks of all its processes, which go wrong as one.
+//! Applies a clock fault to all processes of a server.
 //!
-//! A process that executes another program has the right time from then on, as a wrapper that ends in
-//! `exec` does, and so have children that are older than the fault. So for as long as a clock is to be
-//! wrong a thread looks after it, and takes hold of whoever is not shown it.
+//! A process gets the real time back when it executes another program, as wrapper scripts do, and
+//! children forked before the fault do not inherit it. While the fault is active, a monitor thread
+//! therefore attaches to every process that lacks the faulty clock.
 
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,24 +16,24 @@ use super::census::Identity;
 use super::process::ProcessHandle;
 use crate::clock::{Clock, ClockError, ClockFault, Reading};
 
-/// How often we look whether the first process has executed another program.
+/// How often the monitor checks whether the main process has executed another program.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// How much longer than a search for further processes it is until the next one.
+/// The pause between two process scans, as a multiple of the duration of a scan.
 const SCAN_PAUSE_FACTOR: u32 = 100;
-/// How often we search for processes that appear while we take hold of others.
+/// The maximum number of scans for processes that appear while others are being attached.
 const MAX_SCANS: usize = 5;
-/// How long it may take until a clock can be told from a right one.
+/// How long a faulty clock may take to differ measurably from real time.
 const OBSERVE_TIMEOUT: Duration = Duration::from_millis(200);
-/// From one reading to the next it is a little longer each time, so that they do not keep step with a
-/// clock that flips.
+/// The pause between readings grows by this much, so that they do not stay in phase with a strobing
+/// clock.
 const READ_BACKOFF: Duration = Duration::from_micros(137);
 
-/// Whose turn it is to take hold of a node's processes: of two who do it at the same moment one would lose
-/// them, and whoever looked after clocks that are right again may still be at it.
+/// Serializes attaching to a node's processes, because one of two concurrent attempts would lose them.
+/// The monitor of an already healed fault may still be attaching.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AttachLock(Arc<Mutex<()>>);
 
-/// The clocks of a server's processes. All are right when this is dropped.
+/// The clocks of a server's processes. Dropping this restores real time.
 pub(super) struct ServerClock {
     shared: Arc<Shared>,
     monitor: Option<Thread>,
@@ -42,7 +42,6 @@ pub(super) struct ServerClock {
 struct Shared {
     server: ProcessHandle,
     is_over: AtomicBool,
-    /// Locked while processes are taken hold of.
     attach_lock: AttachLock,
     clocks: Mutex<Clocks>,
 }
@@ -50,21 +49,21 @@ struct Shared {
 #[derive(Default)]
 struct Clocks {
     attached: Vec<Arc<Clock>>,
-    /// The one that the others follow, if they are to be wrong.
+    /// The clock that the others follow while a fault is active.
     leader: Option<Arc<Clock>>,
 }
 
 impl ServerClock {
-    /// The clocks of a server, right so far.
+    /// Creates the clocks of a server without a fault.
     pub(super) fn new(server: ProcessHandle, attach_lock: AttachLock) -> Self {
         let (is_over, clocks) = (AtomicBool::new(false), Mutex::default());
         ServerClock { shared: Arc::new(Shared { server, is_over, attach_lock, clocks }), monitor: None }
     }
 
-    /// The clocks of a server whose first process has been started with this one, which is wrong.
+    /// Creates the clocks of a server whose main process was started with the faulty `clock`.
     ///
     /// # Errors
-    /// When there can be no further thread.
+    /// Fails if the monitor thread cannot be spawned.
     pub(super) fn with_faulty_clock(
         server: ProcessHandle,
         attach_lock: AttachLock,
@@ -77,15 +76,15 @@ impl ServerClock {
         Ok(all)
     }
 
-    /// Makes the clocks of all processes go wrong, and waits until that can be seen. Blocks.
+    /// Applies the fault to all processes and blocks until its effect is observed.
     ///
     /// # Errors
-    /// When the server is not shown what it should be; also when nobody could tell the difference from a
-    /// right clock.
+    /// Fails if the server does not see the expected time, or if that time is indistinguishable from
+    /// real time.
     pub(super) fn inject(&mut self, fault: ClockFault) -> Result<Json, ClockError> {
         let mut result = self.shared.inject(fault);
         for _ in 1..MAX_SCANS {
-            // It may execute another program at this very moment.
+            // The server may be executing another program right now.
             if matches!(result, Err(ClockError::Replaced { .. })) {
                 result = self.shared.inject(fault);
             }
@@ -95,29 +94,29 @@ impl ServerClock {
         Ok(seen)
     }
 
-    /// Makes all clocks right for good, and reads them. Blocks.
+    /// Restores real time in all processes and blocks until it is read back.
     ///
     /// # Errors
-    /// When one is not found right.
+    /// Fails if a clock is still skewed.
     pub(super) fn heal(self) -> Result<Json, ClockError> {
-        // First, so that nobody is made to follow it any more.
+        // Clear the leader first, so that no new clock follows it.
         self.shared.clocks().leader = None;
         let _guard = lock(&self.shared.attach_lock.0);
         let attached = self.shared.clocks().attached.clone();
-        // All of them, before anything can go wrong with one.
+        // Restore all clocks before returning any error.
         let restored: Vec<_> = attached.iter().map(|clock| clock.mend()).collect();
         restored.into_iter().try_for_each(ignore_exited)?;
         self.shared.read_all(Reading::is_as_expected)
     }
 
-    /// What the server's first process is shown now minus the machine's time, ns.
+    /// Returns the offset of the main process's clock from the machine's clock.
     pub(super) fn offset_ns(&self) -> i64 {
         let first = self.shared.server.pid();
         let clocks = self.shared.clocks();
         clocks.attached.iter().find(|clock| clock.is_shown_to(first)).map_or(0, |clock| clock.offset_ns())
     }
 
-    /// Sees to it from now on that every process is shown the wrong time.
+    /// Starts the thread that extends the fault to new processes, unless it is running.
     fn start_monitor(&mut self) -> Result<(), ClockError> {
         if self.monitor.is_none() {
             let shared = Arc::clone(&self.shared);
@@ -135,7 +134,7 @@ impl Drop for ServerClock {
         self.shared.is_over.store(true, SeqCst);
         let clocks = std::mem::take(&mut *self.shared.clocks());
         drop(clocks);
-        // It is not waited for: it may be held up by a thread that does not stop.
+        // Do not join the monitor: it may be blocked on a server thread that does not stop.
         if let Some(monitor) = &self.monitor {
             monitor.unpark();
         }
@@ -168,7 +167,7 @@ impl Shared {
                 let _guard = lock(&self.attach_lock.0);
                 let began = Instant::now();
                 if let Err(error) = self.attach_all() {
-                    tracing::debug!(%error, "a clock that is to be wrong");
+                    tracing::debug!(%error, "cannot apply the clock fault to a process");
                 }
                 next_scan = Instant::now() + began.elapsed() * SCAN_PAUSE_FACTOR;
             }
@@ -180,28 +179,27 @@ impl Shared {
         self.clocks().attached.iter().any(|clock| clock.is_shown_to(pid))
     }
 
-    /// The processes that are shown the machine's time, or that of somebody before us.
+    /// Returns the processes that see the machine's time or the clock of an earlier fault.
     fn unattached(&self) -> Vec<Identity> {
         let mut processes = self.server.processes();
         processes.retain(|member| !self.is_shown_to(member.pid));
         processes
     }
 
-    /// Takes hold of every process that is not shown one of our clocks. If those are wrong, so is the new
-    /// one.
+    /// Attaches to every unattached process and applies the active fault to it.
     fn attach_all(&self) -> Result<(), ClockError> {
         self.clocks().attached.retain(|clock| clock.is_held());
         let mut last_error = None;
         for _ in 0..MAX_SCANS {
             let unattached = self.unattached();
-            // When it is over, everybody looks like one.
+            // After the drop, every process appears to be unattached.
             if unattached.is_empty() || self.is_over.load(SeqCst) {
                 return Ok(());
             }
             last_error = None;
             for process in unattached {
                 match self.attach(process.pid) {
-                    // It has executed another program meanwhile, and is looked at again.
+                    // A process that has just executed another program is found again by the next scan.
                     Ok(()) | Err(ClockError::Gone { .. } | ClockError::Replaced { .. }) => {}
                     Err(error) if process.pid == self.server.pid() => return Err(error),
                     Err(error) => last_error = Some(error),
@@ -214,7 +212,7 @@ impl Shared {
     fn attach(&self, pid: i32) -> Result<(), ClockError> {
         let clock = Arc::new(Clock::attach(pid)?);
         let mut clocks = self.clocks();
-        // Otherwise it is dropped, and right.
+        // Otherwise the clock is dropped here, which restores real time.
         if !self.is_over.load(SeqCst) {
             if let Some(leader) = &clocks.leader {
                 clock.follow(leader)?;
@@ -225,8 +223,8 @@ impl Shared {
         Ok(())
     }
 
-    /// Reads all clocks in their processes' places until each is `found` as it should be, and says what the
-    /// first one shows.
+    /// Reads each clock as its process sees it until `found` accepts the reading. Returns the first
+    /// clock's reading as evidence.
     fn read_all(&self, found: impl Fn(&Reading) -> bool) -> Result<Json, ClockError> {
         let deadline = Instant::now() + OBSERVE_TIMEOUT;
         let attached = self.clocks().attached.clone();
@@ -245,7 +243,7 @@ impl Shared {
         let processes = processes.iter().filter(|member| self.is_shown_to(member.pid)).count();
         let ms = |ns: i64| ns as f64 / 1e6;
         let mut seen = json!({"pid": pid, "processes": processes});
-        // None is left if each has executed another program, which has the machine's time.
+        // There is no reading if every process has executed another program, and so sees real time.
         let offset = first.map_or(0, |reading| reading.offset_ns);
         seen["offset_ms"] = json!(ms(offset));
         if let Some(reading) = first {
@@ -280,7 +278,8 @@ fn read_until(
     }
 }
 
-/// Processes may end at any time, and execute other programs, which are looked at later.
+/// Ignores errors from processes that have exited or executed another program. A later scan finds the
+/// latter.
 fn ignore_exited(result: Result<(), ClockError>) -> Result<(), ClockError> {
     match result {
         Err(ClockError::Gone { .. } | ClockError::Replaced { .. }) => Ok(()),

@@ -16,57 +16,57 @@ use super::node::{Answer, Node, NodeError, NodeLoss, ServerState, Task};
 #[doc(hidden)]
 pub use crate::compat::faults::cluster::*;
 
-/// How often a starting server is asked.
+/// How often a starting server is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// How long a cluster may take until it has a primary that its nodes know.
+/// How long a new cluster may take to elect a primary.
 const PRIMARY_LIMIT: Duration = Duration::from_secs(20);
 
-/// What kept the cluster from serving.
+/// An error in deploying a cluster.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ClusterError {
-    /// One node.
+    /// A node failed to perform a task.
     #[error(transparent)]
     Node(#[from] NodeError),
-    /// One server.
+    /// A server failed to start.
     #[error(transparent)]
     Start(#[from] StartError),
-    /// All servers are up and do not make one system.
-    #[error("the servers did not find each other: {reason}")]
+    /// All servers are running but did not form a cluster.
+    #[error("the servers did not form a cluster: {reason}")]
     Apart {
-        /// What is missing.
+        /// The target's description of the problem.
         reason: String,
     },
-    /// All nodes are up and none is primary.
-    #[error("the cluster had no primary within {} s: {states}", PRIMARY_LIMIT.as_secs())]
+    /// All servers are running but none became primary.
+    #[error("the cluster elected no primary within {} s: {states}", PRIMARY_LIMIT.as_secs())]
     NoPrimary {
-        /// What each node said.
+        /// The last status of each node.
         states: String,
     },
 }
 
-/// Why a server does not serve, and whose trouble that is.
+/// An error in starting a server, attributed to the harness or to the server.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum StartError {
-    /// It could not be started, or not be looked at: ours.
+    /// The harness could not start or inspect the server.
     #[error(transparent)]
     Ours(#[from] NodeError),
-    /// It ended, or does not answer: its own.
+    /// The server exited or does not respond.
     #[error(transparent)]
     Server(NodeError),
 }
 
-/// A node's seat in the cluster.
+/// A node with its addresses and paths.
 pub struct NodeHandle {
-    /// Where it is reached.
+    /// The addresses at which peers and clients reach the node.
     pub address: NodeAddress,
-    /// The same as the node itself has it, where its server listens.
+    /// The addresses that the server listens on. They differ from `address` behind NAT.
     pub bound: NodeAddress,
-    /// Its data directory, as the node itself names it.
+    /// The path of the data directory on the node.
     pub data_dir: PathBuf,
-    /// Where a person finds the log of its server.
+    /// The path at which the user finds the server's log.
     pub log: PathBuf,
-    /// The node.
+    /// Performs tasks on the node.
     pub node: Arc<dyn Node>,
 }
 
@@ -77,14 +77,14 @@ pub struct Cluster {
     addresses: Vec<NodeAddress>,
     names: Vec<String>,
     nodes: Vec<NodeHandle>,
-    /// When each server was last started; whoever waits for a start watches this.
+    /// The last start time of each server. Triggers subscribe to it.
     starts: watch::Sender<BTreeMap<String, Instant>>,
     /// Nodes that join a running cluster when they are started.
     joining: Mutex<BTreeSet<String>>,
 }
 
 impl Cluster {
-    /// A cluster on these nodes, nothing started yet.
+    /// Creates a cluster without starting any server.
     pub fn new(target: Arc<dyn Target>, options: TargetOptions, nodes: Vec<NodeHandle>) -> Self {
         let addresses: Vec<NodeAddress> = nodes.iter().map(|handle| handle.address.clone()).collect();
         let names = addresses.iter().map(|address| address.name.to_string()).collect();
@@ -92,30 +92,30 @@ impl Cluster {
         Cluster { target, options, addresses, names, nodes, starts, joining }
     }
 
-    /// The names of the nodes, in order.
+    /// Returns the node names, in order.
     pub fn names(&self) -> &[String] {
         &self.names
     }
 
-    /// Where the nodes are.
+    /// Returns the node addresses, in the same order as the names.
     pub fn addresses(&self) -> &[NodeAddress] {
         &self.addresses
     }
 
-    /// The system that runs on them.
+    /// Returns the system under test.
     pub fn target(&self) -> &Arc<dyn Target> {
         &self.target
     }
 
-    /// Options of the system.
+    /// Returns the options of the system under test.
     pub fn options(&self) -> &TargetOptions {
         &self.options
     }
 
-    /// Has a node do something. What it saw names the node.
+    /// Performs a task on a node and adds the node's name to the evidence.
     ///
     /// # Errors
-    /// As [`Node::perform`]; also when there is no such node.
+    /// Fails if the node is unknown or [`Node::perform`] fails.
     pub async fn perform(&self, name: &str, task: Task) -> Result<Answer, NodeError> {
         let answer = self.handle(name)?.node.perform(task).await?;
         Ok(match answer {
@@ -127,26 +127,26 @@ impl Cluster {
         })
     }
 
-    /// How a node's server is found now.
+    /// Returns the current state of a node's server process.
     ///
     /// # Errors
-    /// When the node does not tell.
+    /// Fails if the node is unknown or does not answer.
     pub async fn server_state(&self, name: &str) -> Result<ServerState, NodeError> {
         self.handle(name)?.server_state().await
     }
 
-    /// Starts every server, and waits until each answers and one is primary, where the system has one.
+    /// Starts all servers and waits until they respond and, if the system elects one, have a primary.
     ///
     /// # Errors
-    /// The first node that does not come up, with the end of its log.
+    /// Returns the first failure. For a server that does not start, it includes the end of the log.
     pub async fn deploy(&self) -> Result<(), ClusterError> {
-        // The other servers may wait long for one that has failed.
+        // Stop at the first error, because the other servers could wait a long time for the failed one.
         futures_util::future::try_join_all(self.names.iter().map(|name| self.start(name))).await?;
         self.target
             .assemble(&self.addresses, &self.options)
             .await
             .map_err(|reason| ClusterError::Apart { reason })?;
-        // A cluster that begins does not recover from anything.
+        // The initial start does not count as a recovery.
         self.starts.send_modify(BTreeMap::clear);
         if !self.target.elects_primary() {
             return Ok(());
@@ -177,15 +177,15 @@ impl Cluster {
         }
     }
 
-    /// Starts the server of a node if it is not running, and waits until it answers. Returns
-    /// evidence: the new pid, and how long it took.
+    /// Starts a node's server if it is not running and waits until it responds. Returns the pid and the
+    /// startup time as evidence.
     ///
     /// # Errors
-    /// When it does not come up, for a reason of ours or of its own.
+    /// Fails if the server cannot be started, exits or does not respond in time.
     pub async fn start(&self, name: &str) -> Result<Json, StartError> {
         let handle = self.handle(name)?;
         let already_running = !self.start_unless_running(name, handle).await?;
-        // Only now: what it needs may have been long on its way there.
+        // Start the timer only now, because uploading the server's files may have taken long.
         let began = Instant::now();
         loop {
             let answer = self.target.status(&handle.address).await;
@@ -206,7 +206,7 @@ impl Cluster {
                     let ready_ms = waited.as_millis() as u64;
                     return Ok(json!({"node": name, "pid": state.pid, "answers_after_ms": ready_ms}));
                 }
-                // Whoever has stopped it will see to it.
+                // The step that paused the server will resume it.
                 (None, Err(_)) if state.stopped => {
                     return Ok(json!({"node": name, "pid": state.pid, "stopped": true}));
                 }
@@ -220,16 +220,16 @@ impl Cluster {
         }
     }
 
-    /// Whether it had to be started.
+    /// Returns whether the server had to be started.
     async fn start_unless_running(&self, name: &str, handle: &NodeHandle) -> Result<bool, StartError> {
-        // A target is asked for a process only when there will be one: it takes note of each start.
+        // Targets track every request for a process as a start, so ask only if one is needed.
         if handle.server_state().await?.running {
             return Ok(false);
         }
         let began = Instant::now();
         let process = self.process(name, handle).await.map_err(|error| {
             let error = handle.error(error.reason);
-            // Whoever joins needs the consent of the others.
+            // Joining depends on the other members, so a failure is the system's.
             if self.joins(name) { StartError::Server(error) } else { StartError::Ours(error) }
         })?;
         match handle.node.perform(Task::Start(process)).await? {
@@ -248,7 +248,7 @@ impl Cluster {
         self.joining.lock().unwrap_or_else(PoisonError::into_inner).contains(name)
     }
 
-    /// Whether a node joins a running cluster when it is started, rather than founding one.
+    /// Sets whether the node's next start joins the running cluster instead of bootstrapping one.
     pub fn set_joining(&self, name: &str, joins: bool) {
         let mut joining = self.joining.lock().unwrap_or_else(PoisonError::into_inner);
         if joins {
@@ -258,7 +258,7 @@ impl Cluster {
         }
     }
 
-    /// The nodes whose servers were started within this time.
+    /// Returns the nodes whose servers were started less than `within` ago.
     pub fn just_started(&self, within: Duration) -> Vec<String> {
         let starts = self.starts.borrow();
         starts.iter().filter(|(_, at)| at.elapsed() < within).map(|(name, _)| name.clone()).collect()
@@ -266,7 +266,7 @@ impl Cluster {
 
     /// Waits until a server is started.
     pub async fn next_start(&self) {
-        // The sender is ours, so this ends only with a start.
+        // `self` owns the sender, so this cannot fail.
         let _ = self.starts.subscribe().changed().await;
     }
 
@@ -279,16 +279,16 @@ impl Cluster {
         }
     }
 
-    /// What a node says of itself.
+    /// Asks a node's server for its status.
     ///
     /// # Errors
-    /// Why it does not.
+    /// Fails if the node is unknown or the server does not respond.
     pub async fn status(&self, name: &str) -> Result<NodeStatus, String> {
         let handle = self.handle(name).map_err(|error| error.to_string())?;
         self.target.status(&handle.address).await
     }
 
-    /// What each node says of itself, all asked at once.
+    /// Asks all servers for their status concurrently.
     pub async fn statuses(&self) -> Vec<(String, Result<NodeStatus, String>)> {
         let asked = self
             .addresses
@@ -307,12 +307,12 @@ impl Cluster {
         (&self.names[at], loss)
     }
 
-    /// Kills every server; for the end of a run.
+    /// Kills every server at the end of a run.
     pub async fn teardown(&self) {
         for result in futures_all(self.names.iter().map(|name| self.perform(name, Task::Kill))).await {
             if let Err(error) = result {
-                // The sandbox takes down what is left, or the agent does.
-                tracing::warn!(%error, "at teardown");
+                // The sandbox or the agent kills any remaining processes.
+                tracing::warn!(%error, "cannot kill a server during teardown");
             }
         }
     }
@@ -321,7 +321,7 @@ impl Cluster {
         let at = self.names.iter().position(|other| other == name);
         at.and_then(|at| self.nodes.get(at)).ok_or_else(|| NodeError {
             node: name.to_owned(),
-            reason: format!("there is no such node; there are {}", self.names.join(", ")),
+            reason: format!("unknown node; the nodes are {}", self.names.join(", ")),
         })
     }
 }
@@ -337,14 +337,14 @@ impl NodeHandle {
     }
 
     async fn died_at_start(&self, status: &str) -> NodeError {
-        self.with_log(&format!("the server ended while starting ({status})")).await
+        self.with_log(&format!("the server exited while starting ({status})")).await
     }
 
-    /// An error with the end of the server's log.
+    /// Returns an error that includes the end of the server's log.
     async fn with_log(&self, what: &str) -> NodeError {
         let tail = match self.node.perform(Task::LogTail).await {
             Ok(Answer::Done(Json::String(tail))) => tail,
-            _ => "(it cannot be read)".to_owned(),
+            _ => "(the log is unreadable)".to_owned(),
         };
         self.error(format!("{what}; the end of its log {}:\n{tail}", self.log.display()))
     }
@@ -354,7 +354,7 @@ impl NodeHandle {
     }
 }
 
-/// Runs futures side by side and gathers their results in order.
+/// Runs futures concurrently and returns their results in order.
 pub async fn futures_all<T>(futures: impl IntoIterator<Item = impl Future<Output = T>>) -> Vec<T> {
     futures_util::future::join_all(futures).await
 }

@@ -1,4 +1,4 @@
-//! The disk of ours under a node's data, where a run wants one.
+//! The simulated disk under a node's data directory, for runs with disk faults.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,47 +8,45 @@ use serde_json::json;
 use super::node::Answer;
 use crate::disk::{Damage, Disk, DiskConditions, DiskCounts, DiskError, NameRule};
 
-/// What is said where something needs a disk of ours.
-pub(super) const NO_DISK: &str = "the data is on the machine's own disk, which we leave alone; ask for the disk fault when the run is planned";
+/// The reason for skipping a disk fault on a node without a simulated disk.
+pub(super) const NO_DISK: &str =
+    "the data directory is not on a simulated disk; request disk faults when starting the run";
 
-/// What is said of a server that no trouble with its disk can reach.
-const NEVER_WRITTEN: &str = "the server has never written anything to its data directory, so no trouble with that disk reaches it; let it keep its data there";
+const NEVER_WRITTEN: &str = "the server has never written to its data directory, so disk faults cannot affect it; configure \
+     it to store its data there";
 
-/// What a node wants of its disk.
+/// The options for a node's simulated disk.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskOptions {
-    /// What it does by chance follows from it.
+    /// The seed for the disk's random choices.
     pub seed: u64,
-    /// Whether what is there before each start is copied, so that it can be put back.
+    /// Whether to copy the data before each server start, so that it can be rolled back.
     pub keeps_copies: bool,
-    /// When names are durable.
+    /// The rule for when directory entries become durable.
     pub names: NameRule,
 }
 
-/// Whether a node has one.
+/// The state of a node's simulated disk.
 #[derive(Default)]
 pub(super) enum NodeDisk {
-    /// None is wanted.
+    /// The node uses the machine's disk directly.
     #[default]
     None,
-    /// It is laid over the data before the first start.
+    /// The disk will be mounted before the first server start.
     Wanted(DiskOptions),
-    /// It is there.
     Mounted(MountedDisk),
 }
 
-/// A disk that is there.
 pub(super) struct MountedDisk {
     disk: Arc<Disk>,
     keeps_copies: bool,
-    /// How often we have written to it ourselves.
+    /// The number of writes made by the harness rather than the server.
     harness_writes: u64,
-    /// How the disk behaves, and how often it had been used when that began.
+    /// The current conditions, and the counters at the time when they were set.
     since: (DiskConditions, DiskCounts),
 }
 
 impl NodeDisk {
-    /// The disk, if it is there.
     pub(super) fn mounted(&self) -> Option<Arc<Disk>> {
         match self {
             NodeDisk::Mounted(mounted) => Some(Arc::clone(&mounted.disk)),
@@ -56,11 +54,11 @@ impl NodeDisk {
         }
     }
 
-    /// Before a server starts: lays the disk over its data, and keeps a copy of what it finds there, which
-    /// is what amnesia goes back to.
+    /// Prepares for a server start: mounts the disk if needed, and saves the copy that a rollback
+    /// returns to.
     pub(super) async fn prepare(&mut self, data: &Path) -> Result<(), DiskError> {
         if self.mounted().is_some_and(|disk| !disk.is_mounted()) {
-            // After a power failure it did not come back. Nothing of the server's would go through it.
+            // The remount after a power failure failed, so the server would bypass the disk.
             return Err(DiskError::Gone(data.to_owned()));
         }
         if let NodeDisk::Wanted(DiskOptions { seed, keeps_copies, names }) = *self {
@@ -83,7 +81,7 @@ impl NodeDisk {
         }
     }
 
-    /// Has something written that the server is not to be held to account for.
+    /// Runs `write` without attributing its writes to the server.
     pub(super) fn write_as_harness<T>(&mut self, write: impl FnOnce() -> T) -> T {
         let NodeDisk::Mounted(MountedDisk { disk, harness_writes, .. }) = self else { return write() };
         let before = disk.counts().writes;
@@ -92,8 +90,8 @@ impl NodeDisk {
         done
     }
 
-    /// Makes the disk behave so, and looks whether it does. When a fault ends, says what the server had of
-    /// it: that our own file suffers does not show that the server used the disk at all.
+    /// Applies the conditions and verifies them on a probe file. When a fault ends, the evidence also
+    /// has the server's own counters, because the probe does not show that the server used the disk.
     pub(super) async fn change(&mut self, conditions: DiskConditions) -> Result<Answer, String> {
         let is_fault = conditions != DiskConditions::default();
         if let Some(reason) = self.never_written().filter(|_| is_fault) {
@@ -102,8 +100,8 @@ impl NodeDisk {
         let NodeDisk::Mounted(mounted) = self else { return Ok(Answer::Cannot(NO_DISK.to_owned())) };
         let disk = Arc::clone(&mounted.disk);
         let observe = move || {
-            // Before the conditions change, so that nothing is missed of the fault that begins; what waited
-            // for the end of the last one was counted when it came.
+            // Read the counters first, so that the new fault is counted in full. Requests that the
+            // previous fault blocked were counted on arrival.
             let counts = disk.counts();
             disk.set(&conditions);
             (counts, disk.observe(&conditions))
@@ -112,7 +110,7 @@ impl NodeDisk {
         let (before, counts_before) = std::mem::replace(&mut mounted.since, (conditions, counts));
         let seen = seen.map_err(|error| error.to_string())?;
         if !seen.holds() {
-            return Err(format!("the disk was not found as it should be: {}", json!(seen)));
+            return Err(format!("the disk does not behave as requested: {}", json!(seen)));
         }
         let mut evidence = json!({"disk": seen});
         if before != DiskConditions::default() {
@@ -122,13 +120,13 @@ impl NodeDisk {
         Ok(Answer::Done(evidence))
     }
 
-    /// Why trouble with the disk would be none for the server, if so.
+    /// Returns a reason to skip disk faults if the server has never written to the disk.
     pub(super) fn never_written(&self) -> Option<String> {
         let NodeDisk::Mounted(MountedDisk { disk, harness_writes, .. }) = self else { return None };
         (disk.counts().writes <= *harness_writes).then(|| NEVER_WRITTEN.to_owned())
     }
 
-    /// Why this damage would change nothing, if so.
+    /// Returns a reason to skip the damage if it would change nothing.
     pub(super) async fn damage_skip_reason(&self, damage: &Damage) -> Result<Option<String>, DiskError> {
         let Some(disk) = self.mounted() else { return Ok(None) };
         if let Some(reason) = self.never_written() {
@@ -138,12 +136,15 @@ impl NodeDisk {
         let found = blocking(move || disk.has_files_for(&wanted)).await?;
         let files = damage.files();
         Ok((!found).then(|| {
-            format!("no file with anything in it fits `{files}`; `**/*.log` are such files in all folders")
+            format!(
+                "no non-empty file matches `{files}`; for example, `**/*.log` matches logs in all \
+                 directories"
+            )
         }))
     }
 }
 
-/// Disks are used as programs use them: the caller waits.
+/// Runs blocking disk I/O off the async runtime and propagates panics.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match tokio::task::spawn_blocking(work).await {
         Ok(done) => done,

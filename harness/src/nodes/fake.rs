@@ -1,4 +1,4 @@
-//! A system under test that is any program at all, to test what handles processes.
+//! A fake target that runs an arbitrary command, for testing process handling.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -16,16 +16,16 @@ use super::cluster::{Cluster, NodeHandle};
 use super::local::{DATA, LOG, LocalNode, LocalNodeConfig, OnCrash};
 use super::node::{Answer, Node, Task};
 
-/// What a [`FakeTarget`] runs when it shall just be there.
+/// A server command that does nothing.
 pub(crate) const IDLE: &[&str] = &["sleep", "600"];
 
-/// A system whose servers are this command, and of which we say how it is.
+/// A target that runs `command` and reports a fixed status.
 pub(crate) struct FakeTarget {
     /// The program and its arguments.
     pub command: &'static [&'static str],
-    /// Whether its servers say that they are there.
+    /// Whether status requests succeed.
     pub answers: bool,
-    /// Which node says that it is primary.
+    /// The node that reports being primary.
     pub primary: Option<&'static str>,
 }
 
@@ -83,19 +83,19 @@ impl Target for FakeTarget {
         _: Process,
         _: &TargetOptions,
     ) -> Result<Box<dyn Client>, String> {
-        Err("nobody serves".to_owned())
+        Err("the fake target has no client".to_owned())
     }
 }
 
-/// Servers that died by themselves: node, how, the end of the log.
+/// The recorded crashes, as `(node, exit status, log tail)`.
 pub(crate) type Crashes = Arc<Mutex<Vec<(String, String, String)>>>;
 
-/// A cluster of `nodes` nodes in our own network, in folders below `dir`.
+/// Creates a cluster in the current network namespace, with node directories under `dir`.
 pub(crate) fn cluster(target: FakeTarget, nodes: usize, dir: &Path) -> (Arc<Cluster>, Crashes) {
     cluster_of(target, nodes, dir, |node| Arc::new(node))
 }
 
-/// The same of nodes that are something else besides.
+/// Like [`cluster`], but wraps each node with `make`.
 pub(crate) fn cluster_of(
     target: FakeTarget,
     nodes: usize,
@@ -122,11 +122,11 @@ pub(crate) fn cluster_of(
     (Arc::new(Cluster::new(Arc::new(target), TargetOptions::default(), nodes)), crashes)
 }
 
-/// What was seen when a node did something; `None` if there was nothing to do it to.
+/// Performs a task and returns its evidence, or `None` if there was nothing to do.
 pub(crate) async fn done(cluster: &Cluster, node: &str, task: Task) -> Option<Json> {
     match cluster.perform(node, task).await.expect("a node that answers") {
         Answer::Done(seen) => Some(seen),
         Answer::Nothing(_) => None,
-        Answer::Cannot(reason) => panic!("a local node that cannot: {reason}"),
+        Answer::Cannot(reason) => panic!("unsupported on a local node: {reason}"),
     }
 }

@@ -1,4 +1,4 @@
-//! Limits of a running server, set from outside and read back.
+//! Sets and verifies the resource limits of a running server.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,22 +10,22 @@ use super::node::{Answer, Limits};
 
 type Resource = libc::__rlimit_resource_t;
 
-/// What is limited, by its name in the evidence, and how much of it a process uses now.
+/// A resource's name in the evidence, its rlimit, and a function that returns a process's current usage.
 type Limited = (&'static str, Resource, fn(i32) -> io::Result<u64>);
 
 const MEMORY: Limited = ("address_space_bytes", libc::RLIMIT_AS, address_space);
 const FILES: Limited = ("open_files", libc::RLIMIT_NOFILE, open_files);
 
-/// The soft limits that a server's processes had before we touched them.
+/// The soft limits that a server's processes had before the fault.
 #[derive(Default)]
 pub(super) struct OriginalLimits(BTreeMap<Resource, BTreeMap<i32, u64>>);
 
 impl OriginalLimits {
-    /// Sets the soft limits that are wanted, relative to what each process uses now, and leaves the others
-    /// alone; if none is wanted, all are as they were. Says what `/proc` then has for the first process.
+    /// Sets the requested soft limits relative to each process's current usage, or restores the original
+    /// limits if none is requested. Returns the main process's new limits as evidence.
     ///
     /// # Errors
-    /// The kernel's answer, or that the limits read back are others.
+    /// Fails if the kernel rejects a limit or reports a different one afterwards.
     pub(super) fn set(&mut self, processes: &[Identity], wanted: Limits) -> io::Result<Answer> {
         let Some(first) = processes.first() else { return Err(io::ErrorKind::NotFound.into()) };
         if wanted == Limits::default() {
@@ -40,14 +40,14 @@ impl OriginalLimits {
                 let mut limit = || -> io::Result<u64> {
                     let original = soft(member.pid, resource)?;
                     let original = *before.entry(member.pid).or_insert(original);
-                    // It may have no more than its own limit allows, whatever we say.
+                    // Never raise a limit above its original value.
                     set_soft(member.pid, resource, usage(member.pid)?.saturating_add(more).min(original))
                 };
                 match limit() {
                     Ok(limit) if at == 0 && Some(&limit) == before.get(&member.pid) => {
                         let reason =
-                            format!("the server may have no more than {limit} {name} anyway; choose less");
-                        // Of two limits the other may be set already.
+                            format!("the server is already limited to {limit} {name}; use a smaller amount");
+                        // The other limit may already be set.
                         self.restore(processes)?;
                         return Ok(Answer::Cannot(reason));
                     }
@@ -62,14 +62,14 @@ impl OriginalLimits {
 
     fn restore(&mut self, processes: &[Identity]) -> io::Result<Answer> {
         if self.0.is_empty() {
-            return Ok(Answer::Nothing("its limits are its own".to_owned()));
+            return Ok(Answer::Nothing("the server's limits were not changed".to_owned()));
         }
         let first = processes[0].pid;
         let mut seen = json!({"pid": first, "processes": processes.len()});
         for (name, resource, _) in [MEMORY, FILES] {
             let Some(before) = self.0.get(&resource) else { continue };
             for member in processes {
-                // Who was forked since has inherited what we set.
+                // Processes forked during the fault inherited the lowered limit.
                 let Some(original) = before.get(&member.pid).or_else(|| before.get(&first)) else { continue };
                 match set_soft(member.pid, resource, *original) {
                     Ok(limit) if member.pid == first => seen[name] = as_json(limit),
@@ -83,7 +83,7 @@ impl OriginalLimits {
     }
 }
 
-/// No limit is `null`.
+/// Converts a limit to JSON, with `null` for unlimited.
 fn as_json(limit: u64) -> Json {
     json!((limit != libc::RLIM_INFINITY).then_some(limit))
 }
@@ -100,15 +100,15 @@ fn set_soft(pid: i32, resource: Resource, soft: u64) -> io::Result<u64> {
     if found == soft {
         Ok(found)
     } else {
-        Err(io::Error::other(format!("a limit was set to {soft} and is {found}")))
+        Err(io::Error::other(format!("a limit was set to {soft} but reads back as {found}")))
     }
 }
 
-/// Reads a limit, and sets a new one if there is one.
+/// Returns the current limit and replaces it with `new`, if given.
 fn exchange(pid: i32, resource: Resource, new: Option<libc::rlimit>) -> io::Result<libc::rlimit> {
     let mut old = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     let new = new.as_ref().map_or(std::ptr::null(), std::ptr::from_ref);
-    // SAFETY: both pointers are null or lead to an rlimit that outlives the call.
+    // SAFETY: each pointer is null or points to an rlimit that outlives the call.
     let answer = unsafe { libc::prlimit(pid, resource, new, &raw mut old) };
     if answer == 0 { Ok(old) } else { Err(io::Error::last_os_error()) }
 }
@@ -116,12 +116,12 @@ fn exchange(pid: i32, resource: Resource, new: Option<libc::rlimit>) -> io::Resu
 fn address_space(pid: i32) -> io::Result<u64> {
     let text = std::fs::read_to_string(format!("/proc/{pid}/statm"))?;
     let pages = text.split_whitespace().next().and_then(|pages| pages.parse::<u64>().ok());
-    // SAFETY: sysconf takes any number and only answers.
+    // SAFETY: sysconf accepts any argument and has no side effects.
     let page = u64::try_from(unsafe { libc::sysconf(libc::_SC_PAGESIZE) }).unwrap_or(4096);
-    pages.map(|pages| pages * page).ok_or_else(|| io::Error::other("the kernel does not tell its size"))
+    pages.map(|pages| pages * page).ok_or_else(|| io::Error::other("cannot read the process size from /proc"))
 }
 
-/// One more than the highest descriptor: that is what the limit counts.
+/// Returns the highest open descriptor plus one, which is what `RLIMIT_NOFILE` restricts.
 fn open_files(pid: i32) -> io::Result<u64> {
     let highest = std::fs::read_dir(format!("/proc/{pid}/fd"))?
         .flatten()
@@ -139,12 +139,12 @@ mod tests {
     use super::*;
     use crate::nodes::process_tree;
 
-    /// The soft limits of memory and files.
+    /// Returns the soft limits for memory and open files.
     fn soft_limits(pid: i32) -> [u64; 2] {
         [libc::RLIMIT_AS, libc::RLIMIT_NOFILE].map(|resource| soft(pid, resource).expect("a limit"))
     }
 
-    /// A group of processes, killed when this is dropped.
+    /// A process group that is killed on drop.
     struct Group(i32);
 
     impl Drop for Group {
@@ -157,8 +157,8 @@ mod tests {
     }
 
     #[test]
-    fn only_the_limit_that_is_asked_for_is_set_and_put_back_exactly() {
-        // Its soft limit is below the hard one, as is usual; and it has a child.
+    fn sets_and_restores_only_the_requested_limit() {
+        // The shell has a child and, as is usual, a soft limit below its hard limit.
         let script = "ulimit -S -n 900; sleep 600 & echo; wait";
         let mut command = Command::new("sh");
         command.args(["-c", script]).process_group(0).stdout(Stdio::piped());
@@ -185,12 +185,12 @@ mod tests {
         assert!(matches!(set(Limits::default()), Ok(Answer::Done(_))));
         let after: Vec<_> = processes.iter().map(|member| soft_limits(member.pid)).collect();
         assert_eq!(after, before);
-        assert!(matches!(set(Limits::default()), Ok(Answer::Nothing(_))), "there is nothing to put back");
-        assert!(matches!(set(files(1_000_000)), Ok(Answer::Cannot(_))), "it may not have that many anyway");
+        assert!(matches!(set(Limits::default()), Ok(Answer::Nothing(_))), "nothing to restore");
+        assert!(matches!(set(files(1_000_000)), Ok(Answer::Cannot(_))), "the original limit is lower");
         assert_eq!(soft_limits(pid)[1], 900);
 
         drop(group);
         child.wait().unwrap();
-        assert!(set(files(1)).is_err(), "a process that is gone has no limits");
+        assert!(set(files(1)).is_err(), "the process has exited");
     }
 }

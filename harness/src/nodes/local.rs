@@ -1,4 +1,4 @@
-//! A node on this machine: a folder, a network namespace, and one server process.
+//! A node on this machine: a directory, a network namespace and one server process.
 
 use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};
@@ -24,25 +24,26 @@ use crate::disk::{Disk, DiskError};
 #[doc(hidden)]
 pub use crate::compat::faults::local::*;
 
-/// The folder of a node's data, below its own.
+/// The name of the data directory within a node's directory.
 pub const DATA: &str = "data";
-/// The server's output, in the node's folder.
+/// The name of the server's log file within a node's directory.
 pub const LOG: &str = "server.log";
 
-/// What is said where something needs a server that runs.
-pub(crate) const NO_SERVER: &str = "no server runs there";
+/// The reason for skipping a task that needs a running server.
+pub(crate) const NO_SERVER: &str = "the server is not running";
 
-/// Called when a server dies by itself: node, end, last lines of its log.
+/// A callback for unrequested server exits. It receives the node's name, the exit and the end of the
+/// log.
 pub type OnCrash = Arc<dyn Fn(&str, &UnexpectedExit, &str) + Send + Sync>;
 
-/// Where a local node is.
+/// The name and location of a local node.
 #[derive(Clone, Debug)]
 pub struct LocalNodeConfig {
     /// The node's name.
     pub name: String,
-    /// Its folder: the log, and the data.
+    /// The directory for the node's log and data.
     pub dir: PathBuf,
-    /// The network namespace it runs in, held open by the network; `None` for our own.
+    /// The node's network namespace, which the network keeps open. `None` means the current namespace.
     pub netns: Option<RawFd>,
 }
 
@@ -50,47 +51,44 @@ pub struct LocalNodeConfig {
 pub struct LocalNode {
     config: LocalNodeConfig,
     on_crash: OnCrash,
-    /// Held while something is done to the server.
+    /// Locked for the duration of each task.
     state: Mutex<State>,
-    /// How many wait for that to kill the server: whoever is patient with it then need not be any longer.
+    /// The number of queued tasks that will kill the server. Any of them cuts a grace period short.
     pending_kills: Arc<watch::Sender<usize>>,
 }
 
 #[derive(Default)]
 struct State {
     server: Option<ServerProcess>,
-    /// Lets the server run for a part of the time only.
     throttle: Option<Throttle>,
-    /// For which, also of a server started later.
+    /// The throttle's share of running time, which also applies after a restart.
     share: Option<f64>,
-    /// Whether it was paused and not resumed since: slowness that ends must not wake it.
+    /// Whether the server is paused. Ending a throttle must not resume a paused server.
     paused: bool,
-    /// How the clock goes wrong, also of a server started later.
+    /// The active clock fault, which also applies after a restart.
     clock_fault: Option<ClockFault>,
-    /// The running server's clock, while it is wrong.
+    /// The running server's clock during a clock fault.
     clock: Option<ServerClock>,
-    /// Whose turn it is to set it.
     clock_lock: AttachLock,
-    /// The running server's limits, if we have set others.
     limits: OriginalLimits,
     disk: NodeDisk,
 }
 
 impl LocalNode {
-    /// A node in this place, without a server so far.
+    /// Creates a node without starting a server.
     pub fn new(config: LocalNodeConfig, on_crash: OnCrash) -> Self {
         LocalNode { config, on_crash, state: Mutex::default(), pending_kills: Arc::default() }
     }
 
-    /// The same with its data on a disk of ours, which can go wrong.
+    /// Puts the node's data on a simulated disk, which enables disk faults.
     #[must_use]
     pub fn with_disk(mut self, options: DiskOptions) -> Self {
         self.state.get_mut().disk = NodeDisk::Wanted(options);
         self
     }
 
-    /// Announces a task that will be [performed](Node::perform) when others before it are done; if it is to
-    /// kill the server, nobody is patient with that any more.
+    /// Announces a task that is queued for [`Node::perform`]. If it kills the server, any current grace
+    /// period ends.
     pub(crate) fn announce(&self, task: &Task) -> Option<Killer> {
         task.kills().then(|| Killer::new(Arc::clone(&self.pending_kills)))
     }
@@ -109,12 +107,12 @@ impl LocalNode {
 
     async fn start(&self, state: &mut State, spec: &ProcessSpec) -> Result<Answer, NodeError> {
         if let Some(pid) = state.running().map(ServerProcess::pid) {
-            return Ok(Answer::Nothing(format!("a server runs already, with pid {pid}")));
+            return Ok(Answer::Nothing(format!("the server is already running with pid {pid}")));
         }
         (state.throttle, state.paused, state.clock, state.limits) =
             (None, false, None, OriginalLimits::default());
         std::fs::create_dir_all(self.data()).map_err(|error| {
-            self.error(format!("cannot make the directory {}: {error}", self.data().display()))
+            self.error(format!("cannot create the directory {}: {error}", self.data().display()))
         })?;
         state.disk.prepare(&self.data()).await.map_err(|error| self.error(error))?;
         let write = || {
@@ -147,16 +145,16 @@ impl LocalNode {
         let Some((pid, status)) = self.finish(state).await? else {
             return Ok(Answer::Nothing(NO_SERVER.to_owned()));
         };
-        // Another end than ours: it had died by itself a moment before, which is no kill.
+        // Any other status means that the server exited just before the kill.
         if status != describe_signal(Signal::SIGKILL) {
-            return Ok(Answer::Nothing(format!("the server had just ended by itself ({status})")));
+            return Ok(Answer::Nothing(format!("the server had already exited ({status})")));
         }
         Ok(Answer::Done(json!({"pid": pid, "reaped": status})))
     }
 
-    /// SIGKILL, and how the server ended; `None` if none runs.
+    /// Kills the server and returns its pid and exit status, or `None` if it is not running.
     async fn finish(&self, state: &mut State) -> Result<Option<(i32, String)>, NodeError> {
-        // A throttle would wake what stands still to be killed.
+        // The kill stops all processes first, and a throttle would resume them.
         state.suspend_throttle(true);
         let Some(process) = state.running_mut() else { return Ok(None) };
         let pid = process.pid();
@@ -165,12 +163,12 @@ impl LocalNode {
         Ok(Some((pid, status)))
     }
 
-    /// Asks the server to end, and kills it if it has not by then, or if somebody else wants to.
+    /// Asks the server to exit. Kills it when the grace period ends or another task wants to kill it.
     async fn terminate(&self, state: &mut State, grace: Duration) -> Result<Answer, NodeError> {
         let Some(process) = state.running_mut() else { return Ok(Answer::Nothing(NO_SERVER.to_owned())) };
         let mut pending_kills = self.pending_kills.subscribe();
         let grace_period = async {
-            // The sender is ours, so this ends only with a killer.
+            // `self` owns the sender, so only a pending kill or the timeout ends this wait.
             let _ =
                 tokio::time::timeout(grace, pending_kills.wait_for(|pending_kills| *pending_kills > 0)).await;
         };
@@ -178,10 +176,11 @@ impl LocalNode {
         let ended = process.terminate(grace_period).await.map_err(|error| self.error(error))?;
         let status = match ended {
             Some(status) => status,
-            // It may obey at this very moment, and that is our doing too.
-            None => {
-                self.finish(state).await?.map_or_else(|| "in time after all".to_owned(), |(_, status)| status)
-            }
+            // The server may exit right now, which still counts as requested.
+            None => self
+                .finish(state)
+                .await?
+                .map_or_else(|| "exited at the end of the grace period".to_owned(), |(_, status)| status),
         };
         Ok(Answer::Done(json!({"pid": pid, "reaped": status})))
     }
@@ -190,8 +189,8 @@ impl LocalNode {
         if state.running().is_none() {
             return Ok(Answer::Nothing(NO_SERVER.to_owned()));
         }
-        // Before the first signal: whatever happens, what is stopped is known to be. And a throttle would
-        // wake it.
+        // Set this before signalling, so that a stopped server is always marked as paused. Suspend the
+        // throttle, which would resume it.
         state.paused = true;
         state.suspend_throttle(true);
         let Some(process) = state.running() else { return Ok(Answer::Nothing(NO_SERVER.to_owned())) };
@@ -208,7 +207,7 @@ impl LocalNode {
     async fn resume(&self, state: &mut State) -> Result<Answer, NodeError> {
         let Some(process) = state.running() else { return Ok(Answer::Nothing(NO_SERVER.to_owned())) };
         let threads = match process.resume().await {
-            // It ended of its own accord at this very moment.
+            // The server has just exited.
             Err(_) if !process.is_running() => return Ok(Answer::Nothing(NO_SERVER.to_owned())),
             resumed => resumed.map_err(|error| self.error(error))?,
         };
@@ -219,11 +218,11 @@ impl LocalNode {
     }
 
     async fn throttle(&self, state: &mut State, share: f64) -> Result<Answer, NodeError> {
-        // First: however this ends, a server started later is not slow for a fault that is over or failed.
+        // Clear this first, so that a healed or failed fault never applies to a restarted server.
         (state.throttle, state.share) = (None, None);
         let Some(process) = state.running() else { return Ok(Answer::Nothing(NO_SERVER.to_owned())) };
         if state.paused {
-            return Ok(Answer::Nothing("the server is stopped altogether".to_owned()));
+            return Ok(Answer::Nothing("the server is paused".to_owned()));
         }
         if share >= 1.0 {
             let threads = process.resume().await.map_err(|error| self.error(error))?;
@@ -234,26 +233,28 @@ impl LocalNode {
         let evidence = json!({"pid": process.pid(), "share": share, "seen_running": seen});
         state.throttle = Some(throttle);
         if seen >= 1.0 {
-            return Err(self.error("the server was never seen stopped while it should be slow"));
+            return Err(self.error("throttling had no effect: the server was running in every sample"));
         }
         state.share = Some(share);
         Ok(Answer::Done(evidence))
     }
 
-    /// Makes the clocks of the running server go wrong, or mends them, and reads them in its place.
+    /// Injects a clock fault, or heals it if `fault` is `None`, and verifies the time that the server
+    /// sees.
     async fn set_clock(&self, state: &mut State, fault: Option<ClockFault>) -> Result<Answer, NodeError> {
-        // First: however this ends, a server started later has no fault that is over, and none that failed.
+        // Clear this first, so that a healed or failed fault never applies to a restarted server.
         let before = state.clock_fault.take();
         let Some(server) = state.running().map(ServerProcess::handle) else {
-            // What is not running cannot go wrong, but another fault may take the place of one in force.
+            // A fault cannot begin on a stopped server, but it can replace an active one.
             (state.clock, state.clock_fault) = (None, before.and(fault));
             return Ok(Answer::Nothing(NO_SERVER.to_owned()));
         };
         let (clock, attach_lock) = (state.clock.take(), state.clock_lock.clone());
         if fault.is_none() && clock.is_none() {
-            return Ok(Answer::Nothing("its clock is right".to_owned()));
+            return Ok(Answer::Nothing("no clock fault is active".to_owned()));
         }
-        // All of its threads stand still for a moment, and we wait for them. A clock that is dropped is right.
+        // Attaching blocks until all server threads have stopped briefly. On error, dropping the clock
+        // restores real time.
         let set = tokio::task::spawn_blocking(move || -> Result<_, ClockError> {
             let mut clock = clock.unwrap_or_else(|| ServerClock::new(server, attach_lock));
             match fault {
@@ -275,7 +276,7 @@ impl LocalNode {
         }
     }
 
-    /// Kills the server, if it runs, and does something to its disk.
+    /// Kills the server if it is running, then runs `work` on its disk.
     async fn without_server(
         &self,
         state: &mut State,
@@ -292,14 +293,16 @@ impl LocalNode {
         Ok(Answer::Done(seen))
     }
 
-    /// Does something to the files of a server that is down.
+    /// Runs `work` on the data directory. Fails if the server is running.
     fn at_rest(
         &self,
         state: &State,
         work: impl FnOnce(&Path) -> std::io::Result<Json>,
     ) -> Result<Answer, NodeError> {
         if let Some(process) = state.running() {
-            return Err(self.error(format!("the server runs, with pid {}; end it first", process.pid())));
+            return Err(
+                self.error(format!("the server is running with pid {}; stop it first", process.pid()))
+            );
         }
         let data = self.data();
         let done = work(&data).map_err(|error| self.error(format!("{}: {error}", data.display())))?;
@@ -316,7 +319,7 @@ impl State {
         self.server.as_mut().filter(|server| server.is_running())
     }
 
-    /// Keeps a throttle from signalling the server, or lets it go on.
+    /// Suspends or resumes the throttle's signals.
     fn suspend_throttle(&self, suspended: bool) {
         if let Some(throttle) = &self.throttle {
             throttle.suspend(suspended);
@@ -328,7 +331,7 @@ impl State {
         ServerState {
             pid: Some(server.pid()),
             running: server.is_running(),
-            // One that is slow is found stopped most of the time, and goes on all the same.
+            // A throttled server is stopped most of the time but still makes progress.
             stopped: server.is_running()
                 && (self.paused || self.throttle.is_none())
                 && server.is_stopped(self.paused),
@@ -354,7 +357,7 @@ impl Node for LocalNode {
             Task::LogTail => Ok(Answer::Done(json!(log_tail(&self.log())))),
             Task::ReadLog { from } => match read_log(&self.log(), from) {
                 Ok((text, next)) => Ok(Answer::Done(json!({"text": text, "next": next}))),
-                Err(error) => Ok(Answer::Nothing(format!("the log cannot be read: {error}"))),
+                Err(error) => Ok(Answer::Nothing(format!("cannot read the log: {error}"))),
             },
             Task::Throttle { share } => self.throttle(&mut state, share).await,
             Task::Limit(wanted) => match state.running().map(ServerProcess::processes) {
@@ -362,7 +365,7 @@ impl Node for LocalNode {
                 Some(processes) => state
                     .limits
                     .set(&processes, wanted)
-                    .map_err(|error| self.error(format!("the limits were refused: {error}"))),
+                    .map_err(|error| self.error(format!("cannot set the limits: {error}"))),
             },
             Task::Wipe if state.disk.mounted().is_some() => {
                 self.without_server(&mut state, |disk| {
@@ -379,7 +382,7 @@ impl Node for LocalNode {
                 Ok(json!({"wiped": data}))
             }),
             Task::Incoming(_) | Task::Probe(_) => {
-                Ok(Answer::Cannot("this node is on a switch of ours, which sees to its links".to_owned()))
+                Ok(Answer::Cannot("the links of a local node are controlled by the switch".to_owned()))
             }
             Task::Clock(fault) => self.set_clock(&mut state, fault).await,
             Task::ClockOffset => {
@@ -406,7 +409,7 @@ impl Node for LocalNode {
     }
 }
 
-/// Somebody who waits to kill the server, until this is dropped.
+/// Counts as a queued kill until it is dropped.
 pub(crate) struct Killer(Arc<watch::Sender<usize>>);
 
 impl Killer {
@@ -422,12 +425,12 @@ impl Drop for Killer {
     }
 }
 
-/// What was seen of a server that was paused or resumed.
+/// Returns the evidence for a pause or resume.
 fn thread_evidence(process: &ServerProcess, threads: Threads, state: &str) -> Json {
     let Threads { processes, all, in_kernel, .. } = threads;
     let mut seen = json!({"pid": process.pid(), "processes": processes, "threads": all, "state": state});
     if state == "stopped" && in_kernel > 0 {
-        // They stop before they come back to their program.
+        // These threads stop before they return to user space.
         seen["still_in_kernel"] = json!(in_kernel);
     }
     seen

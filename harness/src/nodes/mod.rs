@@ -1,16 +1,16 @@
 //! Nodes: the machines, real or sandboxed, that servers run on.
 //!
-//! | module | what lives there |
+//! | module | contents |
 //! |---|---|
-//! | [`node`] | what a node can be asked to do, wherever it is |
+//! | [`node`] | the tasks that a node performs on any backend |
 //! | [`local`] | a node on this machine |
 //! | [`cluster`] | all nodes of a run, with the system that runs on them |
-//! | [`process`] | a server process: started, signalled, looked at |
-//! | `family` | all processes of a server, wherever it puts them |
-//! | `census` | processes as `/proc` shows them |
-//! | `throttle`, `limits` | one that runs slowly, or may have little |
-//! | `clocks` | the wall clock of all its processes |
-//! | `disk` | the disk of ours under a node's data |
+//! | [`process`] | starts, signals and inspects a server process |
+//! | `process_tree` | finds all processes of a server |
+//! | `proc_scan` | reads processes from `/proc` |
+//! | `throttle`, `limits` | restrict a server's running time, memory and open files |
+//! | `clocks` | skews the wall clock of all processes of a server |
+//! | `disk` | the simulated disk under a node's data |
 
 pub(crate) mod census;
 mod clocks;

@@ -1,4 +1,4 @@
-//! What a node can be asked to do, wherever it is.
+//! The [`Node`] trait and the tasks that a node performs.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,151 +17,152 @@ use crate::net::Conditions;
 #[doc(hidden)]
 pub use crate::compat::faults::node::*;
 
-/// One node: a place where one server runs, and where things go wrong.
+/// A machine that runs one server and injects faults into it.
 ///
-/// A sandboxed process, a container and a host behind SSH are all nodes; the last two are an agent
-/// that has a node of the first kind and does there what it is told here.
+/// A node is a sandboxed process, a container or an SSH host. The last two run an agent, which forwards
+/// tasks to a local node there.
 #[async_trait]
 pub trait Node: Send + Sync {
-    /// Does one thing, and looks whether it worked.
+    /// Performs a task and verifies its effect.
     ///
     /// # Errors
-    /// When it should have worked and did not: our trouble, or nobody knows.
+    /// Fails if the task failed or its outcome is unknown. An unsupported task is not an error.
     async fn perform(&self, task: Task) -> Result<Answer, NodeError>;
 
-    /// Completes when the node's host or container is gone for good. A local node is never lost.
+    /// Completes when the node's host or container is permanently lost. A local node is never lost.
     async fn lost(&self) -> NodeLoss {
         std::future::pending().await
     }
 }
 
-/// How the host or container of a node was lost.
+/// Describes the loss of a node's host or container.
 #[derive(Clone, Debug)]
 pub struct NodeLoss {
-    /// What was observed.
+    /// How the loss was detected.
     pub reason: String,
-    /// Its last sign of life.
+    /// The time of the last message from the node.
     pub last_seen: Instant,
 }
 
-/// What a node can be asked to do. A value, so that it can be asked of another machine.
+/// An action for a node. It is serializable so that it can be sent to an agent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Task {
-    /// Starts the server, with the clock that is in force.
+    /// Starts the server, with the active clock fault if there is one.
     Start(ProcessSpec),
-    /// SIGKILL to the server and its children.
+    /// Sends SIGKILL to the server and its children.
     Kill,
-    /// SIGTERM, and SIGKILL if it has not ended by then.
+    /// Sends the server's stop signal, usually SIGTERM, and SIGKILL after a grace period.
     Terminate {
-        /// How long it may take.
+        /// The time that the server has to exit.
         grace_ms: u64,
     },
-    /// SIGSTOP.
+    /// Sends SIGSTOP to the server and its children.
     Pause,
-    /// SIGCONT.
+    /// Sends SIGCONT to the server and its children.
     Resume,
-    /// Says how the server is: a [`ServerState`].
+    /// Returns the [`ServerState`].
     Look,
-    /// The last lines of the server's log, as text.
+    /// Returns the last lines of the server's log as text.
     LogTail,
-    /// Reads the server's log from this byte on; `None` reads nothing and tells where it ends.
+    /// Reads part of the server's log and returns it with the next offset.
     ReadLog {
-        /// Where to begin.
+        /// The byte offset to read from. `None` reads nothing and returns the offset of the end.
         from: Option<u64>,
     },
-    /// Lets the server run for this share of the time only; 1 ends that.
+    /// Lets the server run for only a fraction of the time.
     Throttle {
-        /// Above 0, at most 1.
+        /// The fraction, above 0 and at most 1. A value of 1 ends the throttling.
         share: f64,
     },
-    /// Sets limits of the running server; the default takes ours away.
+    /// Sets resource limits on the running server. The default value restores the original limits.
     Limit(Limits),
-    /// Makes the server's wall clock go wrong, also of one started later; none mends it.
+    /// Injects a clock fault, which persists across restarts. `None` heals it.
     Clock(Option<ClockFault>),
-    /// Tells by how much the server's clock is wrong now, without touching the server.
+    /// Returns the current offset of the server's clock without disturbing the server.
     ClockOffset,
-    /// Makes the disk under the data directory behave so.
+    /// Applies conditions to the disk under the data directory.
     Disk(DiskConditions),
-    /// Kills the server, if it runs, and takes from its disk what a power failure would.
+    /// Kills the server if it is running, and discards the data that a power failure would lose.
     PowerFailure(PowerFailure),
-    /// Kills the server, if it runs, and does this to its files.
+    /// Kills the server if it is running, and damages its files.
     Damage(Damage),
     /// Empties the data directory. The server must be down.
     Wipe,
-    /// Makes what arrives from these addresses pass so, and from all others as if nothing were. Only
-    /// for nodes that are not on a switch of ours.
+    /// Replaces the rules for incoming packets, by source address. Other sources are unaffected. Only
+    /// agents support this.
     Incoming(BTreeMap<IpAddr, Incoming>),
-    /// Sends datagrams to these addresses and says which of them came back, and how soon. Only for
-    /// nodes that are not on a switch of ours.
+    /// Sends probes to these addresses and returns the round-trip times of the answered ones. Only
+    /// agents support this.
     Probe(Vec<IpAddr>),
 }
 
 impl Task {
-    /// Whether the server is killed for it, if it runs.
+    /// Returns whether the task kills a running server.
     pub(super) fn kills(&self) -> bool {
         matches!(self, Task::Kill | Task::PowerFailure(_) | Task::Damage(_))
     }
 }
 
-/// What becomes of frames from one address.
+/// The rule for packets from one address.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Incoming {
-    /// They vanish.
+    /// Whether to drop all packets from the address.
     pub cut: bool,
-    /// What happens to them if they do not.
+    /// The conditions for packets that are not dropped.
     pub conditions: Conditions,
-    /// Answers to them vanish as well: for clients, who have no node that would refuse to listen.
+    /// Whether to drop packets to the address. This is for clients, which have no agent to drop them on
+    /// arrival.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unanswered: bool,
 }
 
-/// Limits of a server; an absent one is left alone.
+/// Resource limits for a server, relative to its current usage. `None` leaves a limit unchanged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Limits {
-    /// How much more address space it may take than it has now, megabytes.
+    /// The additional address space that the server may use, in megabytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub more_memory_mb: Option<u64>,
-    /// How many more files it may open than it has open now.
+    /// The number of additional files that the server may open.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub more_files: Option<u64>,
 }
 
-/// How a node's server is found.
+/// The state of a node's server process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerState {
-    /// Its pid, or that of the last one; `None` if none was ever started.
+    /// The pid of the current or last server, or `None` if none was ever started.
     pub pid: Option<i32>,
-    /// Whether it runs.
+    /// Whether the process is alive, even if paused.
     pub running: bool,
-    /// Whether every thread of it is stopped.
+    /// Whether all of its threads are stopped.
     pub stopped: bool,
-    /// How it ended, in words, if it did.
+    /// A description of the exit status, if the process has exited.
     pub end: Option<String>,
-    /// Whether it ended because we wanted it to.
+    /// Whether the harness requested the exit.
     pub ended_by_us: bool,
 }
 
-/// What came of a task.
+/// The outcome of a task.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Answer {
-    /// It was done, and this was seen.
+    /// The task was performed, with this evidence.
     Done(Json),
-    /// There was nothing to do it to: no server runs, or it is so already.
+    /// There was nothing to do, because no server is running or it is already in the requested state.
     Nothing(String),
-    /// This node cannot do it: why, and what would help.
+    /// The node does not support the task. The message gives the cause and a remedy.
     Cannot(String),
 }
 
-/// What kept a node from doing what was asked, or nobody knows whether it did.
+/// An error from a task that failed or whose outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[error("node {node}: {reason}")]
 pub struct NodeError {
-    /// Which node.
+    /// The name of the node.
     pub node: String,
-    /// What went wrong.
+    /// A description of the failure.
     pub reason: String,
 }

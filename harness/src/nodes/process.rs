@@ -1,7 +1,6 @@
-//! A server process of a local node: started, watched, killed, paused, and looked at.
+//! Starts, monitors, kills and pauses the server process of a local node.
 //!
-//! States are read back from `/proc`, never assumed: a signal that was sent is not yet a process
-//! that stopped.
+//! Sending a signal does not prove that it took effect, so every state is read back from `/proc`.
 
 use std::collections::BTreeSet;
 use std::fs::OpenOptions;
@@ -29,104 +28,107 @@ use crate::clock::{Clock, ClockError, ClockFault};
 #[doc(hidden)]
 pub use crate::compat::faults::process::*;
 
-/// How long a signal may take to show its effect.
+/// How long a signal may take to have an effect.
 const SIGNAL_LIMIT: Duration = Duration::from_secs(5);
-/// How long a thread that waits in the kernel may take to stop, before it counts as stopped: it will do
-/// so before it comes back to its program.
+/// After this time, a thread in uninterruptible sleep counts as stopped. It will stop before it returns
+/// to user space.
 const KERNEL_LIMIT: Duration = Duration::from_millis(100);
-/// How long a server that is to be killed may take to stand still first.
+/// How long to wait for a server to stop before killing it.
 const FREEZE_LIMIT: Duration = Duration::from_millis(100);
-/// How often `/proc` is looked at meanwhile.
+/// How often `/proc` is polled during these waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
-/// How much of a log is quoted.
+/// The maximum size of a quoted log tail.
 const TAIL_BYTES: u64 = 4096;
 const TAIL_LINES: usize = 12;
-/// How much of a log is read at once by whoever waits for a text in it.
+/// The maximum size of one incremental log read.
 const READ_BYTES: u64 = 1 << 20;
 
-/// Why a process could not be handled.
+/// An error in starting or signalling a server process.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ProcessError {
-    /// It cannot be started.
+    /// The program could not be started.
     #[error("cannot start `{program}`: {source}")]
     Spawn {
-        /// What was to be run.
+        /// The path of the program.
         program: String,
-        /// The operating system's word.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// Its log cannot be opened.
+    /// The log file could not be opened.
     #[error("cannot open the log {path}: {source}")]
     Log {
-        /// The file.
+        /// The path of the log.
         path: PathBuf,
-        /// The operating system's word.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// Its clock cannot be made to go wrong.
-    #[error("cannot start `{program}` with a wrong clock: {source}")]
+    /// The active clock fault could not be applied to the new process.
+    #[error("cannot start `{program}` with a clock fault: {source}")]
     Clock {
-        /// What was to be run.
+        /// The path of the program.
         program: String,
-        /// What went wrong.
+        /// The underlying clock error.
         source: ClockError,
     },
-    /// A signal cannot be sent.
+    /// A signal could not be sent.
     #[error("cannot send {signal} to process {pid}: {source}")]
     Signal {
-        /// Which.
+        /// The signal to send.
         signal: Signal,
-        /// To whom.
+        /// The process to signal.
         pid: i32,
-        /// The operating system's word.
+        /// The underlying system error.
         source: nix::Error,
     },
-    /// A signal was sent and nothing came of it.
+    /// A signal was sent but had no effect in time.
     #[error("process {pid} was sent {signal} and {seconds} s later was still {state}")]
     NoEffect {
-        /// Which.
+        /// The signal that was sent.
         signal: Signal,
-        /// To whom.
+        /// The process that was signalled.
         pid: i32,
-        /// How long we looked, s.
+        /// How long the harness waited.
         seconds: u64,
-        /// What `/proc` says.
+        /// The last state read from `/proc`.
         state: String,
     },
 }
 
-/// A running (or ended) server process.
+/// A server process, which may have exited.
 pub struct ServerProcess {
     handle: ProcessHandle,
-    /// How it is asked to end.
+    /// The signal that requests a graceful exit.
     stop: Signal,
     expected: Arc<AtomicBool>,
 }
 
-/// What it takes to signal a server process and to look at it.
+/// A cloneable handle for signalling and inspecting a server process.
 #[derive(Clone)]
 pub(super) struct ProcessHandle {
     pid: Pid,
     ended: watch::Receiver<Option<ExitStatus>>,
 }
 
-/// How a process ended without our doing.
+/// A process exit that the harness did not request.
 #[derive(Clone, Debug)]
 pub struct UnexpectedExit {
-    /// Its pid.
+    /// The pid that the process had.
     pub pid: i32,
-    /// In words: `exit code 101`, `killed by SIGSEGV`.
+    /// The exit status, such as `exit code 101` or `killed by SIGSEGV`.
     pub status: String,
 }
 
 impl ServerProcess {
-    /// Starts `spec` in the network namespace `netns` (or in ours), its output appended to `log`, and with
-    /// its clock wrong from the first instruction on if `clock` says so. `on_crash` is called if it ends
-    /// without having been killed by us.
+    /// Starts `spec` in the network namespace `netns`, or in the current one, and appends its output to
+    /// `log`.
+    ///
+    /// A `clock` fault applies from the first instruction. `on_crash` is called if the process exits
+    /// without a request from the harness.
     ///
     /// # Errors
-    /// When the log or the program cannot be had.
+    /// Fails if the log cannot be opened, the program cannot be started or the clock fault cannot be
+    /// applied.
     pub fn spawn(
         spec: &ProcessSpec,
         netns: Option<RawFd>,
@@ -143,7 +145,7 @@ impl ServerProcess {
                 .map_err(|source| ProcessError::Log { path: log.to_owned(), source })
         };
         let program: &Path = match &spec.program {
-            // The very file that runs now, even if it has been replaced on disk since.
+            // This is the running binary, even if the file has been replaced on disk.
             Program::Own => Path::new("/proc/self/exe"),
             Program::Path(path) | Program::Brought(path) => path,
         };
@@ -155,7 +157,7 @@ impl ServerProcess {
             .stdin(Stdio::null())
             .stdout(open_log()?)
             .stderr(open_log()?)
-            // A group of its own: signals reach its children too, and Ctrl-C does not reach it.
+            // In a separate group, signals reach the children too and Ctrl-C does not reach the server.
             .process_group(0)
             .kill_on_drop(true);
         if spec.program == Program::Own {
@@ -174,7 +176,8 @@ impl ServerProcess {
             .spawn()
             .map_err(|source| ProcessError::Spawn { program: program.display().to_string(), source })?;
         let pid = Pid::from_raw(child.id().and_then(|id| i32::try_from(id).ok()).unwrap_or(0));
-        // On this very thread, which is the one that it waits for. A child that is dropped is killed.
+        // Attach on this thread, because it is the child's tracer. On error, dropping the child kills
+        // it.
         let clock = clock.map(|fault| {
             let clock = Clock::attach_at_exec(pid.as_raw())?;
             clock.go_wrong(fault)?;
@@ -189,9 +192,9 @@ impl ServerProcess {
             let expected = Arc::clone(&expected);
             async move {
                 let status = child.wait().await.unwrap_or_else(|_| ExitStatus::from_raw(0));
-                // Nobody else would end children that are left, and they may hold its port. It may have none.
+                // Kill any orphaned children, which could hold the server's port.
                 let _ = killpg(pid, Signal::SIGKILL);
-                // A server that died by itself just before our signal still counts as a crash.
+                // A server that crashed just before the harness signalled it still counts as a crash.
                 let requested = expected.load(SeqCst) && is_requested_exit(status);
                 if !requested {
                     on_crash(UnexpectedExit { pid: pid.as_raw(), status: describe(status) });
@@ -207,36 +210,35 @@ impl ServerProcess {
         Ok((ServerProcess { handle: ProcessHandle { pid, ended }, stop, expected }, clock))
     }
 
-    /// Its pid in the sandbox.
+    /// Returns the pid as seen inside the sandbox.
     pub fn pid(&self) -> i32 {
         self.handle.pid.as_raw()
     }
 
-    /// Whether it has not ended.
+    /// Returns whether the process is alive, even if paused.
     pub fn is_running(&self) -> bool {
         self.handle.is_running()
     }
 
-    /// How it ended, in words, if it did.
+    /// Describes the exit status, if the process has exited.
     pub fn end(&self) -> Option<String> {
         self.handle.end()
     }
 
-    /// Whether we have asked it to end.
+    /// Returns whether the harness has requested the exit.
     pub fn ended_by_us(&self) -> bool {
         self.expected.load(SeqCst)
     }
 
-    /// For whoever signals the process beside us.
     pub(super) fn handle(&self) -> ProcessHandle {
         self.handle.clone()
     }
 
-    /// Asks it to end, and waits until it has, at most until `grace_period` ends. Returns how it ended, if it
-    /// did.
+    /// Asks the process to exit and waits for it. Returns the exit status, or `None` if `grace_period`
+    /// completes first.
     ///
     /// # Errors
-    /// When it cannot be told.
+    /// Fails if the signal cannot be sent or a remaining child cannot be killed.
     pub async fn terminate(
         &mut self,
         grace_period: impl Future<Output = ()>,
@@ -253,27 +255,28 @@ impl ServerProcess {
         }
     }
 
-    /// SIGKILL to all of its processes, and waits until they are gone. Returns how the first one ended.
+    /// Kills all processes of the server and waits for them. Returns the exit status of the main
+    /// process.
     ///
     /// # Errors
-    /// When one will not die.
+    /// Fails if a process does not exit in time.
     pub async fn kill(&mut self) -> Result<String, ProcessError> {
         self.expected.store(true, SeqCst);
-        // They stand still first: who is forked at this moment would be missed, and when its parent is dead
-        // nobody can tell whose it was.
+        // Stop the processes first. A child forked during the kill would be missed, and could not be
+        // traced once its parent is dead.
         let (processes, _) =
             self.handle.signal_until(Signal::SIGSTOP, FREEZE_LIMIT, Threads::are_halted).await;
-        // The group as well, should it not stand still. It may be gone by now.
+        // Kill the group too, in case it did not stop. It may already be gone.
         let _ = self.handle.signal(Signal::SIGKILL);
         self.handle.kill_remaining(&processes).await?;
         let reaped = tokio::time::timeout(SIGNAL_LIMIT, self.handle.reaped()).await;
         reaped.map(describe).map_err(|_| self.handle.no_effect(Signal::SIGKILL))
     }
 
-    /// SIGSTOP to all of its processes, and waits until no thread of them runs.
+    /// Sends SIGSTOP to all processes of the server and waits until no thread runs.
     ///
     /// # Errors
-    /// When a thread goes on, or the process is gone. Then nothing stays stopped.
+    /// Fails if a thread keeps running or the server has exited. All processes are then resumed.
     pub async fn pause(&self) -> Result<Threads, ProcessError> {
         let began = Instant::now();
         let is_paused = |threads: &Threads| {
@@ -289,23 +292,23 @@ impl ServerProcess {
         }
     }
 
-    /// Whether none of its threads runs now; `was_signalled` says that all were told to stop, so that those in the
-    /// kernel will.
+    /// Returns whether no thread is running. If `was_signalled` is true, all threads were sent SIGSTOP,
+    /// so those in uninterruptible sleep count as stopped.
     pub fn is_stopped(&self, was_signalled: bool) -> bool {
         let is_still = |threads: Threads| threads.are_stopped() || was_signalled && threads.are_halted();
-        // Only then is it worth a search for the others.
+        // Check the main process first, because finding the others is expensive.
         is_still(Threads::of([self.pid()])) && is_still(self.handle.threads())
     }
 
-    /// All of its processes, the first one at the beginning.
+    /// Returns all processes of the server, starting with the main one.
     pub(super) fn processes(&self) -> Vec<Identity> {
         self.handle.processes()
     }
 
-    /// SIGCONT to all of its processes, and waits until no thread is stopped.
+    /// Sends SIGCONT to all processes of the server and waits until no thread is stopped.
     ///
     /// # Errors
-    /// When a thread stays stopped, or the process is gone.
+    /// Fails if a thread stays stopped or the server has exited.
     pub async fn resume(&self) -> Result<Threads, ProcessError> {
         let is_resumed = |threads: &Threads| threads.all > 0 && threads.stopped == 0;
         let (_, threads) = self.handle.signal_until(Signal::SIGCONT, SIGNAL_LIMIT, is_resumed).await;
@@ -314,23 +317,21 @@ impl ServerProcess {
 }
 
 impl ProcessHandle {
-    /// The first process.
+    /// Returns the pid of the main process.
     pub(super) fn pid(&self) -> i32 {
         self.pid.as_raw()
     }
 
-    /// Whether the process has not ended.
     pub(super) fn is_running(&self) -> bool {
         self.ended.borrow().is_none()
     }
 
-    /// All processes of the server; none if the first one has ended.
+    /// Returns all processes of the server, or none if the main process has exited.
     pub(super) fn processes(&self) -> Vec<Identity> {
-        // Its number may belong to somebody else by then.
+        // After the exit, the pid may have been reused.
         if self.is_running() { process_tree::find(self.pid.as_raw()) } else { Vec::new() }
     }
 
-    /// What the threads of the server do now.
     pub(super) fn threads(&self) -> Threads {
         Threads::of(self.processes().iter().map(|member| member.pid))
     }
@@ -339,11 +340,11 @@ impl ProcessHandle {
         self.ended.borrow().map(describe)
     }
 
-    /// Waits until the process has ended.
+    /// Waits until the process has exited.
     async fn reaped(&mut self) -> ExitStatus {
         match self.ended.wait_for(Option::is_some).await.map(|status| *status) {
             Ok(Some(status)) => status,
-            // Whoever waits for it has gone without a word: the runtime ends.
+            // The waiting task was dropped, so the runtime is shutting down.
             _ => std::future::pending().await,
         }
     }
@@ -352,14 +353,14 @@ impl ProcessHandle {
     pub(super) fn signal(&self, signal: Signal) -> Result<(), ProcessError> {
         let pid = self.pid.as_raw();
         if !self.is_running() {
-            // Its number may belong to somebody else by now.
+            // The pid may have been reused.
             return Err(ProcessError::Signal { signal, pid, source: nix::Error::ESRCH });
         }
         killpg(self.pid, signal).map_err(|source| ProcessError::Signal { signal, pid, source })
     }
 
-    /// Sends a signal to all processes of the server, and to those that are forked meanwhile, until
-    /// `reached` holds. Returns whom it was sent to, and what their threads do if it does hold.
+    /// Signals all processes of the server, including newly forked ones, until `reached` holds. Returns
+    /// the signalled processes and, on success, their thread states.
     async fn signal_until(
         &self,
         signal: Signal,
@@ -368,7 +369,7 @@ impl ProcessHandle {
     ) -> (BTreeSet<Identity>, Option<Threads>) {
         let mut signalled = BTreeSet::new();
         let deadline = Instant::now() + limit;
-        // All at once, as far as that goes. Whoever is gone is noticed below.
+        // Signal the whole group at once. The loop below notices if it has exited.
         let _ = self.signal(signal);
         let mut settled = false;
         while self.is_running() && Instant::now() < deadline {
@@ -387,14 +388,14 @@ impl ProcessHandle {
             } else if settled {
                 return (signalled, Some(threads));
             } else {
-                // One that was forked just before its parent stopped is seen the second time.
+                // Scan once more to find a child that was forked just before its parent stopped.
                 settled = true;
             }
         }
         (signalled, None)
     }
 
-    /// Kills what is left of a server's processes, and waits until they are gone.
+    /// Kills the remaining processes of a server and waits until they are gone.
     async fn kill_remaining(
         &self,
         processes: impl IntoIterator<Item = &Identity>,
@@ -431,8 +432,8 @@ fn describe_states(processes: &[Identity]) -> String {
     format!("in the thread states `{states}`")
 }
 
-/// Whether a process that we have asked to end ends like this: by a signal of ours, or by itself and in
-/// good order.
+/// Returns whether `status` is consistent with a requested exit: success, or a signal that the harness
+/// sends.
 fn is_requested_exit(status: ExitStatus) -> bool {
     let by =
         |signal: Signal| status.signal() == Some(signal as i32) || status.code() == Some(128 + signal as i32);
@@ -440,7 +441,7 @@ fn is_requested_exit(status: ExitStatus) -> bool {
     requested.into_iter().any(by) || status.success()
 }
 
-/// How an end by a signal is told.
+/// Describes an exit caused by `signal`.
 pub(crate) fn describe_signal(signal: Signal) -> String {
     format!("killed by {signal}")
 }
@@ -456,7 +457,7 @@ fn describe(status: ExitStatus) -> String {
     }
 }
 
-/// What was appended to a log since `from`, at most so much at a time, and where to go on.
+/// Reads up to [`READ_BYTES`] of a log from offset `from`. Returns the text and the next offset.
 pub(super) fn read_log(log: &Path, from: Option<u64>) -> std::io::Result<(String, u64)> {
     let mut file = std::fs::File::open(log)?;
     let Some(from) = from else { return Ok((String::new(), file.metadata()?.len())) };
@@ -466,7 +467,7 @@ pub(super) fn read_log(log: &Path, from: Option<u64>) -> std::io::Result<(String
     Ok((String::from_utf8_lossy(&new).into_owned(), from + new.len() as u64))
 }
 
-/// The last lines of a log, for a person to read; empty if there is none.
+/// Returns the last lines of a log, or an empty string if it cannot be read.
 pub fn log_tail(log: &Path) -> String {
     let read = || -> std::io::Result<Vec<u8>> {
         let mut file = std::fs::File::open(log)?;

@@ -1,14 +1,13 @@
-//! All processes of a server: the one that was started, its group, and whatever descends from it.
+//! Finds all processes of a server: the main process, its process group and their descendants.
 //!
-//! Many a server puts its children into groups and sessions of their own, as PostgreSQL does, and no
-//! signal to the group of the first process reaches those. So they are found in `/proc`, by their
-//! parents.
+//! Servers such as PostgreSQL put their children into separate groups and sessions, which a signal to
+//! the main group does not reach. These children are found through their parent pids in `/proc`.
 
 use std::collections::BTreeSet;
 
 use super::census::{Identity, Seen};
 
-/// The processes that belong to a server whose first one is `first`, that one at the beginning.
+/// Returns the processes of the server whose main process is `first`, starting with that one.
 pub(super) fn find(first: i32) -> Vec<Identity> {
     belonging_to(first, Seen::all())
 }
@@ -30,22 +29,21 @@ fn belonging_to(first: i32, mut others: Vec<Seen>) -> Vec<Identity> {
     }
 }
 
-/// What the threads of some processes do at this moment.
+/// A snapshot of the thread states of a set of processes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Threads {
-    /// Of so many processes they are.
+    /// The number of live processes.
     pub processes: usize,
-    /// How many they are.
+    /// The number of live threads.
     pub all: usize,
-    /// Those that are stopped.
+    /// The number of stopped threads.
     pub stopped: usize,
-    /// Those that wait in the kernel and cannot be interrupted, for a disk as a rule. One that was told to
-    /// stop does so before it comes back to its program.
+    /// The number of threads in uninterruptible sleep, usually for disk I/O. After SIGSTOP, such a
+    /// thread stops before it returns to user space.
     pub in_kernel: usize,
 }
 
 impl Threads {
-    /// Looks.
     pub(super) fn of(pids: impl IntoIterator<Item = i32>) -> Self {
         let mut threads = Threads::default();
         for pid in pids {
@@ -58,18 +56,18 @@ impl Threads {
         threads
     }
 
-    /// Whether they are stopped: all but those that wait in the kernel.
+    /// Returns whether at least one thread is stopped and all others are in uninterruptible sleep.
     pub fn are_stopped(&self) -> bool {
         self.stopped > 0 && self.are_halted()
     }
 
-    /// Whether none of them goes on, if all were told to stop.
+    /// Returns whether no thread can run user code, assuming that all were sent SIGSTOP.
     pub fn are_halted(&self) -> bool {
         self.all > 0 && self.stopped + self.in_kernel == self.all
     }
 }
 
-/// The state letter of each thread that has not ended, as `/proc` has it.
+/// Returns the `/proc` state letter of each live thread.
 pub(super) fn states(pid: i32) -> Vec<char> {
     let tasks = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     let states = tasks.filter_map(|task| {
@@ -88,16 +86,16 @@ mod tests {
     }
 
     #[test]
-    fn a_family_is_a_group_and_all_descendants() {
+    fn finds_process_group_and_all_descendants() {
         let all = vec![
             seen(1, 0, 1),
-            // Numbers begin again at some time, so a child may have a lower one.
+            // Pids wrap around, so a child can have a lower pid than its parent.
             seen(5, 31, 5),
             seen(20, 1, 20),
             seen(21, 20, 20),
             seen(30, 1, 30),
             seen(31, 30, 31),
-            // Its parent has ended, and only the group tells whose it is.
+            // This orphan can only be identified by its group.
             seen(40, 1, 30),
             seen(41, 40, 41),
         ];

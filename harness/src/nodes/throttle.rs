@@ -1,4 +1,4 @@
-//! A process that runs for a part of the time only: stopped and continued many times a second.
+//! Slows a server down by stopping and resuming it many times per second.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -11,17 +11,19 @@ use nix::sys::signal::Signal;
 use super::census::Identity;
 use super::process::ProcessHandle;
 
-/// From one stop to the next. Short enough that a server seems slow rather than absent.
+/// The length of one stop-and-run cycle. It is short enough that the server appears slow rather than
+/// unavailable.
 const PERIOD: Duration = Duration::from_millis(20);
-/// How often the process is looked at to see that it is slow.
+/// The number of samples taken to verify the throttling.
 const SAMPLES: u32 = 40;
-/// From one look to the next; no divisor of the period, so that looks fall everywhere in it.
+/// The time between samples. It does not divide the period, so the samples cover all phases.
 const POLL_INTERVAL: Duration = Duration::from_millis(7);
-/// How much longer than a search for the server's processes it is until the next one: on a machine with
-/// thousands of processes it takes as long as a period.
+/// The pause between two process scans, as a multiple of the duration of a scan. With thousands of
+/// processes on the machine, a scan takes a whole period.
 const SCAN_PAUSE_FACTOR: u32 = 50;
 
-/// Stops and continues a process until it is dropped; the process runs on then, unless it is held.
+/// Stops and resumes a server periodically. Dropping it resumes the server, unless the throttle is
+/// suspended.
 pub(super) struct Throttle {
     process: ProcessHandle,
     shared: Arc<Shared>,
@@ -31,8 +33,8 @@ pub(super) struct Throttle {
 #[derive(Default)]
 struct Shared {
     ended: AtomicBool,
-    /// Whether somebody else has stopped the process. Locked while a signal is sent, so that none of
-    /// ours comes after theirs.
+    /// Whether another task has stopped the server. The lock is held while signalling, so that no signal
+    /// from the throttle follows that task's signal.
     suspended: Mutex<bool>,
 }
 
@@ -41,17 +43,17 @@ impl Shared {
         self.suspended.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sends a signal unless the server is held; false if it is gone.
+    /// Sends a signal unless the throttle is suspended. Returns false if the server has exited.
     fn signal(&self, server: &ProcessSet, signal: Signal) -> bool {
         let suspended = self.suspended();
         *suspended || server.signal(signal)
     }
 }
 
-/// The processes of a server, as they were found not long ago.
+/// The processes of a server as of the last scan.
 struct ProcessSet {
     first: ProcessHandle,
-    /// Those that a signal to the group of the first does not reach.
+    /// The processes outside the main process group.
     others: Vec<Identity>,
     next_scan: Instant,
 }
@@ -78,7 +80,8 @@ impl ProcessSet {
 }
 
 impl Throttle {
-    /// Begins. `share` is how much of the time the process may run, above 0 and below 1.
+    /// Starts throttling. `share` is the fraction of time that the server runs, strictly between 0 and
+    /// 1.
     pub(super) fn start(process: ProcessHandle, share: f64) -> io::Result<Self> {
         let shared = Arc::new(Shared::default());
         let runs = PERIOD.mul_f64(share.clamp(0.001, 0.999));
@@ -90,7 +93,7 @@ impl Throttle {
                     std::thread::park_timeout(PERIOD - runs);
                     shared.signal(&server, Signal::SIGCONT);
                     std::thread::park_timeout(runs);
-                    // Only now, so that whoever was stopped has been continued.
+                    // Rescan only here, after every stopped process has been resumed.
                     if Instant::now() >= server.next_scan {
                         server = ProcessSet::find(&process);
                     }
@@ -100,12 +103,12 @@ impl Throttle {
         Ok(Throttle { process, shared, thread: Some(thread) })
     }
 
-    /// Leaves the process alone, stopped by somebody else, or goes on.
+    /// Suspends or resumes signalling, so that another task can keep the server stopped.
     pub(super) fn suspend(&self, suspended: bool) {
         *self.shared.suspended() = suspended;
     }
 
-    /// The share of looks that found the process running.
+    /// Samples the server and returns the fraction of samples in which it was running.
     pub(super) async fn observe(&self) -> f64 {
         let mut running = 0;
         for _ in 0..SAMPLES {
@@ -123,7 +126,7 @@ impl Drop for Throttle {
             thread.thread().unpark();
             let _ = thread.join();
         }
-        // It may be gone, and then there is nothing to continue.
+        // This does nothing if the server has exited.
         self.shared.signal(&ProcessSet::find(&self.process), Signal::SIGCONT);
     }
 }

@@ -1,13 +1,13 @@
-//! Controllers that end badly, and what is left of their runs.
+//! Tests the cleanup after a controller is killed.
 
 use std::process::Command;
 
 use crate::controller::{Controller, wait_until};
 use crate::engine::{BARE, create_unrelated_resources, has_unrelated_resources, make_bare_image, resources};
 
-/// In an image that has neither our program nor a library for it.
+/// Uses an image that has neither Stormglass nor any library.
 pub fn killed_controller() {
-    let dir = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     make_bare_image();
     let mut run = Controller::start("wait", dir.path(), 3, Some(BARE)).ready();
     let found = resources(run.pid()).expect("a run");
@@ -18,7 +18,7 @@ pub fn killed_controller() {
 }
 
 pub fn clean() {
-    let dir = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     make_bare_image();
     create_unrelated_resources();
     let (living_dir, dead_dir) = (dir.path().join("living"), dir.path().join("dead"));
@@ -28,7 +28,7 @@ pub fn clean() {
 
     dead.kill_cleanup_process();
     dead.kill();
-    // The container goes by itself, since its agent has nobody to listen to; the network stays.
+    // The container exits because its agent has lost the controller. The network remains.
     let alone = || resources(dead.pid()).filter(|left| left.containers.is_empty());
     let (left, _) = wait_until("the end of a container", alone);
     assert_eq!(left.networks, removed.networks);
@@ -39,7 +39,7 @@ pub fn clean() {
     assert!(real.contains(&format!("network {network}: removed")), "{real}");
     assert!(real.contains(&format!("run {}: left alone, process", spared.owner.run)), "{real}");
     assert!(resources(dead.pid()).is_none());
-    let still = resources(living.pid()).expect("a run that goes on");
+    let still = resources(living.pid()).expect("the live run");
     assert_eq!((still.containers, still.networks), (spared.containers, spared.networks));
 
     let everything = stormglass_clean(&["--all", "--images"]);

@@ -1,4 +1,4 @@
-//! Scenes: controllers of containers, as processes of their own.
+//! Runs controllers as child processes, so that tests can kill them.
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
@@ -16,14 +16,14 @@ use tokio::runtime::Runtime;
 
 use crate::faults;
 
-/// First argument of a program that is to play a scene.
+/// The first argument when the binary runs as a controller.
 pub const FLAG: &str = "--controller";
-/// Nothing takes longer, unless it hangs.
+/// The timeout for every wait in these tests.
 pub const LIMIT: Duration = Duration::from_secs(120);
-/// What a scene says when its servers serve.
+/// The line that a controller prints once its cluster is deployed.
 const READY: &str = "ready";
 
-/// A cluster in containers, as a scene has it.
+/// A cluster that is deployed in containers.
 pub struct Deployment {
     pub runtime: Runtime,
     pub cluster: Arc<Cluster>,
@@ -31,8 +31,8 @@ pub struct Deployment {
     pub teardown: Box<dyn Teardown>,
 }
 
-/// Plays. The arguments are the scene's name, a folder for the nodes' files, their number, and maybe
-/// an image.
+/// The main function of a controller. The arguments are the scenario, a directory for the nodes' files,
+/// the number of nodes and an optional image.
 pub fn run(arguments: &[String]) -> ExitCode {
     let [scenario, dir, nodes, image @ ..] = arguments else { panic!("too few arguments: {arguments:?}") };
     let nodes = nodes.parse().expect("a number");
@@ -46,11 +46,11 @@ pub fn run(arguments: &[String]) -> ExitCode {
     println!("{READY}");
     match scenario.as_str() {
         "faults" => faults::run(deployment),
-        // Until it is killed.
+        // Wait to be killed.
         "wait" => loop {
             std::thread::park();
         },
-        _ => panic!("no scene {scenario:?}"),
+        _ => panic!("unknown scenario {scenario:?}"),
     }
     ExitCode::SUCCESS
 }
@@ -60,9 +60,9 @@ fn deploy(dir: &Path, nodes: usize, image: Option<String>) -> Result<Deployment,
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
     let runtime = runtime.expect("a runtime");
     let nodes: Vec<_> = (1..=nodes).map(|n| format!("n{n}")).map(|name| (dir.join(&name), name)).collect();
-    nodes.iter().for_each(|(dir, _)| std::fs::create_dir_all(dir).expect("a folder"));
+    nodes.iter().for_each(|(dir, _)| std::fs::create_dir_all(dir).expect("a directory"));
     let nodes = nodes.iter().map(|(dir, name)| (name.as_str(), dir.as_path()));
-    let on_crash: OnCrash = Arc::new(|node, end, log| panic!("{node} died by itself: {}\n{log}", end.status));
+    let on_crash: OnCrash = Arc::new(|node, end, log| panic!("{node} crashed: {}\n{log}", end.status));
     let environment = runtime.block_on(docker::create(&Options { image }, cleanup, nodes, &on_crash))?;
     let target = targets::all().into_iter().find(|target| target.name() == "raft-kv").expect("raft-kv");
     let options = TargetOptions { op_timeout: Duration::from_secs(2), ..TargetOptions::default() };
@@ -71,7 +71,7 @@ fn deploy(dir: &Path, nodes: usize, image: Option<String>) -> Result<Deployment,
     Ok(Deployment { runtime, cluster, links: environment.links, teardown: environment.keeper })
 }
 
-/// A scene that is being played; killed when dropped.
+/// A controller process, which is killed on drop.
 pub struct Controller {
     child: Child,
     output: BufReader<std::process::ChildStdout>,
@@ -79,39 +79,39 @@ pub struct Controller {
 
 impl Controller {
     pub fn start(scenario: &str, dir: &Path, nodes: usize, image: Option<&str>) -> Self {
-        let mut command = Command::new(std::env::current_exe().expect("our own program"));
+        let mut command = Command::new(std::env::current_exe().expect("the test process"));
         command.args([FLAG, scenario]).arg(dir).arg(nodes.to_string()).args(image);
         let command = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().expect("the scene starts");
+        let mut child = command.spawn().expect("the controller starts");
         let output = BufReader::new(child.stdout.take().expect("a pipe"));
         Controller { child, output }
     }
 
-    /// Waits until its servers serve.
+    /// Waits until the cluster is deployed.
     pub fn ready(mut self) -> Self {
         let mut line = String::new();
         self.output.read_line(&mut line).expect("a pipe");
         if line.trim() != READY {
-            panic!("the scene did not begin:\n{}", self.finish().1);
+            panic!("the controller did not become ready:\n{}", self.finish().1);
         }
         self
     }
 
-    /// Waits for the end. Returns whether it went well, and what was written to standard error.
+    /// Waits for the controller to exit. Returns whether it succeeded, and its standard error.
     pub fn finish(mut self) -> (bool, String) {
         let mut errors = String::new();
         self.child.stderr.take().expect("a pipe").read_to_string(&mut errors).expect("text");
-        (self.child.wait().expect("a child of ours").success(), errors)
+        (self.child.wait().expect("a child process").success(), errors)
     }
 
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// Kills the controller, and nobody else.
+    /// Kills only the controller process.
     pub fn kill(&mut self) {
-        self.child.kill().expect("a child of ours");
-        self.child.wait().expect("a child of ours");
+        self.child.kill().expect("a child process");
+        self.child.wait().expect("a child process");
     }
 
     /// Kills the process that would clean up after the controller.
@@ -123,20 +123,20 @@ impl Controller {
             name.trim() == "storm-caretaker"
         };
         let mut children = children.split_whitespace().filter_map(|pid| pid.parse().ok());
-        let cleanup = children.find(is_cleanup_process).expect("a caretaker");
-        kill(Pid::from_raw(cleanup), Signal::SIGKILL).expect("a process of ours");
+        let cleanup = children.find(is_cleanup_process).expect("a cleanup process");
+        kill(Pid::from_raw(cleanup), Signal::SIGKILL).expect("a process");
     }
 }
 
 impl Drop for Controller {
     fn drop(&mut self) {
-        // Of a test that has failed; everything else goes with the engine.
+        // This matters only if a test failed. Everything else ends with the engine.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Asks `condition` until it has an answer, and says how long that took.
+/// Polls `condition` until it returns a value. Returns the value and the elapsed time.
 #[track_caller]
 pub fn wait_until<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> (T, Duration) {
     let began = Instant::now();
@@ -144,7 +144,7 @@ pub fn wait_until<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> (T
         if let Some(answer) = condition() {
             return (answer, began.elapsed());
         }
-        assert!(began.elapsed() < LIMIT, "waited for {what}");
+        assert!(began.elapsed() < LIMIT, "timed out waiting for {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }

@@ -1,4 +1,4 @@
-//! The engine beside us, and what is on it.
+//! Helpers for the private Docker engine of the tests.
 
 use std::collections::HashMap;
 
@@ -8,24 +8,23 @@ use bollard::query_parameters::{CreateContainerOptionsBuilder, CreateImageOption
 use futures_util::StreamExt;
 use harness::backend::docker::leftovers::{self, RunResources};
 
-/// An image with a single file, which is no program.
+/// An image with a single, non-executable file.
 pub const BARE: &str = "bare:latest";
-/// The name of things on the engine that are not ours.
+/// The name of resources that do not belong to Stormglass.
 const UNRELATED: &str = "unrelated";
 
-/// Waits for an answer.
 pub fn block_on<T>(request: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.expect("a runtime").block_on(request)
 }
 
-/// What the run of this controller has on the engine.
+/// Returns the resources of the run with this controller pid.
 pub fn resources(controller: u32) -> Option<RunResources> {
     let all = block_on(leftovers::find(None)).expect("an engine that answers");
     all.into_iter().find(|found| found.owner.pid == controller)
 }
 
-/// Makes the image [`BARE`].
+/// Creates the image [`BARE`].
 pub fn make_bare_image() {
     let mut files = tar::Builder::new(Vec::new());
     let mut header = tar::Header::new_gnu();
@@ -41,7 +40,7 @@ pub fn make_bare_image() {
     });
 }
 
-/// Makes a network and a container that have nothing to do with us.
+/// Creates a network and a container that `stormglass clean` must not touch.
 pub fn create_unrelated_resources() {
     let labels = HashMap::from([("maintainer".to_owned(), "stormglass.run".to_owned())]);
     let network = NetworkCreateRequest {
@@ -63,7 +62,7 @@ pub fn create_unrelated_resources() {
     });
 }
 
-/// Whether both are still there.
+/// Returns whether both unrelated resources still exist.
 pub fn has_unrelated_resources() -> bool {
     block_on(async {
         let docker = Docker::connect_with_defaults().expect("an engine");

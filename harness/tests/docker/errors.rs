@@ -1,4 +1,4 @@
-//! Engines that are not there, or not for us, and images that nobody has.
+//! Tests the errors for missing or unusable engines and missing images.
 
 use std::io::{Read, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -12,17 +12,17 @@ use harness::exit::Exit;
 use crate::controller::Controller;
 use crate::engine::resources;
 
-/// Some user who is not root; needs no entry in /etc/passwd.
+/// An unprivileged uid. It needs no entry in /etc/passwd.
 const ORDINARY_USER: u32 = 64_321;
 
 pub fn engines() {
-    let dir = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let socket = |name: &str| dir.path().join(name);
     let host = |path: &Path| format!("unix://{}", path.display());
 
     assert_rejected(
         &host(&socket("nothing")),
-        &["there is no Docker engine at unix://", "install and start Docker"],
+        &["cannot connect to the Docker engine at unix://", "install and start Docker"],
     );
     assert_rejected(
         "ssh://somebody@somewhere",
@@ -30,7 +30,7 @@ pub fn engines() {
     );
     assert_rejected(
         "tcp://127.0.0.1:9",
-        &["there is no Docker engine at tcp://127.0.0.1:9", "Connection refused"],
+        &["cannot connect to the Docker engine at tcp://127.0.0.1:9", "Connection refused"],
     );
     drop(UnixListener::bind(socket("deserted")).expect("a socket"));
     assert_rejected(&host(&socket("deserted")), &["Connection refused", "systemctl start docker"]);
@@ -44,7 +44,7 @@ pub fn engines() {
         let program = dir.path().join("stormglass");
         std::fs::copy(env!("CARGO_BIN_EXE_stormglass"), &program).expect("a copy");
         for open_to_all in [dir.path(), &program] {
-            std::fs::set_permissions(open_to_all, PermissionsExt::from_mode(0o755)).expect("ours");
+            std::fs::set_permissions(open_to_all, PermissionsExt::from_mode(0o755)).expect("new permissions");
         }
         let mut command = Command::new(program);
         command.uid(ORDINARY_USER).gid(ORDINARY_USER).current_dir("/");
@@ -53,7 +53,7 @@ pub fn engines() {
 }
 
 pub fn image() {
-    let dir = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let run = Controller::start("wait", dir.path(), 1, Some("nobody/has:this"));
     let pid = run.pid();
     let (succeeded, errors) = run.finish();
@@ -78,13 +78,13 @@ fn assert_fails_with(mut command: Command, words: &[&str]) {
     }
 }
 
-/// Answers as an engine did in 2016, of which there is none to be had any more: once to whoever only
-/// knocks, once with its version.
+/// Imitates an engine from 2016, since no real one is available. Accepts the connection check, then
+/// answers the version request.
 fn serve_old_version(listener: &UnixListener) {
-    drop(listener.accept().expect("a knock"));
-    let (mut connection, _) = listener.accept().expect("a question");
+    drop(listener.accept().expect("the connection check"));
+    let (mut connection, _) = listener.accept().expect("a connection");
     let mut request = [0; 4096];
-    let length = connection.read(&mut request).expect("a question");
+    let length = connection.read(&mut request).expect("a request");
     assert!(request[..length].starts_with(b"GET /"));
     let version = r#"{"Version":"1.12.6","ApiVersion":"1.24","Arch":"amd64"}"#;
     let headers = format!("Content-Type: application/json\r\nContent-Length: {}", version.len());

@@ -1,4 +1,4 @@
-//! Faults in containers, each with its evidence.
+//! Tests faults in containers and their evidence.
 
 use harness::nemesis::Grudge;
 use harness::nodes::{Answer, Cluster, Task};
@@ -8,7 +8,7 @@ use crate::controller::{Controller, Deployment};
 use crate::engine::resources;
 
 pub fn cluster() {
-    let dir = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let run = Controller::start("faults", dir.path(), 3, None).ready();
     let pid = run.pid();
     let (succeeded, errors) = run.finish();
@@ -25,7 +25,7 @@ pub fn cluster() {
     }
 }
 
-/// Kills, pauses, cuts, and heals.
+/// Injects and heals a kill, a pause and several partitions.
 pub fn run(deployment: Deployment) {
     let Deployment { runtime, cluster, links, teardown } = deployment;
     runtime.block_on(async {
@@ -40,10 +40,10 @@ pub fn run(deployment: Deployment) {
         let n2 = &cluster.addresses()[1];
         cluster.target().status(n2).await.expect_err("a stopped server does not answer");
         assert_eq!(done(&cluster, "n2", Task::Resume).await["state"], "running");
-        cluster.target().status(n2).await.expect("a server that goes on answers");
+        cluster.target().status(n2).await.expect("a resumed server answers");
 
         let cuts = ["n1:n2,n3;n2:n1;n3:n1", "n1:clients;clients:n1", "n3:n2"];
-        let cuts = cuts.map(|cut| cut.parse().expect("a grudge"));
+        let cuts = cuts.map(|cut| cut.parse().expect("a partition"));
         for grudge in cuts.into_iter().chain([Grudge::default()]) {
             let found = links.impose(&grudge).await.expect("links that can be cut");
             assert!(found.holds, "{grudge:?}: {}", found.evidence);

@@ -1,8 +1,8 @@
-//! Containers, on a real Docker engine that is started for these tests alone.
+//! Tests the Docker backend against a private Docker engine.
 //!
-//! The program starts itself again beside an engine (see `ci/docker`), and runs the tests there, one
-//! after the other. A test plays *scenes*: the program once more, as a controller that may be killed.
-//! What the machine cannot do is skipped with the reason.
+//! The test binary re-executes itself under `ci/docker`, which starts the engine, and runs the tests
+//! sequentially. Some tests start the binary once more as a controller that they can kill. The tests are
+//! skipped with a reason if the machine cannot run an engine.
 
 mod cleanup;
 mod controller;
@@ -25,19 +25,19 @@ use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 
 const TESTS: &[(&str, fn())] = &[
-    ("a_cluster_in_containers_breaks_and_heals", faults::cluster),
-    ("a_run_in_containers_is_like_any_other", runs::full_run),
-    ("nothing_survives_a_controller_in_mid_storm", runs::killed_during_faults),
-    ("a_lost_container_ends_the_run", runs::lost),
-    ("nothing_survives_the_controller", cleanup::killed_controller),
-    ("clean_removes_what_dead_runs_left_and_nothing_else", cleanup::clean),
-    ("what_is_missing_is_named_with_the_remedy", errors::engines),
-    ("an_image_that_is_not_there_leaves_nothing", errors::image),
+    ("injects_and_heals_faults_in_containers", faults::cluster),
+    ("full_run_in_containers_is_valid", runs::full_run),
+    ("controller_killed_during_faults_leaves_nothing", runs::killed_during_faults),
+    ("lost_container_ends_the_run", runs::lost),
+    ("killed_controller_leaves_nothing", cleanup::killed_controller),
+    ("clean_removes_only_leftovers_of_dead_runs", cleanup::clean),
+    ("engine_errors_name_the_remedy", errors::engines),
+    ("missing_image_leaves_nothing", errors::image),
 ];
 
-/// First argument of a program that has an engine beside it.
+/// The first argument when the binary runs under `ci/docker`.
 const BESIDE_ENGINE: &str = "--beside-engine";
-/// Exit code of `ci/docker` where no engine can be.
+/// The exit code of `ci/docker` if it cannot start an engine.
 const UNSUPPORTED: i32 = 77;
 
 fn main() -> ExitCode {
@@ -45,11 +45,11 @@ fn main() -> ExitCode {
     match arguments.first().map(String::as_str) {
         Some(controller::FLAG) => controller::run(&arguments[1..]),
         Some(BESIDE_ENGINE) => run_tests(&arguments[1..]),
-        // Containers are made of the program that makes them.
+        // Containers run the binary that created them, which here is the test binary.
         Some("agent" | "node") => match Cli::parse().command {
             Command::Agent(args) => agent::agent(&args).into(),
             Command::Node(args) => node::node(args).into(),
-            other => panic!("{other:?} is not for containers"),
+            other => panic!("unexpected command in a container: {other:?}"),
         },
         _ if arguments.iter().any(|argument| argument == "--list") => {
             TESTS.iter().for_each(|(name, _)| println!("{name}: test"));
@@ -61,12 +61,12 @@ fn main() -> ExitCode {
 
 fn start_engine(arguments: &[String]) -> ExitCode {
     let mut command = Process::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../ci/docker"));
-    command.arg(std::env::current_exe().expect("our own program")).arg(BESIDE_ENGINE).args(arguments);
+    command.arg(std::env::current_exe().expect("the test process")).arg(BESIDE_ENGINE).args(arguments);
     // SAFETY: between fork and exec only prctl(2) is called, which is a bare system call.
     unsafe { command.pre_exec(|| Ok(set_pdeathsig(Signal::SIGKILL)?)) };
     match command.status().expect("ci/docker runs").code() {
         Some(UNSUPPORTED) => {
-            println!("skipped: all tests of containers, for the reason above");
+            println!("skipped: all Docker tests, for the reason above");
             ExitCode::SUCCESS
         }
         Some(0) => ExitCode::SUCCESS,

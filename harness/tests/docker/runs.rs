@@ -1,4 +1,4 @@
-//! Runs in containers, as a user starts them.
+//! Tests `stormglass run --backend docker` from the command line.
 
 use std::process::Command;
 
@@ -16,13 +16,13 @@ fn run() -> Command {
 }
 
 pub fn full_run() {
-    let dir = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     weathers_the_storm(run(), dir.path());
     assert_eq!(leftovers(), [""; 0]);
 }
 
 pub fn killed_during_faults() {
-    let dir = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let mut running = InMidStorm::start(run(), dir.path());
     let controller = running.0.id();
     let found = resources(controller).expect("a run");
@@ -30,13 +30,13 @@ pub fn killed_during_faults() {
     running.kill();
     let ((), after) = wait_until("the end of a run", || resources(controller).is_none().then_some(()));
     println!("     nothing was left {} ms after SIGKILL", after.as_millis());
-    // The caretaker looks again for a while, and is the last to go.
+    // The cleanup process exits last, after its extra passes.
     wait_until("the end of all processes", || leftovers().is_empty().then_some(()));
 }
 
-/// The load would last ten minutes.
+/// Losing a container ends a run that would otherwise last ten minutes.
 pub fn lost() {
-    let dir = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let mut running = InMidStorm::start(run(), dir.path());
     let container = resources(running.0.id()).expect("a run").containers.remove(0);
     block_on(async {
@@ -50,7 +50,7 @@ pub fn lost() {
     wait_until("the end of all processes", || leftovers().is_empty().then_some(()));
 }
 
-/// What runs show on the engine's machine: processes, in and beside containers, and interfaces.
+/// Lists the processes and network interfaces of runs on the engine's machine.
 fn leftovers() -> Vec<String> {
     let entries = std::fs::read_dir("/proc").expect("/proc").flatten();
     let lines = entries.filter_map(|entry| std::fs::read(entry.path().join("cmdline")).ok());

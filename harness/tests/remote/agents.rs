@@ -1,4 +1,4 @@
-//! What agents do for their controller.
+//! Tests the tasks that agents perform for a controller.
 
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
@@ -18,7 +18,7 @@ use crate::machines::{Machines, pipe, program, runtime};
 
 const NAMES: [&str; 3] = ["n1", "n2", "n3"];
 
-/// Every claim about a cluster of agents, one after the other.
+/// Deploys a cluster on agents, injects network and process faults, and tears it down.
 pub fn cluster() -> Result<(), Skip> {
     let machines = Machines::new(NAMES.len());
     runtime().block_on(async {
@@ -59,7 +59,7 @@ pub fn cluster() -> Result<(), Skip> {
         Box::new(Agents(agents)).close().await.expect("clean machines");
     });
     for name in NAMES {
-        assert!(!machines.agent_dir(name).exists(), "the folder of {name} is still there");
+        assert!(!machines.agent_dir(name).exists(), "the directory of {name} still exists");
         let log = std::fs::read_to_string(machines.dir.path().join("here").join(name).join("server.log"));
         assert!(!log.expect("a log that was fetched").is_empty());
         let data = machines.dir.path().join("here").join(name).join("data");
@@ -69,7 +69,7 @@ pub fn cluster() -> Result<(), Skip> {
 }
 
 async fn partitions(links: &AgentLinks) {
-    // Each grudge, and how many of the 12 directed links it cuts.
+    // Each partition, with the number of the 12 directed links that it cuts.
     for (grudge, cut) in [
         ("n1:n2,n3;n2:n1;n3:n1", 4),
         ("n1:n2", 1),
@@ -89,7 +89,7 @@ async fn partitions(links: &AgentLinks) {
     assert!(matches!(unknown, Err(LinkError::Cannot(reason)) if reason.contains("n9")));
 }
 
-/// Links that are late, lose and damage what they carry, together with a cut.
+/// Applies delay, loss and tampering, also combined with a partition.
 async fn link_conditions(links: &AgentLinks) {
     let delay = Delay { mean_us: 20_000, jitter_us: 1000, distribution: Distribution::Uniform };
     let slow = Conditions { delay: Some(delay), ..Conditions::default() };
@@ -98,23 +98,25 @@ async fn link_conditions(links: &AgentLinks) {
     let link = |from: &str, to: &str, conditions| ((from.to_owned(), to.to_owned()), conditions);
     let link_conditions = [link("n1", "n2", slow), link("n2", "n3", lossy), link("clients", "n3", tampering)];
     let check = match links.change_weather(&link_conditions.into()).await {
-        Err(LinkError::Cannot(reason)) => return println!("  no weather here: {reason}"),
-        check => check.expect("weather"),
+        Err(LinkError::Cannot(reason)) => {
+            return println!("  link conditions are not supported here: {reason}");
+        }
+        check => check.expect("link conditions"),
     };
     assert!(check.holds, "{}", check.evidence);
     let seen = |what: &str| check.evidence["seen"][what].as_u64().unwrap_or(0);
     assert!(seen("late") > 0 && seen("lost") > 0 && seen("damaged") > 0, "{}", check.evidence);
-    // There and back, and only there it is slow.
+    // Only one direction of the round trip is delayed.
     let round_trip = check.evidence["slowest_round_trip_us"].as_u64();
     assert!(round_trip >= Some(19_000), "{}", check.evidence);
-    let cut = links.impose(&"n2:n1".parse().unwrap()).await.expect("a cut in bad weather");
+    let cut = links.impose(&"n2:n1".parse().unwrap()).await.expect("a cut of a degraded link");
     assert!(cut.holds, "{}", cut.evidence);
     assert!(links.impose(&Grudge::default()).await.expect("no cut").holds);
 
     let twice = Conditions { duplicate: 0.5, ..Conditions::default() };
     let refused = links.change_weather(&[link("n1", "n2", twice)].into()).await;
     assert!(matches!(refused, Err(LinkError::Cannot(reason)) if reason.contains("doubled")));
-    let healed = links.change_weather(&Default::default()).await.expect("calm");
+    let healed = links.change_weather(&Default::default()).await.expect("healed links");
     assert!(healed.holds && healed.evidence["reached"] == 12, "{}", healed.evidence);
 }
 
@@ -134,7 +136,7 @@ async fn processes(cluster: &Cluster) {
     assert!(cluster.start("n2").await.expect("a server that comes back")["answers_after_ms"].is_number());
 }
 
-/// Whoever asks for a change may have given up on the one before.
+/// Tasks run in request order, because a caller may send one without awaiting the previous one.
 pub fn order() -> Result<(), Skip> {
     let machines = Machines::new(1);
     runtime().block_on(async {
@@ -150,24 +152,25 @@ pub fn order() -> Result<(), Skip> {
     Ok(())
 }
 
-/// An ordinary user's agent runs servers, and says why it cannot cut links.
+/// An unprivileged agent runs servers and explains why it cannot cut links.
 pub fn without_privileges() -> Result<(), Skip> {
     let machines = Machines::new(1);
     let open = std::os::unix::fs::PermissionsExt::from_mode(0o777);
-    std::fs::set_permissions(machines.dir.path(), open).expect("our own folder");
+    std::fs::set_permissions(machines.dir.path(), open).expect("new permissions");
     let copy = machines.dir.path().join("stormglass");
-    std::fs::copy(program(), &copy).expect("a copy that everybody may read");
+    std::fs::copy(program(), &copy).expect("a world-readable copy");
     runtime().block_on(async {
         let mut command = Command::new(&copy);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         command.args(["agent", "--name", "n1", "--dir"]).arg(machines.agent_dir("n1"));
-        // Some user who is not root; needs no entry in /etc/passwd. In a sandbox of somebody who is
-        // not root either there is only one user.
+        // This unprivileged uid needs no entry in /etc/passwd. It does not exist in a rootless sandbox,
+        // which has only one user.
         command.uid(64_321).gid(64_321);
         let Ok(mut child) = command.spawn() else {
-            return Err(Skip("this user has no second user to be".to_owned()));
+            return Err(Skip("cannot switch to another user".to_owned()));
         };
-        let node = AgentNode::connect(pipe(&mut child), "n1", machines.on_crash()).await.expect("a hello");
+        let node =
+            AgentNode::connect(pipe(&mut child), "n1", machines.on_crash()).await.expect("a handshake");
         let sleep = ProcessSpec::new(Program::Path("/bin/sleep".into()), vec!["600".to_owned()]);
         assert!(matches!(node.perform(Task::Start(sleep)).await, Ok(Answer::Done(_))));
         let cut = harness::nodes::Incoming { cut: true, ..Default::default() };

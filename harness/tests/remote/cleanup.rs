@@ -1,4 +1,4 @@
-//! That nothing outlives a run, whoever is killed.
+//! Tests that nothing outlives a run, whichever process is killed.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
@@ -9,10 +9,10 @@ use nix::unistd::Pid;
 use crate::Skip;
 use crate::machines::{Machines, processes, program, wait_until};
 
-/// An agent with a server, a child of that which has a session of its own, and a table.
+/// An agent with an nftables table, a server, and a child of the server in a separate session.
 struct RunningAgent {
     agent: Child,
-    /// What the servers' command lines have, and no others.
+    /// A string that appears only in the command lines of these servers.
     mark: String,
 }
 
@@ -32,7 +32,7 @@ fn start_agent(machines: &Machines, name: &str, lease: &str) -> RunningAgent {
         assert!(output.read_line(&mut line).expect("an agent that writes") > 0, "the agent has ended");
     }
     assert!(line.contains("done"), "{line}");
-    // Somebody must read on, or the agent would be killed by what it writes.
+    // Keep reading, because writing to a closed pipe would end the agent.
     std::thread::spawn(move || std::io::copy(&mut output, &mut std::io::sink()));
     wait_until("two servers", || processes(&mark).iter().filter(|&&pid| is_sleep(pid)).count() == 2);
     assert_eq!(tables(machines), 1);
@@ -43,35 +43,35 @@ fn is_sleep(pid: i32) -> bool {
     std::fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name.trim() == "sleep")
 }
 
-/// How many tables the machine's packet filter has.
+/// Returns the number of nftables tables on the first machine.
 pub fn tables(machines: &Machines) -> usize {
     let mut command = machines.command(0, "nft".as_ref());
     match command.args(["list", "tables"]).stdin(Stdio::null()).output() {
         Ok(output) => String::from_utf8_lossy(&output.stdout).lines().count(),
-        // Without the program nobody can look.
+        // The tables cannot be listed without `nft`.
         Err(_) => 1,
     }
 }
 
 impl RunningAgent {
-    /// Waits until nothing is left of it, but for the folder if `dir_stays`.
+    /// Waits until the processes, the table and, unless `dir_stays`, the directory are gone.
     #[track_caller]
     fn assert_gone(&mut self, machines: &Machines, name: &str, dir_stays: bool) {
         wait_until("servers are gone", || processes(&self.mark).is_empty());
         let dir = machines.agent_dir(name);
         wait_until("agents are gone", || processes(&dir.display().to_string()).is_empty());
         if !dir_stays {
-            wait_until("the folder is gone", || !dir.exists());
+            wait_until("the directory is gone", || !dir.exists());
         }
         wait_until("the table is gone", || tables(machines) == 0 || Command::new("nft").output().is_err());
         let _ = self.agent.wait();
     }
 }
 
-/// By name, the processes of an agent from the outermost to the innermost.
+/// Returns the processes of the named agent, from the outermost to the innermost.
 fn agent_processes(machines: &Machines, name: &str) -> Vec<Pid> {
     let mut pids = processes(&machines.agent_dir(name).display().to_string());
-    // Each was made by the one before it.
+    // Each process forked the next, so their pids ascend.
     pids.sort_unstable();
     pids.into_iter().map(Pid::from_raw).collect()
 }
@@ -79,7 +79,7 @@ fn agent_processes(machines: &Machines, name: &str) -> Vec<Pid> {
 pub fn silence_and_closing() -> Result<(), Skip> {
     let machines = Machines::new(1);
     let mut silent = start_agent(&machines, "silent", "300ms");
-    // Its pipes stay open, as they do when a network breaks.
+    // The pipes stay open, as they do when the network fails.
     silent.assert_gone(&machines, "silent", false);
     let mut closed = start_agent(&machines, "closed", "60s");
     drop(closed.agent.stdin.take());
@@ -90,7 +90,7 @@ pub fn silence_and_closing() -> Result<(), Skip> {
     Ok(())
 }
 
-/// A machine that is suspended finds the lease over and signs of life in the pipe.
+/// An agent that was suspended past its lease survives if heartbeats are waiting in its pipe.
 pub fn stalls() -> Result<(), Skip> {
     let machines = Machines::new(1);
     let mut agent = start_agent(&machines, "n1", "400ms");
@@ -98,7 +98,7 @@ pub fn stalls() -> Result<(), Skip> {
     let innermost = *agent_processes(&machines, "n1").last().expect("an agent");
     for _ in 0..5 {
         kill(innermost, Signal::SIGSTOP).expect("an agent");
-        // Longer than the lease, with a controller that is heard all the while.
+        // Stay stopped for longer than the lease while the controller keeps sending heartbeats.
         for _ in 0..5 {
             writeln!(stdin, r#"{{"beat":{{}}}}"#).expect("a pipe");
             std::thread::sleep(std::time::Duration::from_millis(100));
@@ -127,7 +127,7 @@ pub fn kills() -> Result<(), Skip> {
         kill(agent_processes(&machines, member)[at], Signal::SIGKILL).expect("a process to kill");
         victim.assert_gone(&machines, member, false);
     }
-    // All at once, as `pkill -9 stormglass` does: the kernel does what it can.
+    // Kill all processes at once, as `pkill -9 stormglass` does. Only the kernel can clean up then.
     let mut all = start_agent(&machines, "all", "60s");
     for pid in agent_processes(&machines, "all") {
         let _ = kill(pid, Signal::SIGKILL);
@@ -149,7 +149,7 @@ pub fn cleaning() -> Result<(), Skip> {
     assert!(clean(&machines, "living", 0).contains("a living agent"));
     living.assert_gone(&machines, "living", false);
     assert!(clean(&machines, "living", 0).contains("no folder"));
-    // A folder of somebody else.
+    // A directory that does not belong to an agent.
     std::fs::create_dir_all(machines.agent_dir("thesis")).unwrap();
     std::fs::write(machines.agent_dir("thesis").join("chapter"), "one").unwrap();
     assert!(clean(&machines, "thesis", 255).contains("not an agent's"));
@@ -157,12 +157,12 @@ pub fn cleaning() -> Result<(), Skip> {
     Ok(())
 }
 
-/// Runs `stormglass agent clean`, and returns what it said.
+/// Runs `stormglass agent clean`, checks its exit code and returns its output.
 #[track_caller]
 fn clean(machines: &Machines, name: &str, code: i32) -> String {
     let mut command = machines.command(0, program());
     command.args(["agent", "clean", "--dir"]).arg(machines.agent_dir(name)).stderr(Stdio::piped());
-    let output = command.output().expect("our program");
+    let output = command.output().expect("the program starts");
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert_eq!(output.status.code(), Some(code), "{text}");
     text

@@ -1,4 +1,4 @@
-//! Elsewhere: network namespaces, with agents in them.
+//! Simulates remote machines with network namespaces.
 
 use std::os::fd::{AsFd, AsRawFd};
 use std::path::{Path, PathBuf};
@@ -10,13 +10,13 @@ use harness::agent::{AgentNode, Pipe};
 use harness::net::{Network, NetworkOptions};
 use harness::nodes::OnCrash;
 
-/// No wait here takes longer, unless something hangs.
+/// The timeout for every wait in these tests.
 pub const LIMIT: Duration = Duration::from_secs(30);
 
-/// Servers that died by themselves: node and how.
+/// The recorded crashes, as `(node, exit status)`.
 pub type Crashes = Arc<Mutex<Vec<(String, String)>>>;
 
-/// Machines in network namespaces, with folders below a temporary one.
+/// Machines in network namespaces that share a temporary directory.
 pub struct Machines {
     pub network: Network,
     pub dir: tempfile::TempDir,
@@ -27,17 +27,17 @@ impl Machines {
     pub fn new(count: usize) -> Self {
         Machines {
             network: Network::create(count, &NetworkOptions::default()).expect("a network"),
-            dir: tempfile::tempdir().expect("a folder"),
+            dir: tempfile::tempdir().expect("a directory"),
             crashes: Crashes::default(),
         }
     }
 
-    /// The folder of an agent there, which is not made yet.
+    /// Returns the directory of an agent without creating it.
     pub fn agent_dir(&self, name: &str) -> PathBuf {
         self.dir.path().join("there").join(name)
     }
 
-    /// A command that runs on the machine with this number, with pipes for input and output.
+    /// Returns a command that runs on the given machine, with piped input and output.
     pub fn command(&self, machine: usize, program: &Path) -> Command {
         let mut command = Command::new(program);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -51,7 +51,7 @@ impl Machines {
         command
     }
 
-    /// An agent there, with nobody who speaks to it yet.
+    /// Starts an agent without connecting to it.
     pub fn agent(&self, machine: usize, name: &str, lease: &str) -> Child {
         let mut command = self.command(machine, program());
         command.args(["agent", "--name", name, "--lease", lease, "--dir"]).arg(self.agent_dir(name));
@@ -63,20 +63,20 @@ impl Machines {
         Arc::new(move |node, end, _| crashes.lock().unwrap().push((node.to_owned(), end.status.clone())))
     }
 
-    /// An agent that we speak to. The child ends when the node is dropped.
+    /// Starts an agent and connects to it. The child exits when the node is dropped.
     pub async fn node(&self, machine: usize, name: &str) -> (AgentNode, Child) {
         let mut child = self.agent(machine, name, "5s");
-        let node = AgentNode::connect(pipe(&mut child), name, self.on_crash()).await.expect("a hello");
+        let node = AgentNode::connect(pipe(&mut child), name, self.on_crash()).await.expect("a handshake");
         (node, child)
     }
 }
 
-/// The program that is tested.
+/// Returns the path of the binary under test.
 pub fn program() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_stormglass"))
 }
 
-/// A child's standard input and output.
+/// Takes a child's standard input and output as a pipe.
 pub fn pipe(child: &mut Child) -> Pipe {
     let reader = tokio::process::ChildStdout::from_std(child.stdout.take().expect("a pipe"));
     let writer = tokio::process::ChildStdin::from_std(child.stdin.take().expect("a pipe"));
@@ -87,17 +87,17 @@ pub fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("a runtime")
 }
 
-/// Asks `condition` until it holds; fails the test if that takes too long.
+/// Polls `condition` until it holds, and panics on timeout.
 #[track_caller]
 pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     let began = Instant::now();
     while !condition() {
-        assert!(began.elapsed() < LIMIT, "still not so after {LIMIT:?}: {what}");
+        assert!(began.elapsed() < LIMIT, "timed out after {LIMIT:?}: {what}");
         std::thread::sleep(Duration::from_millis(2));
     }
 }
 
-/// The processes whose command line has this text.
+/// Returns the pids of the processes whose command line contains `text`.
 pub fn processes(text: &str) -> Vec<i32> {
     let entries = std::fs::read_dir("/proc").expect("/proc").flatten();
     let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());

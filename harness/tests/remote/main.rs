@@ -1,7 +1,7 @@
-//! Nodes that are elsewhere: agents at the other end of a pipe, and hosts behind SSH.
+//! Tests remote nodes: agents behind a pipe, and SSH hosts.
 //!
-//! Everything happens in one sandbox, so that whatever a failed test leaves behind goes with this
-//! process. Elsewhere is a network namespace. What the machine cannot do is skipped with the reason.
+//! Each remote machine is a network namespace. All tests run in one sandbox, so the leftovers of a
+//! failed test end with this process. Tests that the machine cannot run are skipped with a reason.
 
 mod agents;
 mod cleanup;
@@ -23,30 +23,30 @@ pub struct Skip(pub String);
 type Test = fn() -> Result<(), Skip>;
 
 const TESTS: &[(&str, Test)] = &[
-    ("a_cluster_of_agents_serves_and_suffers", agents::cluster),
-    ("what_an_agent_may_not_do_it_refuses", agents::without_privileges),
-    ("changes_happen_in_the_order_of_their_requests", agents::order),
-    ("an_agent_goes_with_its_controller", cleanup::silence_and_closing),
-    ("an_agent_that_stood_still_itself_stays", cleanup::stalls),
-    ("nothing_survives_the_death_of_any_process", cleanup::kills),
-    ("what_is_left_can_be_cleaned", cleanup::cleaning),
-    ("a_cluster_of_hosts_serves_and_suffers", ssh::cluster),
-    ("a_run_on_hosts_is_like_any_other", runs::full_run),
-    ("a_verdict_stands_when_files_cannot_be_fetched", runs::fetch_failure),
-    ("a_suite_keeps_a_violation_when_a_host_is_lost", runs::lost),
-    ("a_host_tells_what_can_happen_there", runs::doctor),
-    ("a_host_behind_a_router_that_translates_serves", runs::behind_nat),
-    ("nothing_survives_a_controller_in_mid_storm", runs::killed_during_faults),
-    ("only_known_hosts_are_entered_and_only_with_a_key", ssh::authentication),
-    ("a_host_that_cannot_be_a_node_is_explained", ssh::unusable_hosts),
-    ("a_host_with_an_older_c_library_gets_ours", ssh::bundled_libraries),
-    ("half_an_installation_leaves_nothing", ssh::broken_installation),
-    ("half_a_program_is_brought_again", ssh::truncated_binary),
-    ("nothing_survives_the_controller_on_a_host", ssh::killed_controller),
+    ("injects_and_heals_faults_through_agents", agents::cluster),
+    ("unprivileged_agent_rejects_network_faults", agents::without_privileges),
+    ("tasks_run_in_request_order", agents::order),
+    ("agent_exits_with_its_controller", cleanup::silence_and_closing),
+    ("suspended_agent_keeps_its_lease", cleanup::stalls),
+    ("killing_any_agent_process_leaves_nothing", cleanup::kills),
+    ("agent_clean_removes_only_agent_directories", cleanup::cleaning),
+    ("injects_and_heals_faults_over_ssh", ssh::cluster),
+    ("full_run_over_ssh_is_valid", runs::full_run),
+    ("failed_fetch_keeps_the_verdict", runs::fetch_failure),
+    ("suite_keeps_violation_when_a_host_is_lost", runs::lost),
+    ("doctor_reports_the_faults_of_a_host", runs::doctor),
+    ("runs_on_a_host_behind_nat", runs::behind_nat),
+    ("controller_killed_during_faults_leaves_nothing", runs::killed_during_faults),
+    ("login_requires_known_host_and_credentials", ssh::authentication),
+    ("explains_unusable_hosts", ssh::unusable_hosts),
+    ("agent_runs_with_uploaded_libraries", ssh::bundled_libraries),
+    ("interrupted_upload_leaves_nothing", ssh::broken_installation),
+    ("truncated_binary_is_uploaded_again", ssh::truncated_binary),
+    ("killed_controller_leaves_nothing_on_a_host", ssh::killed_controller),
 ];
 
 fn main() -> ExitCode {
-    // As much of the usual test runner's language as `cargo test` needs.
+    // Support only the arguments of the standard test runner that `cargo test` needs.
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     if arguments.first().is_some_and(|first| first == ssh::CONTROLLER) {
         ssh::control(&arguments[1..]);

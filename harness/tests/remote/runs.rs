@@ -1,4 +1,4 @@
-//! Runs on hosts behind SSH, as a user starts them.
+//! Tests runs on SSH hosts from the command line.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -13,7 +13,7 @@ use crate::ssh::{install_dir, node_dirs};
 use crate::sshd::Servers;
 use crate::suite::{InMidStorm, weathers_the_storm};
 
-/// A run on all hosts, by a user who knows them.
+/// Returns the command for a run on three known hosts.
 fn run(servers: &Servers) -> Command {
     run_on(servers, &[0, 1, 2].map(|machine| servers.host(machine, "root").typed()))
 }
@@ -22,7 +22,7 @@ fn run_on(servers: &Servers, hosts: &[String]) -> Command {
     command_for(servers, &["run", "raft-kv"], hosts)
 }
 
-/// A command about hosts.
+/// Returns a `stormglass` command with the arguments and environment to log in to `hosts`.
 fn command_for(servers: &Servers, words: &[&str], hosts: &[String]) -> Command {
     let options = servers.options();
     let home = servers.dir().join("user");
@@ -43,7 +43,7 @@ pub fn full_run() -> Result<(), Skip> {
     Ok(())
 }
 
-/// There is no room here for the log of one node.
+/// A directory blocks the local path of one node's log, so fetching it fails.
 pub fn fetch_failure() -> Result<(), Skip> {
     let servers = Servers::start(3)?;
     let out = servers.dir().join("runs");
@@ -52,19 +52,19 @@ pub fn fetch_failure() -> Result<(), Skip> {
     command.args(["--remote-dir", "~/there"]);
     let running = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the program starts");
     let obstacle = out.join("latest/nodes/n3/server.log");
-    wait_until("a folder for logs", || fs::create_dir(&obstacle).is_ok());
-    let output = running.wait_with_output().expect("a child of ours");
+    wait_until("a directory for logs", || fs::create_dir(&obstacle).is_ok());
+    let output = running.wait_with_output().expect("a child process");
     let (stdout, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert_eq!(output.status.code(), Some(0), "{stdout}{errors}");
     assert!(stdout.starts_with("valid: "), "{stdout}");
     assert!(errors.contains("warning: after the run, node n3: cannot fetch server.log"), "{errors}");
     let there = servers.dir().join("home/root/there");
-    assert_eq!(there.read_dir().expect("the folder that was named").count(), 1, "the program alone");
+    assert_eq!(there.read_dir().expect("the requested directory").count(), 1, "only the binary remains");
     assert_no_leftovers(&servers);
     Ok(())
 }
 
-/// A host that has another address than the one by which it is reached.
+/// The host's local address differs from the address that the controller connects to.
 pub fn behind_nat() -> Result<(), Skip> {
     const OUTSIDE: &str = "192.0.2.1";
     let servers = Servers::start(1)?;
@@ -75,7 +75,7 @@ pub fn behind_nat() -> Result<(), Skip> {
     for command in [&route[..], &translate[..]] {
         let output = Command::new(command[0]).args(&command[1..]).output();
         if !output.is_ok_and(|output| output.status.success()) {
-            return Err(Skip(format!("no addresses are translated here: `{}` fails", command.join(" "))));
+            return Err(Skip(format!("NAT is not available: `{}` failed", command.join(" "))));
         }
     }
     let mut command = run_on(&servers, &[format!("root@{OUTSIDE}")]);
@@ -84,7 +84,7 @@ pub fn behind_nat() -> Result<(), Skip> {
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
     assert_no_leftovers(&servers);
 
-    // So does a program of the user's, which is brought there: Redis binds the address that is its own.
+    // An uploaded server works too: Redis must bind the host's local address.
     let Ok(redis) = Command::new("sh").args(["-c", "command -v redis-server"]).output() else {
         return Ok(());
     };
@@ -93,7 +93,7 @@ pub fn behind_nat() -> Result<(), Skip> {
         return Err(Skip("there is no redis-server".to_owned()));
     }
     fs::write(&file, STORE).expect("a file");
-    let file = file.to_str().expect("a path of ours");
+    let file = file.to_str().expect("a path");
     let mut command =
         command_for(&servers, &["run", file, "--opt", "password=hush"], &[format!("root@{OUTSIDE}")]);
     let out = servers.dir().join("others");
@@ -119,7 +119,7 @@ pub fn behind_nat() -> Result<(), Skip> {
     Ok(())
 }
 
-/// A store whose program lies beside the file.
+/// A target whose program is next to the target file.
 const STORE: &str = r#"
 max_nodes = 1
 [options]
@@ -135,7 +135,7 @@ address = "{{ node.client_ip }}:7000"
 password = "{{ opt.password }}"
 "#;
 
-/// What the doctor finds out on a host, and that he leaves it as it was.
+/// `stormglass doctor` reports a host's faults and leaves nothing behind.
 pub fn doctor() -> Result<(), Skip> {
     let servers = Servers::start(1)?;
     let host = servers.host(0, "root").typed();
@@ -148,9 +148,9 @@ pub fn doctor() -> Result<(), Skip> {
     let found: serde_json::Value = serde_json::from_str(&ask(&["doctor", "--json"])).expect("JSON");
     let answers = found.as_object().expect("an answer for each host");
     let faults = answers.values().next().expect("one host")["faults"].as_array().expect("faults").clone();
-    let kill = faults.iter().find(|fault| fault["fault"] == "kill").expect("there is nothing simpler");
+    let kill = faults.iter().find(|fault| fault["fault"] == "kill").expect("an entry for kill");
     assert!(kill["missing"].is_null(), "{kill}");
-    // For people the same, a line each.
+    // The text output has the same findings, one per line.
     let text = ask(&["doctor"]);
     for fault in &faults {
         let name = fault["fault"].as_str().expect("a name");
@@ -172,7 +172,8 @@ pub fn killed_during_faults() -> Result<(), Skip> {
     Ok(())
 }
 
-/// Two servers that do not replicate break a counter at once. The load would last ten minutes.
+/// Two unreplicated servers violate the counter at once. Losing a host then ends the ten-minute load
+/// early.
 pub fn lost() -> Result<(), Skip> {
     if !targets::target::is_installed("redis-server") {
         return Err(Skip("there is no redis-server".to_owned()));
@@ -213,7 +214,7 @@ pub fn lost() -> Result<(), Skip> {
 fn assert_no_leftovers(servers: &Servers) {
     wait_until("the servers are gone", || processes(" node raft-kv ").is_empty());
     wait_until("the agents are gone", || processes(" agent --dir ").is_empty());
-    wait_until("the folders are gone", || node_dirs(&install_dir(servers, "root")).is_empty());
+    wait_until("the directories are gone", || node_dirs(&install_dir(servers, "root")).is_empty());
     wait_until("the tables are gone", || {
         tables(&servers.machines) == 0 || Command::new("nft").output().is_err()
     });

@@ -1,4 +1,4 @@
-//! Real SSH servers, one on each machine, that let us in as nobody else would.
+//! Runs a real SSH server with test accounts on each simulated machine.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -12,11 +12,11 @@ use crate::Skip;
 use crate::machines::{Machines, program, wait_until};
 
 const SSHD: &str = "/usr/sbin/sshd";
-/// What the guest logs in with, and its hash for `/etc/shadow`.
+/// The password of `guest`, followed by its hash for `/etc/shadow`.
 pub const PASSWORD: &str = "sesame";
 const HASH: &str =
     "$6$stormglass$/QqOKjqPLvgbjcqU9vf.OeqDhkkb2CEIW82d6OceS5j0vl6RX1/dosXs.jgll9Lgarem78Z1lwK2PAKWufw3a/";
-/// Of the key that is encrypted.
+/// The passphrase of the encrypted key.
 pub const PASSPHRASE: &str = "open";
 
 /// Machines with an SSH server each.
@@ -26,19 +26,19 @@ pub struct Servers {
 }
 
 impl Servers {
-    /// Starts a server on each of `count` machines. Everything is in one temporary folder: keys,
-    /// homes, and the list of users, which is mounted over the machine's own inside the sandbox.
+    /// Starts `count` machines with an SSH server each. Keys, home directories and the user database are
+    /// in one temporary directory. The user database is mounted over the real one inside the sandbox.
     pub fn start(count: usize) -> Result<Self, Skip> {
         if !Path::new(SSHD).exists() {
             return Err(Skip(format!("there is no {SSHD}; install openssh-server")));
         }
         if fs::read_to_string("/proc/self/uid_map").is_ok_and(|map| !map.contains("4294967295")) {
-            return Err(Skip("an SSH server needs real root, to become its users".to_owned()));
+            return Err(Skip("sshd needs real root to switch users".to_owned()));
         }
         let mut servers = Servers { machines: Machines::new(count), servers: Vec::new() };
         let dir = servers.dir().to_owned();
-        fs::set_permissions(&dir, fs::Permissions::from_mode(0o755)).expect("our own folder");
-        fs::create_dir_all("/run/sshd").expect("a folder for sshd");
+        fs::set_permissions(&dir, fs::Permissions::from_mode(0o755)).expect("new permissions");
+        fs::create_dir_all("/run/sshd").expect("a directory for sshd");
         servers.make_users();
         strip(&dir.join("stormglass"));
         for name in ["id", "stranger"] {
@@ -63,7 +63,7 @@ impl Servers {
         let user = |name: &str, id: u32| {
             let home = dir.join("home").join(name);
             fs::create_dir_all(&home).expect("a home");
-            std::os::unix::fs::chown(&home, Some(id), Some(id)).expect("a home of one's own");
+            std::os::unix::fs::chown(&home, Some(id), Some(id)).expect("a change of owner");
             format!("{name}:x:{id}:{id}::{}:/bin/sh\n", home.display())
         };
         let users = [user("root", 0), user("guest", 64_321), user("sshd", 64_322)].concat();
@@ -89,15 +89,15 @@ impl Servers {
         file
     }
 
-    /// (Re)starts the server of a machine with the host key that it has now.
+    /// Starts or restarts a machine's server with its current host key.
     pub fn serve(&mut self, machine: usize) {
         if let Some(mut old) = (machine < self.servers.len()).then(|| self.servers.remove(machine)) {
             old.kill().expect("a server");
-            old.wait().expect("a child of ours");
+            old.wait().expect("a child process");
         }
         let dir = self.dir().display();
         let config = self.dir().join(format!("sshd{machine}.conf"));
-        // The first machine takes keys alone, the others passwords too.
+        // The first machine accepts only keys. The others also accept passwords.
         let text = format!(
             "HostKey {dir}/host{machine}\nAuthorizedKeysFile {dir}/authorized\nPermitRootLogin yes\n\
              PasswordAuthentication {}\nUsePAM no\nStrictModes no\nPidFile none\nPrintMotd no\n",
@@ -113,13 +113,13 @@ impl Servers {
         wait_until("a server that listens", || std::net::TcpStream::connect(address).is_ok());
     }
 
-    /// The machine as a user would type it.
+    /// Returns the `--node` value for a machine.
     pub fn host(&self, machine: usize, user: &str) -> SshHost {
         let node = self.machines.network.node(machine);
         format!("{user}@{},peer={}", node.ctl_addr(), node.peer_addr()).parse().expect("a host")
     }
 
-    /// Has all hosts known, and logs in with the right key.
+    /// Returns options that trust all hosts and use an authorized key.
     pub fn options(&self) -> SshOptions {
         let known = self.dir().join("known_hosts");
         let line = |machine| {
@@ -136,7 +136,7 @@ impl Servers {
     }
 }
 
-/// Makes a copy of our program without what only debuggers read, which is most of it.
+/// Copies the binary without its debug information, which is most of its size.
 fn strip(copy: &Path) {
     let stripped = Command::new("strip").arg("-o").arg(copy).arg(program()).status();
     if !stripped.is_ok_and(|status| status.success()) {

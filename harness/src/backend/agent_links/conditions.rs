@@ -1,5 +1,4 @@
-//! Whether the weather is felt: questions sent over links with conditions, and what the receivers'
-//! queues have done to them.
+//! Verifies link conditions by sending probes and reading the counters of the receivers' queues.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -11,22 +10,21 @@ use crate::backend::{LinkCheck, LinkConditions, LinkError};
 use crate::nemesis::grudge::{CLIENTS, Grudge};
 use crate::net::{Conditions, Suffered};
 
-/// Questions that are sent at once over a link.
+/// The number of probes per link and round.
 const SAMPLE: usize = 32;
-/// What happens by chance may take several samples to show.
+/// Random effects may need several rounds to appear.
 const MAX_ROUNDS: usize = 10;
 
-/// A link with conditions.
 struct DegradedLink<'a> {
     from: &'a str,
     to: usize,
-    /// The sender's address, as the receiver knows it.
+    /// The sender's address as the receiver sees it.
     address: IpAddr,
     conditions: Conditions,
 }
 
 impl Mesh {
-    /// Sends questions over every link with conditions until each condition has shown on some link.
+    /// Probes every degraded link until each condition has been observed on at least one of them.
     pub(super) async fn verify_conditions(
         &self,
         link_conditions: &LinkConditions,
@@ -73,7 +71,7 @@ impl Mesh {
         }
     }
 
-    /// Sends one sample over each link, and returns the slowest median of those that were answered.
+    /// Sends one round of probes over each link and returns the highest median round-trip time.
     async fn sample(&self, links: &[DegradedLink<'_>]) -> Result<Option<u64>, LinkError> {
         let asked_by = |name: &str| {
             let receivers = links.iter().filter(|link| link.from == name).map(|link| &self.hosts[link.to]);
@@ -89,18 +87,18 @@ impl Mesh {
 }
 
 impl DegradedLink<'_> {
-    /// What packets on it have faults between two looks.
+    /// Returns how many packets on this link were affected between two snapshots.
     fn fault_counts(&self, before: &Counts, after: &Counts) -> Suffered {
         let read = |counts: &Counts| {
             let host = &counts.hosts[self.to];
             let mut faults = host.suffered.get(&self.address).copied().unwrap_or_default();
-            // Plain losses need no queue.
+            // The firewall applies independent losses without a queue.
             let dropped = host.dropped.as_ref().and_then(|dropped| dropped.from.get(&self.address));
             faults.lost += dropped.copied().unwrap_or(0);
             faults
         };
         let (before, after) = (read(before), read(after));
-        // Counts begin anew where a rule was made anew.
+        // The counters restart when a rule is recreated.
         Suffered {
             packets: after.packets.saturating_sub(before.packets),
             late: after.late.saturating_sub(before.late),
@@ -128,7 +126,7 @@ fn total(faults: impl Iterator<Item = Suffered>) -> Suffered {
     })
 }
 
-/// What these conditions should have shown, and nobody has seen.
+/// Returns the expected effects of `conditions` that have not been observed.
 fn unseen(conditions: &Conditions, seen: &Suffered) -> Vec<&'static str> {
     let is_late = conditions.delay.is_some_and(|delay| delay.mean_us > 0) || conditions.reorder > 0.0;
     let is_damaged = conditions.corrupt > 0.0 || conditions.tamper > 0.0;
@@ -136,7 +134,7 @@ fn unseen(conditions: &Conditions, seen: &Suffered) -> Vec<&'static str> {
         ("late", is_late, seen.late),
         ("lost", conditions.loss.is_some_and(|loss| loss.share > 0.0), seen.lost),
         ("damaged", is_damaged, seen.damaged),
-        // A few questions do not fill a link; but they must have come to where they would wait.
+        // A few probes cannot saturate a link, so only require that they reached the queue.
         ("slow", conditions.rate_kbit.is_some(), seen.packets),
     ];
     expected.into_iter().filter(|(_, wanted, seen)| *wanted && *seen == 0).map(|(what, ..)| what).collect()
@@ -148,7 +146,7 @@ mod tests {
     use crate::net::{Delay, Distribution, Loss};
 
     #[test]
-    fn every_condition_must_have_shown() {
+    fn every_condition_must_be_observed() {
         let delay = Delay { mean_us: 1000, jitter_us: 0, distribution: Distribution::Uniform };
         let loss = Loss { share: 0.1, burst: 1.0 };
         let degraded = Conditions {

@@ -1,4 +1,4 @@
-//! Links between nodes that only note what they are told.
+//! Tests with fake nodes that only record their rules.
 
 use std::sync::Mutex as StdMutex;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -8,12 +8,12 @@ use tokio::sync::Notify;
 use super::*;
 use crate::nodes::NodeError;
 
-/// A node that does as it is told, but for one time.
+/// A node that records its rules, and can fail or block once.
 #[derive(Default)]
 struct RecordingNode {
     rules: StdMutex<Vec<Rules>>,
     fails_once: AtomicBool,
-    /// Whether it waits before it answers, until `go_on`.
+    /// Whether the next answer waits for `go_on`.
     waits: AtomicBool,
     go_on: Notify,
 }
@@ -33,7 +33,7 @@ impl Node for RecordingNode {
     }
 }
 
-/// Three nodes, whose addresses for clients are in another network.
+/// Creates three nodes with client addresses in a separate network.
 async fn links() -> (AgentLinks, Vec<Arc<RecordingNode>>) {
     let nodes: Vec<Arc<RecordingNode>> = (0..3).map(|_| Arc::default()).collect();
     let host = |(at, node): (usize, &Arc<RecordingNode>)| AgentHost {
@@ -61,7 +61,7 @@ fn grudge(text: &str) -> Grudge {
     text.parse().expect(text)
 }
 
-/// Has this grudge hold, without a look at the links, which are none.
+/// Applies a partition without probing, since there are no real links.
 async fn impose(links: &AgentLinks, wanted: &Grudge) -> Result<(), LinkError> {
     links.change(|now, _| now.clone_from(wanted)).await.map(drop)
 }
@@ -71,16 +71,16 @@ fn last(node: &RecordingNode) -> Option<Rules> {
 }
 
 #[tokio::test]
-async fn a_cut_names_every_address_of_a_node() {
+async fn cut_covers_every_address_of_a_node() {
     let (links, nodes) = links().await;
     impose(&links, &grudge("n2:n1")).await.expect("a cut");
-    let cut: Vec<IpAddr> = last(&nodes[1]).expect("orders").into_keys().collect();
+    let cut: Vec<IpAddr> = last(&nodes[1]).expect("rules").into_keys().collect();
     assert_eq!(cut, [address(10, 0), address(192, 0)]);
-    assert_eq!(last(&nodes[2]), None, "nothing changes there");
+    assert_eq!(last(&nodes[2]), None, "n3 is unaffected");
 }
 
 #[tokio::test]
-async fn a_healing_that_a_node_did_not_hear_is_told_again() {
+async fn resends_rules_after_failed_healing() {
     let (links, nodes) = links().await;
     impose(&links, &grudge("n2:n1;n3:n1")).await.expect("a cut");
     nodes[1].fails_once.store(true, SeqCst);
@@ -88,18 +88,18 @@ async fn a_healing_that_a_node_did_not_hear_is_told_again() {
     assert_ne!(last(&nodes[1]), Some(Rules::new()));
     impose(&links, &Grudge::default()).await.expect("a healed network");
     assert_eq!(last(&nodes[1]), Some(Rules::new()));
-    assert_eq!(nodes[2].rules.lock().unwrap().len(), 2, "it knew already");
+    assert_eq!(nodes[2].rules.lock().unwrap().len(), 2, "n3 was already up to date");
 }
 
 #[tokio::test]
-async fn a_cut_that_nobody_waits_for_is_healed_all_the_same() {
+async fn heals_a_cut_whose_caller_was_cancelled() {
     let (links, nodes) = links().await;
     nodes[1].waits.store(true, SeqCst);
     {
         let cut = grudge("n2:n1");
         let abandoned = impose(&links, &cut);
         tokio::pin!(abandoned);
-        // Given up as soon as the node has its orders.
+        // Cancel the call as soon as the node has its rules.
         while last(&nodes[1]).is_none() {
             tokio::select! {
                 biased;
@@ -114,26 +114,26 @@ async fn a_cut_that_nobody_waits_for_is_healed_all_the_same() {
 }
 
 #[tokio::test]
-async fn nodes_that_share_their_address_with_clients_are_not_cut() {
+async fn rejects_cut_of_node_that_shares_the_clients_address() {
     let (mut links, nodes) = links().await;
-    Arc::get_mut(&mut links.mesh).expect("ours alone").controller_host = Some(0);
+    Arc::get_mut(&mut links.mesh).expect("no other reference").controller_host = Some(0);
     for refused in ["n2:n1", "n1:n3", "n2:clients"] {
         let refused = impose(&links, &grudge(refused)).await;
         assert!(matches!(refused, Err(LinkError::Cannot(reason)) if reason.contains("machine of n1")));
     }
     impose(&links, &grudge("n2:n3")).await.expect("a cut between others");
-    assert_eq!(last(&nodes[1]).expect("orders").len(), 2);
+    assert_eq!(last(&nodes[1]).expect("rules").len(), 2);
 }
 
 #[tokio::test]
-async fn what_clients_hear_is_judged_only_where_nodes_can_ask_or_answer() {
+async fn link_to_clients_is_checked_only_if_observable() {
     let (mut links, _) = links().await;
-    let mesh = Arc::get_mut(&mut links.mesh).expect("ours alone");
+    let mesh = Arc::get_mut(&mut links.mesh).expect("no other reference");
     mesh.hosts.truncate(1);
     mesh.clients = vec![ClientLink { known_as: Some(address(192, 8)), probes_controller: false }];
     let counts = || Counts { hosts: vec![Sounding::default()], clients: Sounding::default() };
     let checked =
         |text| mesh.link_evidence(&grudge(text), &counts(), &counts(), &counts()).expect(text).len();
-    assert_eq!(checked("n1:clients;clients:n1"), 1, "a node that hears nobody has nothing to answer");
+    assert_eq!(checked("n1:clients;clients:n1"), 1, "a node that receives no probes sends no replies");
     assert_eq!(checked("clients:n1"), 2);
 }

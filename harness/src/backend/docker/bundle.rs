@@ -1,5 +1,5 @@
-//! What we bring into a container: the very program that runs now, and the libraries it needs, since the
-//! container has its own, or none.
+//! Packs the running binary with its shared libraries, since a container may have different libraries or
+//! none.
 
 use std::io;
 
@@ -7,41 +7,41 @@ use sha2::{Digest, Sha256};
 
 use crate::backend::libraries::{self, Library};
 
-/// Where the kit lies in a container.
+/// The directory of the bundle in a container.
 const INSTALL_DIR: &str = "/.stormglass";
 
-/// The program, ready to be packed.
+/// The running binary and its shared libraries.
 pub(super) struct AgentBundle {
     program: Vec<u8>,
     libraries: Vec<Library>,
 }
 
 impl AgentBundle {
-    /// Reads the program and its libraries. Takes a moment: they have some ten megabytes.
+    /// Reads the binary and its libraries, which amount to tens of megabytes.
     ///
     /// # Errors
-    /// When one of the files cannot be read.
+    /// Fails if a file cannot be read.
     pub(super) fn of_this_program() -> io::Result<Self> {
         Ok(AgentBundle {
-            // The very file that runs now, even if it has been replaced on disk since.
+            // This is the running binary, even if the file has been replaced on disk.
             program: std::fs::read("/proc/self/exe")?,
             libraries: libraries::of_this_program()?,
         })
     }
 
-    /// The words that start the program in a container; its arguments follow.
+    /// Returns the command that starts the binary in a container, without arguments.
     pub(super) fn command(&self) -> Vec<String> {
         libraries::start(&format!("{INSTALL_DIR}/stormglass"), &self.libraries, INSTALL_DIR)
     }
 
-    /// The kit as an archive, to be unpacked at the root of any container.
+    /// Returns a tar archive to unpack at the root of any container.
     pub(super) fn archive(&self) -> io::Result<Vec<u8>> {
         let mut archive = tar::Builder::new(Vec::new());
         self.pack(&mut archive)?;
         archive.into_inner()
     }
 
-    /// The files of an image that holds the kit and nothing else.
+    /// Returns the root file system of a minimal image with the bundle, as a tar archive.
     pub(super) fn root_files(&self) -> io::Result<Vec<u8>> {
         let mut archive = tar::Builder::new(Vec::new());
         add(&mut archive, "/etc/passwd", 0o644, b"root:x:0:0:root:/:/bin/sh\n")?;
@@ -61,7 +61,7 @@ impl AgentBundle {
     }
 }
 
-/// Adds a file, or a folder if the path ends so. The same content makes the same archive.
+/// Adds a file, or a directory if `path` ends in `/`. The archive depends only on the content.
 fn add(archive: &mut tar::Builder<Vec<u8>>, path: &str, mode: u32, content: &[u8]) -> io::Result<()> {
     let mut header = tar::Header::new_gnu();
     header.set_mode(mode);
@@ -74,7 +74,7 @@ fn add(archive: &mut tar::Builder<Vec<u8>>, path: &str, mode: u32, content: &[u8
     archive.append_data(&mut header, path.trim_start_matches('/'), content)
 }
 
-/// A name for content: equal for equal content alone, for all that anybody knows.
+/// Returns a short hash of `content` in hexadecimal.
 pub(super) fn fingerprint(content: &[u8]) -> String {
     Sha256::digest(content).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
 }

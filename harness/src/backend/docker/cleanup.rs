@@ -1,9 +1,9 @@
-//! A process that outlives the controller by a moment, to remove what is on the engine.
+//! A process that briefly outlives the controller to remove the run's containers and network.
 //!
-//! A container is no child of ours: the kernel does not take it down with us, as it does a sandbox.
-//! So the controller forks this process before it has threads, and holds one end of a pipe. When
-//! that closes, however the controller ended, the caretaker removes everything that carries the label
-//! of the run. It does so after runs that end well, too: there is one way down, and each run takes it.
+//! Containers are not children of the controller, so the kernel does not kill them with it as it does a
+//! sandbox. The controller therefore forks this process before it starts any thread, and holds one end
+//! of a pipe. When the pipe closes for any reason, the process removes everything that has the run's
+//! label. Successful runs use the same path, so every run exercises it.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -20,49 +20,50 @@ use super::leftovers;
 use super::owner::Owner;
 use crate::say;
 
-/// A controller that was killed may have asked for something that the engine makes only now: after
-/// everything is gone we look this often again.
+/// The number of extra cleanup passes. The engine may still be creating something that a killed
+/// controller requested.
 const RECHECKS: u32 = 3;
-/// Before each of them.
+/// The pause before each extra pass.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// What the controller says through the pipe: there is something of the run on the engine.
+/// A message from the controller: the run may now have resources on the engine.
 const BEGUN: u8 = b'+';
-/// The engine has answered everything.
+/// A message from the controller: no request to the engine is in flight.
 const SETTLED: u8 = b'.';
 
-/// The controller's end of it. When it is dropped, the run's containers and networks are removed
-/// before the drop returns.
+/// The controller's handle to the cleanup process. Dropping it blocks until the run's containers and
+/// networks are removed.
 pub struct CleanupProcess {
     owner: Owner,
-    /// Closes when the controller ends. `None` once it is closed.
+    /// Closing this pipe starts the cleanup. It is `None` afterwards.
     pipe: Option<File>,
     process: Pid,
 }
 
 impl CleanupProcess {
-    /// Starts the caretaker of a new run.
+    /// Starts the cleanup process for a new run.
     ///
-    /// Must be called before the program has a second thread: it forks, and the child goes on with
-    /// everything that a program may do.
+    /// This must be called while the program has only one thread, because the forked child runs
+    /// arbitrary code.
     ///
     /// # Errors
-    /// When there are threads already, or no process can be had.
+    /// Fails if other threads are running or the process cannot be created.
     pub fn start() -> Result<Self, DockerError> {
         let local_error =
-            |source| DockerError::Here { doing: "start the caretaker of the containers".to_owned(), source };
+            |source| DockerError::Here { doing: "start the container cleanup process".to_owned(), source };
         let threads = std::fs::read_dir("/proc/self/task").map_or(1, Iterator::count);
         if threads > 1 {
             return Err(local_error(io::Error::other(format!(
-                "{threads} threads run; call it first in main"
+                "{threads} threads are running; call this before spawning any"
             ))));
         }
-        // A parent that ignores the end of children hands that on, and we could not wait for ours.
-        // SAFETY: the default action is no handler that could do harm.
+        // An ignored SIGCHLD is inherited from the parent and would make `waitpid` fail.
+        //
+        // SAFETY: the default action installs no handler.
         unsafe { signal(Signal::SIGCHLD, SigHandler::SigDfl) }.map_err(|error| local_error(error.into()))?;
         let owner = Owner::new().map_err(local_error)?;
         let (watch, pipe) = pipe2(OFlag::O_CLOEXEC).map_err(|error| local_error(error.into()))?;
-        // What is buffered now would be written once per process.
+        // Otherwise both processes would write the buffered output.
         let _ = io::stdout().flush();
         // SAFETY: the process has one thread, so the child may do whatever the parent may.
         match unsafe { fork() }.map_err(|error| local_error(error.into()))? {
@@ -72,36 +73,36 @@ impl CleanupProcess {
             ForkResult::Child => {
                 drop(pipe);
                 let code = wait_and_clean_up(watch, &owner);
-                // SAFETY: _exit takes any number and does not return. The controller's exit handlers are
-                // not ours to run.
+                // SAFETY: _exit accepts any code and does not return. It skips the controller's exit
+                // handlers, which must not run here.
                 unsafe { libc::_exit(code) }
             }
         }
     }
 
-    /// The run, as everything of it is labelled.
+    /// Returns the identity that labels the run's resources.
     pub(super) fn owner(&self) -> &Owner {
         &self.owner
     }
 
-    /// Says that from now on there is something to remove.
+    /// Signals that there may be resources to remove from now on.
     pub(super) fn begin(&mut self) {
         self.send(BEGUN);
     }
 
-    /// Says that no request to the engine is under way any more, so that one look is enough.
+    /// Signals that no request to the engine is in flight, so one cleanup pass is enough.
     pub(super) fn settle(&mut self) {
         self.send(SETTLED);
     }
 
     fn send(&mut self, byte: u8) {
         if let Some(pipe) = &mut self.pipe {
-            // A caretaker that is gone cannot hear it; then `drop` finds out.
+            // If the cleanup process has died, `drop` reports it.
             let _ = pipe.write_all(&[byte]);
         }
     }
 
-    /// Has everything removed, and waits for that. Returns what a person must know if it went wrong.
+    /// Starts the cleanup and waits for it. Returns a message for the user if it failed.
     pub(super) fn finish(mut self) -> Option<String> {
         self.await_end()
     }
@@ -112,7 +113,8 @@ impl CleanupProcess {
         (!matches!(ended, Ok(WaitStatus::Exited(_, 0)))).then(|| {
             let run = &self.owner.run;
             format!(
-                "containers may be left on the Docker engine; `stormglass clean --run {run}` removes them"
+                "containers may remain on the Docker engine; remove them with `stormglass clean --run \
+                 {run}`"
             )
         })
     }
@@ -126,11 +128,11 @@ impl Drop for CleanupProcess {
     }
 }
 
-/// Waits for the controller's end and cleans up. Returns the exit code.
+/// The main function of the cleanup process. Returns its exit code.
 fn wait_and_clean_up(watch: OwnedFd, owner: &Owner) -> i32 {
     detach();
     let mut received = Vec::new();
-    // Ends when the last copy of the other end is closed, and there is but one.
+    // This returns when the controller closes the only write end of the pipe.
     let _ = File::from(watch).read_to_end(&mut received);
     let rechecks = match received.last() {
         None => return 0,
@@ -141,7 +143,7 @@ fn wait_and_clean_up(watch: OwnedFd, owner: &Owner) -> i32 {
         Ok(()) => 0,
         Err(error) => {
             say::err(format_args!(
-                "error: {error}\n`stormglass clean --run {}` removes what is left of the run",
+                "error: {error}\nremove the run's remaining resources with `stormglass clean --run {}`",
                 owner.run
             ));
             1
@@ -149,17 +151,16 @@ fn wait_and_clean_up(watch: OwnedFd, owner: &Owner) -> i32 {
     }
 }
 
-/// Out of reach of what ends the controller: the terminal's Ctrl-C, a hang-up, a polite kill of
-/// everybody. The caretaker ends by itself, soon after the controller.
+/// Shields the process from Ctrl-C, SIGHUP and SIGTERM. It exits on its own soon after the controller.
 fn detach() {
-    // Another name than the program's, so that whoever kills that by name leaves this one alive.
+    // With a different name, this process survives a kill of `stormglass` by name.
     let _ = nix::sys::prctl::set_name(c"storm-caretaker");
     let _ = setsid();
     for ignored in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP] {
-        // SAFETY: ignoring is no handler that could do harm.
+        // SAFETY: ignoring a signal installs no handler.
         let _ = unsafe { signal(ignored, SigHandler::SigIgn) };
     }
-    // Whoever reads the controller's output must not wait for us; errors are still told.
+    // Readers of the controller's output must not wait for this process. Standard error stays open.
     if let Ok(null) = File::options().read(true).write(true).open("/dev/null") {
         let _ = dup2_stdin(&null);
         let _ = dup2_stdout(&null);

@@ -1,4 +1,4 @@
-//! The Docker engine: where it is, whether we may speak to it, and what it says when it refuses.
+//! Connects to the Docker engine and translates its errors.
 
 use std::io::{self, ErrorKind};
 
@@ -9,116 +9,117 @@ use tokio::net::UnixStream;
 
 use crate::agent::AgentError;
 
-/// Where the engine listens unless `DOCKER_HOST` says otherwise.
+/// The engine's address if `DOCKER_HOST` is not set.
 const DEFAULT_HOST: &str = "unix:///var/run/docker.sock";
-/// The oldest version of the engine's interface that this was tried with: that of Docker 20.10.
+/// The oldest tested API version, which belongs to Docker 20.10.
 const OLDEST_API: (usize, usize) = (1, 41);
-/// What an engine calls the processors that we know, if not as Rust does.
+/// The architectures that Docker and Rust name differently, as `(Docker, Rust)`.
 const ARCHITECTURES: &[(&str, &str)] = &[("amd64", "x86_64"), ("arm64", "aarch64"), ("386", "x86")];
 
-/// Why a run has no containers, or cannot get rid of them.
+/// An error in creating or removing the containers of a run.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum DockerError {
-    /// Nobody listens where the engine should.
-    #[error("there is no Docker engine at {host}: {source}; {remedy}")]
+    /// The connection to the engine failed.
+    #[error("cannot connect to the Docker engine at {host}: {source}; {remedy}")]
     NoEngine {
-        /// What was tried.
+        /// The address of the engine.
         host: String,
-        /// The operating system's word.
+        /// The underlying I/O error.
         source: io::Error,
-        /// What would help.
+        /// Advice for the user.
         remedy: &'static str,
     },
-    /// `DOCKER_HOST` names something that we do not speak.
+    /// `DOCKER_HOST` has an unsupported scheme.
     #[error(
-        "DOCKER_HOST={0} cannot be used: only `unix://` and `tcp://` can; containers must be reachable by \
-         their addresses, so run stormglass on the engine's machine"
+        "DOCKER_HOST={0} is not supported, only `unix://` and `tcp://` are; containers must be \
+         reachable by IP address, so run stormglass on the engine's machine"
     )]
     Host(String),
-    /// The engine is older than we know.
+    /// The engine's API version is too old.
     #[error(
-        "the Docker engine at {host} speaks version {found} of its interface, and {}.{} is needed; install \
-         Docker 20.10 or later",
+        "the Docker engine at {host} has API version {found}, but {}.{} is required; install Docker \
+         20.10 or later",
         OLDEST_API.0, OLDEST_API.1
     )]
     TooOld {
-        /// Which engine.
+        /// The address of the engine.
         host: String,
-        /// What it speaks.
+        /// The engine's API version.
         found: String,
     },
-    /// The engine's machine cannot run this program.
+    /// The engine runs on a different CPU architecture.
     #[error(
-        "the Docker engine's machine is {engine} and this program is for {}; take the program for {engine}",
+        "the Docker engine runs on {engine}, but this binary is for {}; use a stormglass built for \
+         {engine}",
         std::env::consts::ARCH
     )]
     OtherProcessor {
-        /// What the engine calls its processor.
+        /// The architecture that the engine reports.
         engine: String,
     },
-    /// The image that the user named is not there.
+    /// The requested image is not on the engine.
     #[error("the engine has no image `{0}`; get it with `docker pull {0}`, or build it")]
     NoImage(String),
     /// The engine's disk is full.
     #[error(
-        "the engine has no space left to {doing}: {message}; `docker system df` shows what takes it, \
-         `stormglass clean --images` removes what is ours"
+        "the Docker engine has no space left to {doing}: {message}; check `docker system df`, or remove \
+         Stormglass's images with `stormglass clean --images`"
     )]
     NoSpace {
-        /// What was to be done.
+        /// The action that failed.
         doing: String,
-        /// The engine's word.
+        /// The engine's error message.
         message: String,
     },
-    /// The engine refused, or could not.
-    #[error("the Docker engine did not {doing}: {message}")]
+    /// The engine rejected or failed a request.
+    #[error("the Docker engine failed to {doing}: {message}")]
     Refused {
-        /// What was to be done.
+        /// The action that failed.
         doing: String,
-        /// The engine's word.
+        /// The engine's error message.
         message: String,
     },
-    /// Containers run but cannot be reached.
+    /// The containers are running but unreachable.
     #[error(
-        "the containers run, but {address} cannot be reached from here ({reason}); rootless engines and \
-         Docker Desktop keep containers in a network of their own: take an ordinary engine on this machine"
+        "cannot reach the container at {address} ({reason}); rootless engines and Docker Desktop \
+         isolate their container networks, so use a rootful engine on this machine"
     )]
     OutOfReach {
         /// The address of a container.
         address: std::net::IpAddr,
-        /// What came of trying.
+        /// Why the connection attempt failed.
         reason: String,
     },
-    /// No agent answers from a container.
-    #[error("{error}{}", if .log.is_empty() { String::new() } else { format!("; it wrote:\n{log}") })]
+    /// The agent in a container did not respond.
+    #[error("{error}{}", if .log.is_empty() { String::new() } else { format!("; its standard error:\n{log}") })]
     Agent {
-        /// What is missing.
+        /// The error from the connection to the agent.
         error: AgentError,
-        /// The end of what it wrote to its standard error.
+        /// The last lines of the agent's standard error.
         log: String,
     },
-    /// Agents are there, and do not hear each other.
+    /// The agents are running but cannot reach each other.
     #[error("the containers' network does not work: {0}")]
     Links(String),
-    /// This machine's trouble, not the engine's.
+    /// A local operation failed, independently of the engine.
     #[error("cannot {doing}: {source}")]
     Here {
-        /// What was to be done.
+        /// The action that failed.
         doing: String,
-        /// The operating system's word.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
 
-/// Turns a refusal into a sentence about what was to be done.
+/// Returns a function that converts an engine error and names the action that failed.
 pub(super) fn engine_error(doing: impl Into<String>) -> impl FnOnce(EngineError) -> DockerError {
     move |error| {
         let doing = doing.into();
         let message = match error {
             EngineError::DockerResponseServerError { message, .. } => message,
             EngineError::DockerStreamError { error } => error,
-            EngineError::RequestTimeoutError => "it did not answer in time".to_owned(),
+            EngineError::RequestTimeoutError => "the request timed out".to_owned(),
             other => with_causes(&other),
         };
         if message.contains("no space left on device") {
@@ -129,21 +130,21 @@ pub(super) fn engine_error(doing: impl Into<String>) -> impl FnOnce(EngineError)
     }
 }
 
-/// Some errors of the client say only that there was one.
+/// Formats an error with its sources, because some client errors have no detail of their own.
 fn with_causes(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(error.source(), |cause| cause.source());
     causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
 }
 
-/// Whether what was to be removed is gone already, or on its way.
+/// Returns whether the error means that the resource does not exist.
 pub(super) fn is_gone(error: &EngineError) -> bool {
     matches!(error, EngineError::DockerResponseServerError { status_code: 404, .. })
 }
 
-/// Connects to the engine that `DOCKER_HOST` names, or to this machine's.
+/// Connects to the engine in `DOCKER_HOST`, or to the default socket.
 ///
 /// # Errors
-/// With the remedy, when there is none, or none that we may or can speak to.
+/// Fails if the engine is missing, inaccessible or incompatible.
 pub(super) async fn connect() -> Result<Docker, DockerError> {
     let named = std::env::var("DOCKER_HOST").ok().filter(|host| !host.is_empty());
     connect_to(named.as_deref().unwrap_or(DEFAULT_HOST)).await
@@ -151,15 +152,15 @@ pub(super) async fn connect() -> Result<Docker, DockerError> {
 
 async fn connect_to(host: &str) -> Result<Docker, DockerError> {
     if let Some(socket) = host.strip_prefix("unix://") {
-        // The client would tell a missing socket from a forbidden one in no way that can be read.
+        // The client's errors do not distinguish a missing socket from a denied one.
         UnixStream::connect(socket).await.map_err(|source| no_engine(host, source))?;
     } else if !host.starts_with("tcp://") {
         return Err(DockerError::Host(host.to_owned()));
     }
-    let docker = Docker::connect_with_host(host).map_err(engine_error("take a connection"))?;
+    let docker = Docker::connect_with_host(host).map_err(engine_error("accept a connection"))?;
     let version = docker.version().await.map_err(|error| match error {
         EngineError::HyperLegacyError { .. } => no_engine(host, io::Error::other(with_causes(&error))),
-        other => engine_error("tell its version")(other),
+        other => engine_error("report its version")(other),
     })?;
     let found = version.api_version.unwrap_or_default();
     let numbers = found.split_once('.').and_then(|(a, b)| Some((a.parse().ok()?, b.parse().ok()?)));
@@ -171,7 +172,7 @@ async fn connect_to(host: &str) -> Result<Docker, DockerError> {
     {
         return Err(DockerError::OtherProcessor { engine });
     }
-    docker.negotiate_version().await.map_err(engine_error("agree on a version"))
+    docker.negotiate_version().await.map_err(engine_error("negotiate an API version"))
 }
 
 fn runs_here(engine: &str) -> bool {
@@ -182,11 +183,10 @@ fn runs_here(engine: &str) -> bool {
 fn no_engine(host: &str, source: io::Error) -> DockerError {
     let remedy = match source.kind() {
         ErrorKind::PermissionDenied => {
-            "run as root, or join the group that the socket belongs to: `sudo usermod -aG docker $USER`, then \
-             log in again"
+            "run as root, or join the socket's group with `sudo usermod -aG docker $USER` and log in again"
         }
-        ErrorKind::ConnectionRefused => "start it: `sudo systemctl start docker`",
-        _ => "install and start Docker, or name the engine's socket in DOCKER_HOST",
+        ErrorKind::ConnectionRefused => "start it with `sudo systemctl start docker`",
+        _ => "install and start Docker, or set DOCKER_HOST to the engine's socket",
     };
     DockerError::NoEngine { host: host.to_owned(), source, remedy }
 }

@@ -1,23 +1,23 @@
-//! A world of containers: one per node, in a network of the run's own.
+//! The Docker backend: one container per node, in a separate network for each run.
 //!
-//! The main process of each container is this program as agent, which runs the server, and does to
-//! it and to its links what it is told through its standard streams. The controller is outside the
-//! sandbox: it needs the engine's socket, and the containers' network.
+//! The main process of each container is the Stormglass agent. It receives tasks over its standard
+//! streams, runs the server and injects faults. The controller runs outside the sandbox because it needs
+//! the engine's socket and the containers' network.
 //!
-//! Nothing outlives the controller. Its end closes the agents' standard input, they end, and the
-//! engine removes containers that have ended. What else there is the [`CleanupProcess`] removes, and if that
-//! was killed too, `stormglass clean`.
+//! Nothing outlives the controller. When it exits, the agents' standard input closes, the agents exit,
+//! and the engine removes their containers. The [`CleanupProcess`] removes the rest. If that process was
+//! killed too, `stormglass clean` does.
 //!
-//! | module | what lives there |
+//! | module | contents |
 //! |---|---|
-//! | `engine` | finding the engine, and what it says when it refuses |
-//! | `bundle`, `image` | our program, packed for a container, and the image made of it |
+//! | `engine` | the connection to the engine, and errors |
+//! | `bundle`, `image` | the packed agent and the image built from it |
 //! | `network` | the network of a run |
 //! | `container`, `streams` | a container, and the pipe to its agent |
-//! | `node` | the node that this makes |
-//! | [`owner`] | labels: whose something on the engine is |
-//! | [`leftovers`] | everything with such labels, found and removed |
-//! | `cleanup` | the process that does so when the controller ends |
+//! | `node` | the `Node` implementation for containers |
+//! | [`owner`] | the labels that tie resources to a run |
+//! | [`leftovers`] | finds and removes labelled resources |
+//! | `cleanup` | the process that removes them when the controller exits |
 
 mod bundle;
 mod cleanup;
@@ -56,21 +56,21 @@ use crate::nodes::process::log_tail;
 #[doc(hidden)]
 pub use crate::compat::faults::docker::*;
 
-/// What the agent writes to its standard error, in the node's folder here.
+/// The file for the agent's standard error, in the node's local directory.
 const AGENT_LOG: &str = "agent.log";
 
-/// What containers can be told.
+/// The options of the Docker backend.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// The image that holds the system under test; by default one that holds this program alone.
+    /// The image with the system under test. The default image has only Stormglass.
     pub image: Option<String>,
 }
 
-/// Makes a network, and in it a container for each node. `nodes` are their names, and the folders
-/// that get logs and data in the end.
+/// Creates a network and one container per node. `nodes` yields each node's name and the local directory
+/// that receives its log and data at the end.
 ///
 /// # Errors
-/// When the engine, an image or an agent is not as it must be. What was made until then is removed.
+/// Fails if the engine, the image or an agent is unusable. Everything created so far is removed.
 pub async fn create<'a>(
     options: &Options,
     mut cleanup: CleanupProcess,
@@ -79,7 +79,7 @@ pub async fn create<'a>(
 ) -> Result<Environment, DockerError> {
     let docker = engine::connect().await?;
     let packing =
-        |source| DockerError::Here { doing: "pack this program for a container".to_owned(), source };
+        |source| DockerError::Here { doing: "pack the stormglass binary for a container".to_owned(), source };
     let bundle = AgentBundle::of_this_program().map_err(packing)?;
     let (image, archive) = match &options.image {
         None => (image::of_this_program(&docker, &bundle).await?, None),
@@ -102,7 +102,7 @@ pub async fn create<'a>(
         nodes.map(|(name, dir)| RunningContainer::start(&docker, name, dir, &template, on_crash)),
     );
     let started = started.await;
-    // Each request has its answer, also where that was no.
+    // Every request has completed, successfully or not.
     cleanup.settle();
     let started = started.into_iter().collect::<Result<Vec<_>, _>>()?;
     if let Some(first) = started.first() {
@@ -121,7 +121,7 @@ pub async fn create<'a>(
     })
 }
 
-/// A container whose agent has said hello.
+/// A container whose agent is connected.
 struct RunningContainer {
     name: String,
     address: IpAddr,
@@ -166,8 +166,8 @@ impl RunningContainer {
     }
 }
 
-/// Takes down what [`create`] has made. If it is only dropped, files stay in the containers, and go
-/// with them.
+/// Removes the resources made by [`create`]. Dropping it without `close` discards the files in the
+/// containers.
 struct Containers {
     agents: Vec<AgentHandle>,
     cleanup: CleanupProcess,
@@ -178,7 +178,7 @@ impl Teardown for Containers {
     async fn close(self: Box<Self>) -> Result<(), TeardownError> {
         let Containers { agents, cleanup } = *self;
         let fetched = futures_all(agents.iter().map(AgentHandle::fetch_files)).await;
-        // It waits until the engine has removed everything.
+        // This blocks until the engine has removed everything.
         let cleaned = tokio::task::spawn_blocking(move || cleanup.finish()).await;
         let errors = fetched.into_iter().filter_map(Result::err).map(|error| error.to_string());
         let left: Vec<String> = errors.chain(cleaned.unwrap_or_default()).collect();

@@ -11,13 +11,11 @@ use tokio::net::TcpStream;
 use super::engine::{DockerError, engine_error};
 use super::owner::Owner;
 
-/// A port where no server listens: an answer is an answer, also if it says no.
+/// A port without a listener. A refused connection also proves that the container is reachable.
 const DISCARD: u16 = 9;
-/// How long that answer may take.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
-/// Makes the network of a run, and returns its name. The engine chooses addresses that are free on
-/// its machine.
+/// Creates the run's network and returns its name. The engine chooses a free address range.
 pub(super) async fn create(docker: &Docker, owner: &Owner) -> Result<String, DockerError> {
     let name = format!("stormglass-{}", owner.run);
     let request = NetworkCreateRequest {
@@ -26,11 +24,11 @@ pub(super) async fn create(docker: &Docker, owner: &Owner) -> Result<String, Doc
         labels: Some(owner.labels()),
         ..NetworkCreateRequest::default()
     };
-    docker.create_network(request).await.map_err(engine_error("make a network"))?;
+    docker.create_network(request).await.map_err(engine_error("create a network"))?;
     Ok(name)
 }
 
-/// Finds out whether we can speak to a container at all.
+/// Checks that the controller can reach a container.
 pub(super) async fn reach(address: IpAddr) -> Result<(), DockerError> {
     let reason = match tokio::time::timeout(ANSWER_LIMIT, TcpStream::connect((address, DISCARD))).await {
         Ok(Ok(_)) => return Ok(()),

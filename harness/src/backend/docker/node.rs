@@ -1,4 +1,4 @@
-//! A node in a container: whatever its agent can do, except what a container cannot.
+//! A node in a container, which forwards all tasks except disk faults to its agent.
 
 use std::sync::Arc;
 
@@ -7,11 +7,9 @@ use async_trait::async_trait;
 use crate::agent::AgentNode;
 use crate::nodes::{Answer, Node, NodeError, NodeLoss, Task};
 
-/// Why the data directory of a container does not go wrong.
 const NO_DISK: &str =
-    "a container's data is on the engine's own disk; take the local backend for disk faults";
+    "containers store their data on the engine's disk; use the local backend for disk faults";
 
-/// A node in a container.
 pub(super) struct ContainerNode {
     pub agent: Arc<AgentNode>,
 }

@@ -1,4 +1,4 @@
-//! Whose a container or a network is, written on it: labels that outlive us.
+//! The labels that identify the run and the controller of a container or network.
 
 use std::collections::HashMap;
 use std::io;
@@ -10,54 +10,54 @@ use nix::unistd::Pid;
 #[doc(hidden)]
 pub use crate::compat::faults::owner::*;
 
-/// The label that everything of a run carries, and nothing else on the engine.
+/// The label with the run id. Only the resources of Stormglass runs have it.
 pub(super) const RUN: &str = "stormglass.run";
 const PID: &str = "stormglass.pid";
 const BEGAN: &str = "stormglass.began";
 const NAMESPACE: &str = "stormglass.pid-namespace";
 const BOOT: &str = "stormglass.boot";
 
-/// A run, and the process that it belongs to.
+/// Identifies a run and its controller process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Owner {
-    /// The run's name on the engine.
+    /// The run's id on the engine.
     pub run: String,
-    /// The process that controls it.
+    /// The pid of the controller.
     pub pid: u32,
-    /// When the process began, clock ticks since the machine did: a later one of the same number
-    /// began later.
+    /// The controller's start time in clock ticks since boot, which detects pid reuse.
     began: u64,
-    /// The process namespace in which the number means that process.
+    /// The pid namespace that `pid` belongs to.
     namespace: String,
-    /// The start of the machine that it belongs to.
+    /// The boot id of the controller's machine.
     boot: String,
 }
 
-/// Whether a run's controller is there.
+/// Whether a run's controller is alive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ControllerState {
-    /// It runs.
+    /// The controller is running.
     Lives,
-    /// It does not run any more.
+    /// The controller has exited.
     Gone,
-    /// It ran in another container, on another machine, or as another user: nobody can tell from here.
+    /// The state is unknown, because the controller belongs to another container, machine or user.
     Elsewhere,
 }
 
 impl Owner {
-    /// A new run of this process.
+    /// Creates a new run id owned by the current process.
     pub(super) fn new() -> io::Result<Self> {
         let pid = std::process::id();
         Ok(Owner {
             run: format!("{:08x}", rand::random::<u32>()),
             pid,
-            began: began(pid).ok_or_else(|| io::Error::other("/proc does not tell when we began"))?,
+            began: began(pid)
+                .ok_or_else(|| io::Error::other("cannot read the process start time from /proc"))?,
             namespace: pid_namespace()?,
             boot: boot_id()?,
         })
     }
 
-    /// What everything of the run is labelled with.
+    /// Returns the labels for the run's resources.
     pub(super) fn labels(&self) -> HashMap<String, String> {
         let labels = [
             (RUN, self.run.clone()),
@@ -69,7 +69,7 @@ impl Owner {
         labels.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
     }
 
-    /// Reads the labels back; `None` if there is no run among them.
+    /// Parses the labels. Returns `None` if they have no run id.
     pub(super) fn of(labels: &HashMap<String, String>) -> Option<Self> {
         let text = |name: &str| labels.get(name).cloned().unwrap_or_default();
         let run = labels.get(RUN)?.clone();
@@ -77,15 +77,16 @@ impl Owner {
         Some(Owner { run, pid, began, namespace: text(NAMESPACE), boot: text(BOOT) })
     }
 
-    /// Whether the run's controller lives. `active` says whether a container of it runs: with a
-    /// controller elsewhere that is the only sign of life, since containers do not survive theirs.
+    /// Determines whether the controller is alive. `active` says whether one of the run's containers is
+    /// running. Containers exit with their controller, so this is the only evidence about a controller
+    /// on another machine.
     pub(super) fn controller_state(&self, active: bool) -> ControllerState {
         let same_boot = boot_id().is_ok_and(|boot| boot == self.boot);
         let same_namespace = pid_namespace().is_ok_and(|namespace| namespace == self.namespace);
         match (same_boot, same_namespace) {
             (true, true) => match began(self.pid) {
                 Some(began) if began == self.began => ControllerState::Lives,
-                // Some machines hide the processes of others.
+                // Some systems hide the processes of other users.
                 None if exists(self.pid) => ControllerState::Elsewhere,
                 _ => ControllerState::Gone,
             },
@@ -103,14 +104,14 @@ fn pid_namespace() -> io::Result<String> {
     Ok(std::fs::read_link("/proc/self/ns/pid")?.to_string_lossy().into_owned())
 }
 
-/// When a process began, clock ticks since the machine did; `None` if there is none of that number.
+/// Returns a process's start time in clock ticks since boot, or `None` if it cannot be read.
 fn began(pid: u32) -> Option<u64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The name in parentheses may hold anything; the third field follows it, and this is the 22nd.
+    // The command name may contain anything. Field 3 follows it, and the start time is field 22.
     stat.rsplit_once(") ")?.1.split(' ').nth(22 - 3)?.parse().ok()
 }
 
-/// Whether there is a process of that number, even if nothing of it may be read.
+/// Returns whether the process exists, even if `/proc` hides it.
 fn exists(pid: u32) -> bool {
     i32::try_from(pid).is_ok_and(|pid| kill(Pid::from_raw(pid), None) != Err(Errno::ESRCH))
 }
@@ -120,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_lives_as_long_as_its_process() {
+    fn detects_whether_the_controller_is_alive() {
         let owner = Owner::new().unwrap();
         assert_eq!(Owner::of(&owner.labels()).as_ref(), Some(&owner));
         assert_eq!(owner.controller_state(true), ControllerState::Lives);
@@ -135,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_label_of_ours_has_no_owner() {
+    fn resource_without_run_label_has_no_owner() {
         assert_eq!(Owner::of(&HashMap::from([("maintainer".to_owned(), "somebody".to_owned())])), None);
     }
 }

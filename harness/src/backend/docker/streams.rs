@@ -1,4 +1,4 @@
-//! The standard streams of an agent in a container, as the pipe that it is spoken to through.
+//! Adapts a container's output stream to the agent's pipe.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -12,11 +12,11 @@ use bytes::{Buf, Bytes};
 use futures_util::Stream;
 use tokio::io::{AsyncRead, ReadBuf};
 
-/// What the agent writes: its standard output to whoever reads, its standard error to a file,
-/// which there is only if it has said something.
+/// Reads the agent's standard output. Standard error is appended to a file, which is created on first
+/// use.
 pub(super) struct Output {
     frames: Pin<Box<dyn Stream<Item = Result<LogOutput, EngineError>> + Send>>,
-    /// What of the last frame is not read yet.
+    /// The unread part of the last frame.
     rest: Bytes,
     errors: PathBuf,
 }
@@ -29,7 +29,7 @@ impl Output {
         Output { frames, rest: Bytes::new(), errors }
     }
 
-    /// Writes down what should rarely be said.
+    /// Appends to the error file. This is rare, so the file is not kept open.
     fn note(&self, message: &[u8]) -> io::Result<()> {
         File::options().create(true).append(true).open(&self.errors)?.write_all(message)
     }

@@ -1,4 +1,4 @@
-//! What links counted while they were struck: whether a fault met anything, and how much.
+//! Counts the traffic on links during a fault, to show whether the fault affected any.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,20 +6,20 @@ use serde_json::{Value as Json, json};
 
 use crate::net::{Endpoint, LinkCounts, Network};
 
-/// The most links that are told one by one.
+/// The maximum number of links that the evidence lists individually.
 const MAX_LINKS: usize = 20;
 
-/// From one node to another, as the network counts them.
+/// A directed link, as `(from, to)` node indices.
 pub(super) type Link = (usize, usize);
 
-/// Something that is counted, and its name in evidence.
+/// A counter's name in the evidence and the function that reads it.
 type Kind = (&'static str, fn(&LinkCounts) -> u64);
 
-/// What is told of links that were cut. Our own probes say nothing of what the fault met.
+/// The counters reported for cut links. The harness's own probes are excluded.
 pub(super) const PARTITION_COUNTERS: &[Kind] =
     &[("dropped", |counts| counts.dropped_frames.saturating_sub(counts.dropped_probes))];
 
-/// What is told of links that were bad.
+/// The counters reported for degraded links.
 pub(super) const CONDITION_COUNTERS: &[Kind] = &[
     ("passed", |counts| counts.passed_frames),
     ("delayed", |counts| counts.delayed_frames),
@@ -31,19 +31,20 @@ pub(super) const CONDITION_COUNTERS: &[Kind] = &[
     ("overflowed", |counts| counts.overflowed_frames),
 ];
 
-/// Links that are struck, and what each had counted before.
+/// The affected links, each with its counters at the start of the fault.
 #[derive(Debug, Default)]
 pub(super) struct LinkCounters(BTreeMap<Link, LinkCounts>);
 
 impl LinkCounters {
-    /// Begins to count those of `affected` that were not struck before.
+    /// Starts counting on the links in `affected` that are not counted yet.
     pub(super) fn begin(&mut self, affected: &BTreeSet<Link>, network: &Network) {
         for &(from, to) in affected {
             self.0.entry((from, to)).or_insert_with(|| network.counts(from, to));
         }
     }
 
-    /// Tells what those have counted that are not in `affected` any more; `None` if there are none.
+    /// Stops counting on the links that are no longer in `affected`. Returns their summary, or `None` if
+    /// there are none.
     pub(super) fn end(
         &mut self,
         affected: &BTreeSet<Link>,
@@ -59,7 +60,7 @@ impl LinkCounters {
     }
 }
 
-/// Totals by kind, and the links that counted most.
+/// Returns the total of each counter and the links with the highest counts.
 fn summary(mut counted: Vec<(Link, Vec<u64>)>, kinds: &[Kind]) -> Option<Json> {
     let affected = counted.len();
     let named = |numbers: &[u64]| -> BTreeMap<&str, u64> {
@@ -89,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn totals_are_of_all_links_and_those_that_counted_most_are_named() {
+    fn summary_totals_all_links_and_lists_the_busiest() {
         assert_eq!(summary(Vec::new(), PARTITION_COUNTERS), None);
         let few = summary(vec![((0, 1), vec![3]), ((1, 0), vec![0]), ((0, 2), vec![4])], PARTITION_COUNTERS)
             .unwrap();

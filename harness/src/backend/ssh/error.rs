@@ -1,180 +1,181 @@
-//! Why hosts cannot be had, each with what a person can do about it.
+//! The errors of the SSH backend.
 
 use thiserror::Error;
 
 use crate::agent::AgentError;
 use crate::backend::{LinkError, TeardownError};
 
-/// What kept hosts from being nodes. Unless it says otherwise nothing of ours runs there.
+/// An error in setting up hosts as nodes. Unless the message says otherwise, no Stormglass process
+/// remains on them.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SshError {
-    /// Nobody answers there, or nobody who speaks SSH.
+    /// The host is unreachable or does not speak SSH.
     #[error("{host} cannot be reached: {reason}")]
     Unreachable {
-        /// The host as it was typed.
+        /// The host, as `[user@]host[:port]`.
         host: String,
-        /// Why.
+        /// A description of the failure.
         reason: String,
     },
-    /// It may be the right host; nobody has said so yet.
+    /// The host is not in `known_hosts`.
     #[error(
-        "{host} is unknown: its host key is {fingerprint}; compare that with `ssh-keygen -lf \
-         /etc/ssh/ssh_host_*_key.pub` there, and remember it with `ssh-keyscan -p {port} {name} >> {file}`, \
-         or take the risk with --accept-new-hosts"
+        "unknown host {host} with host key {fingerprint}; compare it with `ssh-keygen -lf \
+         /etc/ssh/ssh_host_*_key.pub` on the host and add it with `ssh-keyscan -p {port} {name} >> \
+         {file}`, or trust it unverified with --accept-new-hosts"
     )]
     UnknownHost {
-        /// The host as it was typed.
+        /// The host, as `[user@]host[:port]`.
         host: String,
-        /// Its name or address alone.
+        /// The host name or address, without user and port.
         name: String,
-        /// The port of its SSH server.
+        /// The port of the SSH server.
         port: u16,
-        /// Kind and hash of the key that it showed.
+        /// The algorithm and hash of the presented key.
         fingerprint: String,
-        /// Where known hosts are remembered.
+        /// The path of the `known_hosts` file.
         file: String,
     },
-    /// Another host, or one that was installed anew.
+    /// The host key differs from the known one: the host was reinstalled or is being impersonated.
     #[error(
-        "{host} is not who it was: its host key is now {fingerprint}, and line {line} of {file} has another \
-         one; somebody may be in between. If it was installed anew, `ssh-keygen -f {file} -R '{name}'` forgets \
-         the old key"
+        "the host key of {host} has changed: {fingerprint} does not match line {line} of {file}. This \
+         could be a man-in-the-middle attack. If the host was reinstalled, remove the old key with \
+         `ssh-keygen -f {file} -R '{name}'`"
     )]
     ChangedKey {
-        /// The host as it was typed.
+        /// The host, as `[user@]host[:port]`.
         host: String,
-        /// As `known_hosts` names it.
+        /// The host's name in `known_hosts`.
         name: String,
-        /// Kind and hash of the key that it showed.
+        /// The algorithm and hash of the presented key.
         fingerprint: String,
-        /// Where the other key is remembered.
+        /// The file that has the known key.
         file: String,
-        /// On which line.
+        /// The line of the known key, starting at 1.
         line: usize,
     },
-    /// A key that somebody has declared stolen.
-    #[error("{host} shows a host key that {file} has revoked ({fingerprint}); do not log in there")]
+    /// The host key is marked as revoked.
+    #[error("the host key of {host} ({fingerprint}) is revoked in {file}; do not log in to this host")]
     RevokedKey {
-        /// The host as it was typed.
+        /// The host, as `[user@]host[:port]`.
         host: String,
-        /// Kind and hash of the key that it showed.
+        /// The algorithm and hash of the presented key.
         fingerprint: String,
-        /// Where it is revoked.
+        /// The file that revokes the key.
         file: String,
     },
-    /// What is remembered of it cannot be read, so nobody can say who it should be.
-    #[error("{host} may be anybody: {place} cannot be read ({reason}); mend or remove that first")]
+    /// A `known_hosts` file, or the host's entry in it, is unreadable.
+    #[error("cannot verify the identity of {host}: {place} is unreadable ({reason}); fix or delete it")]
     KnownHosts {
-        /// The host as it was typed.
+        /// The host, as `[user@]host[:port]`.
         host: String,
-        /// The file, and the line if it is one.
+        /// The file, with the line number if only one line is affected.
         place: String,
-        /// Why.
+        /// Why reading failed.
         reason: String,
     },
-    /// It lets nobody in that we could be.
+    /// The host rejected all credentials.
     #[error(
-        "{host} does not let `{user}` in: tried {tried}; it takes {accepted}. Name a key with --identity, add \
-         one to ssh-agent, or set STORMGLASS_SSH_PASSWORD"
+        "cannot log in to {host} as `{user}`: tried {tried}; the server accepts {accepted}. Give a key \
+         with --identity, add one to ssh-agent, or set STORMGLASS_SSH_PASSWORD"
     )]
     Refused {
-        /// The host as it was typed.
+        /// The host, as `[user@]host[:port]`.
         host: String,
-        /// Who wanted to log in.
+        /// The login name.
         user: String,
-        /// With what.
+        /// The credentials that were tried.
         tried: String,
-        /// Ways that the server would take.
+        /// The authentication methods that the server accepts.
         accepted: String,
     },
-    /// A key of ours cannot be used.
-    #[error("the key {file} cannot be used: {reason}")]
+    /// A private key cannot be loaded.
+    #[error("cannot use the key {file}: {reason}")]
     Key {
-        /// The file.
+        /// The path of the key.
         file: String,
-        /// Why, and what would help.
+        /// The problem and how to fix it.
         reason: String,
     },
-    /// The user there may not do as root does.
+    /// The user cannot run `sudo` without a password.
     #[error(
-        "on {host}, `sudo -n` is refused ({said}); let the user run it without a password, log in as root, or go \
-         without --sudo and without faults of the network"
+        "`sudo -n` failed on {host} ({said}); allow sudo without a password, log in as root, or run \
+         without --sudo and without network faults"
     )]
     NoSudo {
-        /// The host as it was typed.
+        /// The host, as `[user@]host[:port]`.
         host: String,
-        /// What sudo said.
+        /// The error output of `sudo`.
         said: String,
     },
-    /// Another processor, or another system.
-    #[error(
-        "{host} is {theirs}, and this program is for {ours}; name one that was built for it with --agent-binary"
-    )]
+    /// The host has a different architecture or operating system.
+    #[error("{host} runs {theirs}, but this binary is for {ours}; give a matching build with --agent-binary")]
     Machine {
-        /// The host as it was typed.
+        /// The host, as `[user@]host[:port]`.
         host: String,
-        /// What the host is.
+        /// The host's operating system and architecture.
         theirs: String,
-        /// What our program is for.
+        /// The operating system and architecture of this binary.
         ours: String,
     },
-    /// There is no room for the program.
+    /// The host lacks the disk space for the agent.
     #[error(
-        "{host} has {free_mb} MB left in {folder}, and the program needs {needed_mb}; make room, or name another folder with --remote-dir"
+        "{host} has {free_mb} MB left in {folder}, but the agent needs {needed_mb} MB; free some space \
+         or choose another directory with --remote-dir"
     )]
     NoRoom {
-        /// The host as it was typed.
+        /// The host, as `[user@]host[:port]`.
         host: String,
-        /// Where there is no room.
+        /// The installation directory.
         folder: String,
-        /// What is free.
+        /// The available space.
         free_mb: u64,
-        /// What is needed.
+        /// The required space.
         needed_mb: u64,
     },
-    /// The program did not get there.
+    /// The agent could not be uploaded.
     #[error(
-        "installing on {host} failed: {reason}; nothing runs there, and half a copy, if there is one, is {copy}"
+        "installing on {host} failed: {reason}; nothing was started, but a partial upload may remain at \
+         {copy}"
     )]
     Install {
-        /// The host as it was typed.
+        /// The host, as `[user@]host[:port]`.
         host: String,
-        /// What happened.
+        /// A description of the failure.
         reason: String,
-        /// Where half a copy would be.
+        /// A glob that matches any partial upload.
         copy: String,
     },
-    /// The program is there and does not live.
+    /// The agent was installed but did not start.
     #[error(
-        "no agent came up on {host}: {source}{}{said}; `{clean}` removes what it may have left",
-        if .said.is_empty() { "" } else { "; on its standard error: " }
+        "the agent did not start on {host}: {source}{}{said}; remove any leftovers with `{clean}`",
+        if .said.is_empty() { "" } else { "; its standard error: " }
     )]
     Agent {
-        /// The host as it was typed.
+        /// The host, as `[user@]host[:port]`.
         host: String,
-        /// What happened.
+        /// The error from the connection to the agent.
         source: Box<AgentError>,
-        /// The end of its standard error, and how it ended.
+        /// The end of the agent's standard error, and its exit status.
         said: String,
-        /// The command that cleans up after it.
+        /// The command that removes the agent's leftovers.
         clean: String,
     },
-    /// The nodes do not hear each other.
-    #[error("the hosts are no cluster: {}", .0.reason())]
+    /// The nodes cannot reach each other.
+    #[error("the hosts cannot reach each other: {}", .0.reason())]
     Links(LinkError),
-    /// Something is still on hosts that were well.
+    /// Cleanup failed on hosts that had been set up successfully.
     #[error(transparent)]
     LeftBehind(TeardownError),
-    /// Our own program cannot be read.
-    #[error("cannot read the program that is to be installed, {file}: {source}")]
+    /// The binary to install cannot be read.
+    #[error("cannot read {file} to install the agent: {source}")]
     Program {
-        /// The file.
+        /// The path of the binary, or a description of the file.
         file: String,
-        /// The operating system's word.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// Several hosts, each for its own reason.
+    /// More than one error occurred.
     #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
     Several(Vec<SshError>),
 }

@@ -1,4 +1,4 @@
-//! What can happen on a host: the program that is brought there tells.
+//! Asks a host which faults it supports.
 
 use std::time::Duration;
 
@@ -9,14 +9,14 @@ use tokio::time::timeout;
 use super::session::ExitStatus;
 use super::{Connector, SshError, SshHost, SshOptions};
 
-/// How long a host may take to try everything.
+/// The timeout for all checks on a host.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Has `stormglass doctor` run on a host, as somebody who would be a node there, and returns what it
-/// says: `capabilities` and `faults`.
+/// Runs `stormglass doctor` on a host with the privileges that an agent would have. Returns its report,
+/// with `capabilities` and `faults`.
 ///
 /// # Errors
-/// When nobody lets us in, or it does not answer.
+/// Fails if the login or installation fails, or the host returns no valid report.
 pub async fn examine(host: &SshHost, options: &SshOptions) -> Result<Json, SshError> {
     let (session, installed) = Connector::new(options)?.connect(host).await?;
     let sudo: &[&str] = if installed.by_sudo { &["sudo", "-n"] } else { &[] };
@@ -31,5 +31,5 @@ pub async fn examine(host: &SshHost, options: &SshOptions) -> Result<Json, SshEr
         return Err(unreachable(result.describe()));
     }
     serde_json::from_str(&result.output)
-        .map_err(|error| unreachable(format!("it answered nonsense: {error}")))
+        .map_err(|error| unreachable(format!("invalid output from `stormglass doctor`: {error}")))
 }

@@ -1,4 +1,4 @@
-//! A host as it is typed: `root@db1.example.org:2222,peer=10.0.0.1`.
+//! Parses hosts such as `root@db1.example.org:2222,peer=10.0.0.1`.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -6,25 +6,24 @@ use std::str::FromStr;
 
 use thiserror::Error;
 
-/// The port of SSH where none is typed.
 pub(super) const SSH_PORT: u16 = 22;
 
-/// A host that is a node, and how it is reached.
+/// The address and login name of a remote node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SshHost {
-    /// Who logs in; the user of this program if nobody is named.
+    /// The login name; by default the local user's.
     pub user: Option<String>,
-    /// Its name or address, for SSH and for clients.
+    /// The host name or address for SSH and for clients.
     pub host: String,
-    /// The port of its SSH server.
+    /// The port of the SSH server.
     pub port: u16,
-    /// Its address for other nodes, where that is another one.
+    /// The address that other nodes use, if it is different.
     pub peer: Option<IpAddr>,
 }
 
-/// Text that is no host.
+/// An error in parsing an [`SshHost`].
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("`{text}` is no host: {reason}; write `user@host`, `user@host:2222` or `user@host,peer=10.0.0.1`")]
+#[error("invalid host `{text}`: {reason}; use `user@host`, `user@host:2222` or `user@host,peer=10.0.0.1`")]
 pub struct HostError {
     text: String,
     reason: &'static str,
@@ -40,39 +39,39 @@ impl FromStr for SshHost {
         let mut peer = None;
         for part in parts {
             let address =
-                part.trim().strip_prefix("peer=").ok_or_else(|| error("`peer=` is all that can be added"))?;
-            peer = Some(address.parse().map_err(|_| error("the peer address is no IP address"))?);
+                part.trim().strip_prefix("peer=").ok_or_else(|| error("only `peer=` may follow a comma"))?;
+            peer = Some(address.parse().map_err(|_| error("the peer is not an IP address"))?);
         }
         let (user, address) = match address.rsplit_once('@') {
-            Some(("", _)) => return Err(error("the user has no name")),
+            Some(("", _)) => return Err(error("the user name is empty")),
             Some((user, address)) => (Some(user.to_owned()), address),
             None => (None, address),
         };
-        let port = |text: &str| text.parse().map_err(|_| error("the port is no number below 65536"));
+        let port = |text: &str| text.parse().map_err(|_| error("the port is not a number below 65536"));
         let (host, port) = match address.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
             Some((host, "")) => (host, SSH_PORT),
             Some((host, rest)) => (host, port(rest.strip_prefix(':').unwrap_or(rest))?),
             None => match address.split_once(':') {
-                // More than one colon: an address of IPv6 without a port.
+                // Several colons mean an IPv6 address without a port.
                 Some((_, rest)) if rest.contains(':') => (address, SSH_PORT),
                 Some((host, rest)) => (host, port(rest)?),
                 None => (address, SSH_PORT),
             },
         };
         if host.is_empty() || host.contains(char::is_whitespace) || host.starts_with('-') {
-            return Err(error("the host has no name"));
+            return Err(error("the host name is missing or malformed"));
         }
         Ok(SshHost { user, host: host.to_owned(), port, peer })
     }
 }
 
 impl SshHost {
-    /// Everything that was typed, as it can be typed again.
+    /// Formats the host as a `--node` argument, including the peer address.
     pub fn typed(&self) -> String {
         self.peer.map_or_else(|| self.to_string(), |peer| format!("{self},peer={peer}"))
     }
 
-    /// As `known_hosts` and `ssh-keygen` name it.
+    /// Returns the name that `known_hosts` and `ssh-keygen` use.
     pub(super) fn known_name(&self) -> String {
         match self.port {
             SSH_PORT => self.host.clone(),
@@ -80,7 +79,7 @@ impl SshHost {
         }
     }
 
-    /// Who logs in.
+    /// Returns the login name.
     pub(super) fn login(&self) -> String {
         let local_user = || std::env::var("USER").or_else(|_| std::env::var("LOGNAME"));
         self.user.clone().or_else(|| local_user().ok()).unwrap_or_else(|| "root".to_owned())
@@ -106,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_are_read_as_they_are_typed() {
+    fn parses_and_formats_hosts() {
         let read = |text: &str| {
             let host: SshHost = text.parse().expect(text);
             (host.user.clone().unwrap_or_default(), host.host.clone(), host.port, host.to_string())
@@ -129,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_host_is_explained() {
+    fn explains_invalid_hosts() {
         for text in ["", "@db1", "db1:ssh", "db1,peer=db2", "db1,pear=10.0.0.1", "root@", "-oProxyCommand=x"]
         {
             let error = text.parse::<SshHost>().expect_err(text).to_string();

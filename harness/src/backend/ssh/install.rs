@@ -1,4 +1,4 @@
-//! This program brought to a host, once for each version of it.
+//! Installs the agent on a host, once per build.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -14,20 +14,20 @@ use super::error::SshError;
 use super::session::{CommandResult, ExitStatus, Session};
 use crate::backend::libraries::{self, Library};
 
-/// Where programs and the folders of nodes are kept if nobody names a place, below the user's home.
+/// The default directory for binaries and node files, relative to the user's home.
 const INSTALL_DIR: &str = ".cache/stormglass";
-/// What a host may need beside the program itself, megabytes.
+/// The free space required in addition to the binary.
 const EXTRA_SPACE_MB: u64 = 16;
-/// What our script begins lines with: shells greet, and greetings are no answers.
+/// The prefix that distinguishes the script's output from login banners.
 const MARK: &str = "stormglass:";
 
-/// How long a host may take to tell what there is: `df` and `sudo` may wait for machines that are gone.
+/// The timeout for inspecting a host. `df` and `sudo` can hang on unreachable machines.
 const INSPECT_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long the program may be on its way.
+/// The timeout for one upload.
 const STORE_LIMIT: Duration = Duration::from_secs(600);
 
-/// Makes the folder and tells what there is. Arguments: the folder or nothing, the program's name,
-/// whether sudo is wanted, the program's length.
+/// Creates the installation directory and prints facts about the host. The arguments are the directory
+/// (empty for the default), the binary's name, `sudo` if it is requested, and the binary's size.
 const INSPECT: &str = r#"
 d=${1:-$HOME/.cache/stormglass}; mkdir -p "$d" && cd "$d" || exit 1
 echo "stormglass:folder $(pwd -P)"
@@ -40,41 +40,41 @@ set -- "$1" "$2" "$3" $SSH_CONNECTION; echo "stormglass:address $6"
 if test "$3" = sudo && test "$(id -u)" != 0; then sudo -n true && echo "stormglass:sudo yes"; fi
 exit 0"#;
 
-/// Stores what it reads. What is not whole gets no name: a connection that broke looks like an end.
-/// Arguments: the folder, the program's name, its length.
+/// Stores standard input as a file. A broken connection looks like the end of input, so the file is
+/// renamed only if its size is right. The arguments are the directory, the file name and the size.
 const STORE: &str = r#"
 mkdir -p "$1" && cd "$1" || exit 1
 t=$2.$$.part
 cat > "$t" && test "$(wc -c < "$t")" -eq "$3" && chmod 755 "$t" && mv -f "$t" "$2" && exit 0
 rm -f "$t"; echo "only a part of it was stored" >&2; exit 1"#;
 
-/// Whether the program runs: it does not where the C library is older than ours.
+/// Checks that the binary runs, which fails if the host's C library is too old.
 const TRY: &str = r#"exec "$@" --version"#;
 
-/// There when all libraries are.
+/// A marker file that is written after all libraries.
 const COMPLETE: &str = "complete";
 
-/// The program that is to be installed.
+/// The binary to install.
 pub(super) struct Package {
     content: Bytes,
-    /// The hash of its content.
+    /// The file name on the host, which is a hash of the content.
     name: String,
-    /// The machine that it is for, if it is this one's.
+    /// The binary's architecture, or `None` if the user supplied the binary.
     machine: Option<&'static str>,
-    /// What it needs where libraries are older.
+    /// The libraries to upload if the host's own are too old.
     libraries: Vec<Library>,
 }
 
-/// Where a host has the program, and what we may do there.
+/// Describes the installation on a host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Installed {
-    /// The folder for everything of ours, by absolute path.
+    /// The absolute path of the installation directory.
     pub(super) dir: String,
-    /// The words that start the program.
+    /// The command that starts the binary.
     pub(super) program: Vec<String>,
-    /// Whether it has to be run by sudo.
+    /// Whether the command must run under `sudo`.
     pub(super) by_sudo: bool,
-    /// The host's own name for the address that we reached it by.
+    /// The server address of the SSH connection, as the host sees it.
     pub(super) own_address: Option<IpAddr>,
 }
 
@@ -82,14 +82,14 @@ pub(super) struct Installed {
 const MAX_PROGRAM_MIB: u64 = 2048;
 
 impl Package {
-    /// This very program, or one that was named. Of that we do not know the libraries, unless it was said
-    /// that they shall be ours.
+    /// Reads the `named` binary, or else the running one. The libraries of a named binary are unknown,
+    /// so it gets those of the running one only if `libraries` is true.
     pub(super) fn read(named: Option<&Path>, libraries: bool) -> Result<Self, SshError> {
-        // The very file that runs now, even if it has been replaced on disk since.
+        // This is the running binary, even if the file has been replaced on disk.
         let file = named.unwrap_or(Path::new("/proc/self/exe"));
         let content = targets::user_file::read(file, MAX_PROGRAM_MIB)
             .map_err(|source| SshError::Program { file: file.display().to_string(), source })?;
-        let unread = |source| SshError::Program { file: "a library of this program".to_owned(), source };
+        let unread = |source| SshError::Program { file: "a shared library".to_owned(), source };
         let libraries = match named {
             Some(_) if !libraries => Vec::new(),
             _ => libraries::of_this_program().map_err(unread)?,
@@ -104,7 +104,7 @@ impl Package {
     }
 }
 
-/// What the look at a host found.
+/// The parsed output of [`INSPECT`].
 #[derive(Debug, Default, PartialEq, Eq)]
 struct HostInfo {
     dir: String,
@@ -115,7 +115,6 @@ struct HostInfo {
     runs: bool,
     has_sudo: bool,
     address: Option<IpAddr>,
-    /// What was said besides.
     stderr: String,
 }
 
@@ -133,18 +132,19 @@ impl HostInfo {
             is_installed: value("installed") == "yes",
             runs: value("runs") == "yes",
             has_sudo: value("sudo") == "yes",
-            // One of IPv6 may name its interface as well.
+            // An IPv6 address may have a zone suffix.
             address: value("address").split('%').next().and_then(|address| address.parse().ok()),
             stderr: String::new(),
         }
     }
 }
 
-/// Brings the program to a host if it is not there, and finds out whether it may do there what it
-/// must. Its libraries come along if it does not run with the host's own, or if they are `wanted` anyway.
+/// Checks a host and uploads the binary if it is missing. Also uploads the libraries if the binary needs
+/// them or the options request them.
 ///
 /// # Errors
-/// No room, another kind of machine, no sudo, or a connection that broke. Nothing runs there then.
+/// Fails if the host lacks space, has another architecture, denies `sudo` or disconnects. No process
+/// remains on the host.
 pub(super) async fn install(
     session: &Session,
     package: &Package,
@@ -181,7 +181,6 @@ pub(super) async fn install(
     })
 }
 
-/// Brings files to a host.
 struct Uploader<'a> {
     session: &'a Session,
     package: &'a Package,
@@ -207,17 +206,17 @@ impl Uploader<'_> {
     ) -> Result<CommandResult, SshError> {
         match timeout(limit, self.session.run(script, arguments, input)).await {
             Ok(result) => result.map_err(|error| self.failed(error.to_string())),
-            Err(_) => Err(self.failed(format!("it was not done within {} s{what}", limit.as_secs()))),
+            Err(_) => Err(self.failed(format!("timed out after {} s{what}", limit.as_secs()))),
         }
     }
 
     async fn inspect(&self, options: &SshOptions) -> Result<HostInfo, SshError> {
         let (sudo, length) = (if options.sudo { "sudo" } else { "" }, self.package.content.len().to_string());
-        // Programs begin in the home directory, and nobody there expands a `~` that was quoted.
+        // A quoted `~` is not expanded, but commands start in the home directory anyway.
         let wanted = options.folder.as_deref().map_or("", |dir| dir.strip_prefix("~/").unwrap_or(dir));
         let inspect = [wanted, &self.package.name, sudo, &length];
         let inspected = self
-            .run(INSPECT, &inspect, Bytes::new(), INSPECT_TIMEOUT, ": a look at its disk, and at sudo")
+            .run(INSPECT, &inspect, Bytes::new(), INSPECT_TIMEOUT, " while checking disk space and sudo")
             .await?;
         if inspected.end != ExitStatus::Code(0) {
             return Err(self.failed(inspected.describe()));
@@ -236,7 +235,7 @@ impl Uploader<'_> {
         Ok(self.run(script, &words, Bytes::new(), INSPECT_TIMEOUT, "").await?.end == ExitStatus::Code(0))
     }
 
-    /// Returns the words that start the program with our libraries.
+    /// Uploads the libraries if needed and returns the command that starts `program` with them.
     async fn upload_libraries(&self, program: &str) -> Result<Vec<String>, SshError> {
         let dir = format!("{program}.libraries");
         if !self.succeeds(r#"test -e "$1""#, &[format!("{dir}/{COMPLETE}")]).await? {
@@ -254,7 +253,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_shell_says_besides_is_no_answer() {
+    fn ignores_login_banner() {
         let output = "Welcome!\nstormglass:folder /home/me/.cache/stormglass\nstormglass:machine Linux x86_64\n\
                       stormglass:free 2048\nstormglass:user 1000\nstormglass:address fe80::1%eth0\n\
                       stormglass:sudo yes\n";

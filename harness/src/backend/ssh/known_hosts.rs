@@ -1,8 +1,8 @@
-//! Whether a host is the one that it was.
+//! Verifies host keys against `known_hosts` files.
 //!
-//! Lines are read as OpenSSH reads them: patterns with `*`, `?` and `!`, names in any case, hashed names,
-//! and `[host]:port`. Where it would pass over a line that it cannot read, we refuse the host: the line may
-//! have held the key that it should have.
+//! The syntax follows OpenSSH: patterns with `*`, `?` and `!`, case-insensitive names, hashed names and
+//! `[host]:port`. OpenSSH skips a malformed line, but Stormglass rejects the host, because that line may
+//! have held its real key.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -15,10 +15,9 @@ use russh::keys::{Algorithm, HashAlg, PublicKey};
 use super::error::SshError;
 use super::host::SshHost;
 
-/// Where an administrator remembers hosts for everybody.
 const SYSTEM_FILE: &str = "/etc/ssh/ssh_known_hosts";
 
-/// What is remembered of hosts, and what is done about strangers.
+/// The known host keys and the policy for unknown hosts.
 #[derive(Clone, Debug)]
 pub(super) struct KnownHosts {
     /// The user's own file, to which new hosts are added.
@@ -26,19 +25,19 @@ pub(super) struct KnownHosts {
     pub(super) accept_new: bool,
 }
 
-/// A line that is about a host.
+/// A line that applies to a host.
 #[derive(Debug)]
 struct Entry {
     file: PathBuf,
-    /// Counted as editors do.
+    /// The line number, starting at 1.
     line: usize,
     is_revoked: bool,
-    /// `None` if it cannot be read.
+    /// `None` if the key is malformed.
     key: Option<PublicKey>,
 }
 
 impl KnownHosts {
-    /// What all files say of a host by this name.
+    /// Returns the entries for `name` from the user's file and the system file.
     fn entries(&self, host: &SshHost, name: &str) -> Result<Vec<Entry>, SshError> {
         let mut entries = Vec::new();
         for file in [self.file.as_path(), Path::new(SYSTEM_FILE)] {
@@ -56,10 +55,10 @@ impl KnownHosts {
         Ok(entries)
     }
 
-    /// Puts kinds of keys first that are remembered of this host: a server has several, and one of
-    /// another kind would be unknown.
+    /// Sorts the algorithms of the host's known keys first. A server has several keys, and the others
+    /// would not be recognized.
     pub(super) fn prefer(&self, host: &SshHost, algorithms: &[Algorithm]) -> Vec<Algorithm> {
-        // Whatever is wrong with the files is said when the key is there.
+        // `check` reports unreadable files later.
         let entries = self.entries(host, &host.known_name()).unwrap_or_default();
         let known: Vec<Algorithm> = entries
             .iter()
@@ -68,7 +67,7 @@ impl KnownHosts {
             .collect();
         let is_known = |algorithm: &Algorithm| {
             known.iter().any(|known| match (known, algorithm) {
-                // One key for several ways to sign.
+                // One RSA key serves several signature algorithms.
                 (Algorithm::Rsa { .. }, Algorithm::Rsa { .. }) => true,
                 (known, algorithm) => known == algorithm,
             })
@@ -77,11 +76,11 @@ impl KnownHosts {
         first.into_iter().chain(last).collect()
     }
 
-    /// Whether this key is the host's.
+    /// Verifies that `key` belongs to the host.
     ///
     /// # Errors
-    /// When it is unknown, and new hosts are not to be accepted; when it is another one; when it was
-    /// revoked; when a line about the host cannot be read.
+    /// Fails if the key has changed or is revoked, if the host's entry is malformed, or if the host is
+    /// unknown and `accept_new` is false.
     pub(super) fn check(&self, host: &SshHost, key: &PublicKey) -> Result<(), SshError> {
         let fingerprint = format!("{} {}", key.algorithm(), key.fingerprint(HashAlg::Sha256));
         let is_same =
@@ -111,7 +110,7 @@ impl KnownHosts {
                 line: entry.line,
             });
         }
-        // What is known of the machine is enough for another port of it.
+        // A key known for the host without a port is accepted on any port.
         let of_machine = self.entries(host, &host.host)?;
         if of_machine.iter().any(|entry| !entry.is_revoked && is_same(&entry)) {
             return Ok(());
@@ -126,8 +125,8 @@ impl KnownHosts {
             });
         }
         match learn_known_hosts_path(&host.host, host.port, key, &self.file) {
-            Ok(()) => tracing::info!(%host, fingerprint, "a new host"),
-            Err(error) => tracing::warn!(%host, fingerprint, %error, "a new host that cannot be remembered"),
+            Ok(()) => tracing::info!(%host, fingerprint, "added a new host to known_hosts"),
+            Err(error) => tracing::warn!(%host, fingerprint, %error, "cannot add a new host to known_hosts"),
         }
         Ok(())
     }
@@ -135,7 +134,7 @@ impl KnownHosts {
 
 impl Entry {
     fn unparsable(&self, host: &SshHost) -> SshError {
-        unreadable(host, &self.file, Some(self.line), "there is no key on it that can be read".to_owned())
+        unreadable(host, &self.file, Some(self.line), "the line has no valid key".to_owned())
     }
 }
 
@@ -145,18 +144,17 @@ fn unreadable(host: &SshHost, file: &Path, line: Option<usize>, reason: String) 
     SshError::KnownHosts { host: host.to_string(), place, reason }
 }
 
-/// What a line says of the host by this name: whether its key is revoked, and the key. `None` if it is
-/// about others.
+/// Parses a line into `(is_revoked, key)`. Returns `None` if it does not apply to `name`.
 fn read(line: &str, name: &str) -> Option<(bool, Option<PublicKey>)> {
     let mut words = line.split_ascii_whitespace().peekable();
     let is_revoked = match *words.peek()? {
         "@revoked" => words.next().is_some(),
-        // Of certificates, which we do not ask for.
+        // Host certificates are never requested.
         "@cert-authority" => return None,
         comment if comment.starts_with('#') => return None,
         _ => false,
     };
-    // A stolen key is nobody's, whomever the line names.
+    // A revoked key is rejected for every host, regardless of the line's patterns.
     let is_match = matches_list(&name.to_lowercase(), words.next()?);
     if !is_match && !is_revoked {
         return None;
@@ -169,7 +167,7 @@ fn read(line: &str, name: &str) -> Option<(bool, Option<PublicKey>)> {
     (is_match || key.is_some()).then_some((is_revoked, key))
 }
 
-/// Whether a list of patterns means this name; one with a `!` before it rules the name out.
+/// Returns whether a pattern list matches `name`. A matching `!` pattern overrides all others.
 fn matches_list(name: &str, list: &str) -> bool {
     let mut is_match = false;
     for pattern in list.split(',') {
@@ -189,8 +187,7 @@ fn matches(name: &str, pattern: &str) -> bool {
     }
 }
 
-/// Whether a hash, with its salt before it, is that of the name. One that cannot be read may be that of
-/// any name.
+/// Returns whether `salt|hash` matches `name`. A malformed hash could stand for any name, so it matches.
 fn is_hash_of(name: &str, hashed: &str) -> bool {
     let parts = hashed.split_once('|');
     let parts = parts.and_then(|(salt, hash)| {
@@ -201,7 +198,7 @@ fn is_hash_of(name: &str, hashed: &str) -> bool {
     hmac::verify(&key, name.as_bytes(), &hash).is_ok()
 }
 
-/// Whether the text is like the pattern, in which `*` is anything and `?` any one character.
+/// Matches `text` against a pattern in which `*` is any sequence and `?` is any character.
 fn matches_wildcard(text: &[u8], pattern: &[u8]) -> bool {
     match (pattern.split_first(), text.split_first()) {
         (None, rest) => rest.is_none(),
@@ -234,14 +231,14 @@ mod tests {
     }
 
     #[test]
-    fn a_host_is_known_by_any_of_its_keys() {
+    fn accepts_any_known_key_of_a_host() {
         assert!(check(&format!("[db1]:2222 {ONE}\n"), false).0.is_ok());
         assert!(check(&format!("[db1]:2222 {OTHER}\n[db1]:2222 {ONE}\n"), false).0.is_ok());
     }
 
     #[test]
-    fn an_unknown_host_is_refused_or_remembered() {
-        // Another key of the same machine is no word about this port.
+    fn unknown_host_is_rejected_or_added() {
+        // A different key for the default port says nothing about this port.
         let known = format!("db1 {OTHER}\n");
         assert!(matches!(check(&known, false).0, Err(SshError::UnknownHost { .. })));
         let (checked, file) = check(&known, true);
@@ -249,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_or_revoked_key_is_refused_whatever_was_said() {
+    fn always_rejects_changed_or_revoked_key() {
         for accept_new in [false, true] {
             let (checked, _) = check(&format!("# a comment\n[db1]:2222 {OTHER}\n"), accept_new);
             assert!(matches!(checked, Err(SshError::ChangedKey { line: 2, .. })), "{checked:?}");
@@ -258,7 +255,7 @@ mod tests {
         }
     }
 
-    /// How our host is known by `[db1]:2222`, if this line has another key for it.
+    /// Returns whether a line with the patterns `names` applies to `[db1]:2222`.
     fn matches_host(names: &str) -> bool {
         match check(&format!("{names} {OTHER}\n"), true).0 {
             Err(SshError::ChangedKey { line: 1, .. }) => true,
@@ -268,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_key_is_found_however_the_host_is_written() {
+    fn detects_changed_key_with_any_host_pattern() {
         for names in
             ["[db1]:2222", "[DB1]:2222", "db2,[db?]:2222", "[db*]:*", "*", "!db1,*", "  [db1]:2222\t"]
         {
@@ -277,14 +274,14 @@ mod tests {
         for names in ["db1", "[db1]:22", "[db?1]:2222", "*,![db1]:2222", "#[db1]:2222"] {
             assert!(!matches_host(names), "{names}");
         }
-        // Made by `ssh-keygen -H`.
+        // Generated by `ssh-keygen -H`.
         let hashed = "|1|uX6ZcNysdonYxBgMoSjnO7woXuY=|Yr+n2Aeck9AGvqUzkbXuiLeCfXo=";
         assert!(matches_host(hashed));
         assert!(!matches_host(&hashed.replace("|1|u", "|1|v")));
     }
 
     #[test]
-    fn what_cannot_be_read_is_refused_with_its_line() {
+    fn rejects_malformed_entry_with_its_line_number() {
         for line in
             ["[db1]:2222 ssh-ed25519 AAAAC3Nza", "[db1]:2222", "|1|?|? ssh-ed25519", "@revoked * ssh-rsa x"]
         {
@@ -292,14 +289,14 @@ mod tests {
             let text = checked.expect_err(line).to_string();
             assert!(text.contains("line 2 of") && text.contains("known_hosts"), "{text}");
         }
-        // The key itself, on another line, is proof enough.
+        // A matching key on another line is sufficient.
         assert!(check(&format!("[db1]:2222 ssh-ed25519 AAAA\n[db1]:2222 {ONE}\n"), false).0.is_ok());
-        // What is wrong with others is theirs.
+        // Malformed lines of other hosts are ignored.
         assert!(matches!(check("db7 ssh-ed25519 AAAA\n", false).0, Err(SshError::UnknownHost { .. })));
     }
 
     #[test]
-    fn another_port_of_a_known_machine_is_known_by_the_same_key() {
+    fn accepts_known_key_on_another_port() {
         assert!(check(&format!("db1 {ONE}\n"), false).0.is_ok());
     }
 }

@@ -1,4 +1,4 @@
-//! Keys and passwords, and how a host is persuaded by them.
+//! Authenticates to a host with keys or a password.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,35 +14,34 @@ use super::error::SshError;
 use super::host::SshHost;
 use super::session::{HostKeyCheck, LoginError};
 
-/// The variable with a password for hosts.
+/// The environment variable for the login password.
 const PASSWORD: &str = "STORMGLASS_SSH_PASSWORD";
-/// The variable with a passphrase for keys.
+/// The environment variable for the passphrase of encrypted keys.
 const PASSPHRASE: &str = "STORMGLASS_SSH_PASSPHRASE";
-/// Keys that are tried when none is named, below the user's `.ssh`.
+/// The keys in `~/.ssh` to try if none is given.
 const DEFAULT_KEYS: [&str; 3] = ["id_ed25519", "id_ecdsa", "id_rsa"];
-/// Servers hang up after six tries or so.
+/// Servers typically disconnect after six attempts.
 const MAX_AGENT_KEYS: usize = 4;
-/// With a password in hand the last of the six is kept for it.
+/// If there is a password, the sixth attempt is reserved for it.
 const MAX_KEYS_BEFORE_PASSWORD: usize = 5;
-/// A server that asks for the password again and again does not want it.
+/// A server that keeps prompting has rejected the password.
 const MAX_PROMPTS: usize = 3;
 
-/// What we can show. Not to be printed, nor stored.
+/// The keys and password for logging in. They must never be printed or stored.
 pub(super) struct Credentials {
     keys: Vec<(String, Arc<PrivateKey>)>,
-    /// Keys that could not be read, and why: told if nothing else helps.
+    /// The unreadable keys with their errors, which are reported if the login fails.
     unread: Vec<String>,
     password: Option<String>,
-    /// Whether ssh-agent is asked: not if keys were named.
+    /// Whether to try ssh-agent. It is not used if keys were given explicitly.
     with_agent: bool,
 }
 
 impl Credentials {
-    /// Reads the keys that were named, or else those that a user usually has, and passwords from the
-    /// environment.
+    /// Reads the `named` keys, or else the default keys, and takes secrets from the environment.
     ///
     /// # Errors
-    /// When a key that was named cannot be read.
+    /// Fails if a named key cannot be read.
     pub(super) fn gather(named: &[PathBuf], home: Option<&Path>) -> Result<Self, SshError> {
         let secret = |name| std::env::var(name).ok().filter(|secret| !secret.is_empty());
         let passphrase = secret(PASSPHRASE);
@@ -76,12 +75,12 @@ fn read_key(file: &Path, passphrase: Option<&str>) -> Result<PrivateKey, String>
             Err(format!("it is encrypted; set {PASSPHRASE}, or add it to ssh-agent"))
         }
         (Err(keys::Error::KeyIsEncrypted), passphrase) => decode_secret_key(&text, passphrase)
-            .map_err(|_| format!("the passphrase in {PASSPHRASE} is another one")),
+            .map_err(|_| format!("the passphrase in {PASSPHRASE} is wrong")),
         (key, _) => key.map_err(|error| error.to_string()),
     }
 }
 
-/// Shows the host everything that we have, in the order of what costs nothing.
+/// Tries ssh-agent, the key files and the password, in that order.
 pub(super) async fn log_in(
     handle: &mut Handle<HostKeyCheck>,
     host: &SshHost,
@@ -98,8 +97,8 @@ pub(super) async fn log_in(
     Err(LoginError::Rejected(SshError::Refused {
         host: host.to_string(),
         user: login.user,
-        tried: if tried.is_empty() { "nothing, there is no key".to_owned() } else { tried.join(", ") },
-        accepted: if accepted.is_empty() { "nobody else".to_owned() } else { accepted.join(" or ") },
+        tried: if tried.is_empty() { "nothing (no key was found)".to_owned() } else { tried.join(", ") },
+        accepted: if accepted.is_empty() { "no other method".to_owned() } else { accepted.join(" or ") },
     }))
 }
 
@@ -112,7 +111,7 @@ struct Login<'a> {
 
 impl Login<'_> {
     async fn authenticate(&mut self, credentials: &Credentials) -> Result<bool, LoginError> {
-        // Asking for nothing tells what would be taken.
+        // The `none` method makes the server list the methods that it accepts.
         let answer = self.handle.authenticate_none(&self.user).await?;
         if self.is_accepted(answer) {
             return Ok(true);
@@ -139,12 +138,12 @@ impl Login<'_> {
         }
     }
 
-    /// Notes what the server would still take.
+    /// Returns whether the attempt succeeded. On failure, records the remaining methods.
     fn is_accepted(&mut self, answer: russh::client::AuthResult) -> bool {
         match answer {
             russh::client::AuthResult::Success => true,
             russh::client::AuthResult::Failure { remaining_methods, .. } => {
-                // A server that has hung up takes nothing, and had said before what it would.
+                // The list is empty after a disconnect, so keep the previous one.
                 if !remaining_methods.is_empty() {
                     self.accepted = remaining_methods;
                 }
@@ -160,7 +159,7 @@ impl Login<'_> {
         Ok(self.handle.best_supported_rsa_hash().await?.unwrap_or(Some(HashAlg::Sha512)))
     }
 
-    /// Has ssh-agent sign, if there is one. Trouble with it is no reason to stop.
+    /// Tries the keys in ssh-agent, if it is running. Errors from the agent are not fatal.
     async fn try_agent(&mut self) -> Result<bool, LoginError> {
         let Ok(mut agent) = AgentClient::connect_env().await else { return Ok(false) };
         let identities = agent.request_identities().await.unwrap_or_default();
@@ -170,12 +169,12 @@ impl Login<'_> {
             let answer = self.handle.authenticate_publickey_with(&self.user, key, hash, &mut agent).await;
             match answer {
                 Ok(answer) => {
-                    self.tried.push(format!("{comment} of ssh-agent"));
+                    self.tried.push(format!("{comment} from ssh-agent"));
                     if self.is_accepted(answer) {
                         return Ok(true);
                     }
                 }
-                Err(error) => self.tried.push(format!("{comment} of ssh-agent ({error})")),
+                Err(error) => self.tried.push(format!("{comment} from ssh-agent ({error})")),
             }
         }
         Ok(false)

@@ -1,14 +1,13 @@
-//! The world of real hosts: this program logs in over SSH, installs itself and lives there as an
-//! agent.
+//! The SSH backend: Stormglass logs in to each host, installs itself and runs there as an agent.
 //!
-//! | module | what lives there |
+//! | module | contents |
 //! |---|---|
-//! | [`host`] | a host as it is typed |
-//! | [`error`] | why one cannot be had, and what helps |
-//! | `known_hosts`, `login` | who they are, and who we are |
-//! | `session` | programs that run there |
-//! | `install` | this program brought there |
-//! | `examine` | what can happen there |
+//! | [`host`] | the syntax of `--node` |
+//! | [`error`] | errors and their remedies |
+//! | `known_hosts`, `login` | host key verification and authentication |
+//! | `session` | runs remote commands |
+//! | `install` | uploads the agent |
+//! | `examine` | asks a host which faults it supports |
 
 pub mod error;
 mod examine;
@@ -42,29 +41,29 @@ use known_hosts::KnownHosts;
 use login::Credentials;
 use session::Session;
 
-/// Starts the agent. The connection that carries us must not be cut by ourselves.
+/// Starts the agent and exempts its SSH connection from network faults.
 const START_AGENT: &str = r#"exec "$@" --spare "$SSH_CONNECTION""#;
 
-/// How hosts are used.
+/// The options of the SSH backend.
 #[derive(Clone, Debug)]
 pub struct SshOptions {
-    /// Remember hosts that are unknown, instead of refusing them.
+    /// Whether to add unknown hosts to `known_hosts` instead of rejecting them.
     pub accept_new: bool,
-    /// Where hosts are remembered; by default the user's own `known_hosts`.
+    /// The file of known host keys; by default `~/.ssh/known_hosts`.
     pub known_hosts: Option<PathBuf>,
-    /// Keys to log in with; by default those of ssh-agent, and the usual ones of the user.
+    /// The private keys to log in with. If empty, ssh-agent and the user's default keys are tried.
     pub identities: Vec<PathBuf>,
-    /// Be root there, by `sudo -n`. Faults of the network need it, unless root logs in.
+    /// Whether to run the agent with `sudo -n`. Network faults need this unless the login user is root.
     pub sudo: bool,
-    /// The folder there for the program and the nodes' files; by default `~/.cache/stormglass`.
+    /// The remote directory for the binary and the nodes' files; by default `~/.cache/stormglass`.
     pub folder: Option<String>,
-    /// The program that is installed there; by default this one.
+    /// The binary to install; by default the running one.
     pub program: Option<PathBuf>,
-    /// Bring our own libraries along even where the program runs without them.
+    /// Whether to upload the shared libraries even if the binary runs without them.
     pub libraries: bool,
-    /// When the hosts' own clocks may go wrong; never if the user has not said so.
+    /// When clock faults may change a host's system clock. `None` means never.
     pub host_clock: Option<HostClockUse>,
-    /// How long a host waits for a sign of life before it cleans up.
+    /// How long an agent waits for a heartbeat before it cleans up.
     pub lease: Duration,
 }
 
@@ -97,22 +96,22 @@ impl From<&LoginArgs> for SshOptions {
     }
 }
 
-/// A node that is to be: its name, its host, and its folder of the run here.
+/// Describes a node to create on a remote host.
 #[derive(Clone, Copy, Debug)]
 pub struct SshNode<'a> {
-    /// `n1`, `n2`, …
+    /// The node's name, such as `n1`.
     pub name: &'a str,
-    /// Where it shall live.
+    /// The host that runs the node.
     pub host: &'a SshHost,
-    /// Where its log and its data are brought at the end.
+    /// The local directory that receives the node's log and data at the end.
     pub dir: &'a Path,
 }
 
-/// Logs in everywhere, installs what is missing, and makes a node of each host. To be called on the
-/// runtime that faults and servers are handled on: connections live there.
+/// Logs in to all hosts, installs the agent and starts it. The connections stay on the current runtime,
+/// so call this on the runtime that handles faults and servers.
 ///
 /// # Errors
-/// Everything that is wrong with any of the hosts. Those that were well are clean again.
+/// Returns the errors of all hosts, after cleaning up the hosts that succeeded.
 pub async fn create(
     nodes: &[SshNode<'_>],
     options: &SshOptions,
@@ -146,7 +145,7 @@ pub async fn create(
     Err(if errors.len() == 1 { errors.remove(0) } else { SshError::Several(errors) })
 }
 
-/// What it takes to be let in, and to bring something along.
+/// Logs in to hosts and installs the binary.
 struct Connector<'a> {
     known: KnownHosts,
     credentials: Credentials,
@@ -173,10 +172,10 @@ impl<'a> Connector<'a> {
     }
 }
 
-/// What it takes to make a node of a host.
+/// Turns hosts into nodes.
 struct HostSetup<'a> {
     connector: Connector<'a>,
-    /// Names the folders of this run.
+    /// The run id, which prefixes the remote node directories.
     run: String,
     options: &'a SshOptions,
     on_crash: &'a OnCrash,
@@ -217,7 +216,7 @@ impl HostSetup<'_> {
     }
 }
 
-/// What a person types here to run our program there.
+/// Returns the command with which a user can run the installed binary from this machine.
 fn manual_command(host: &SshHost, installed: &Installed) -> String {
     let port = if host.port == host::SSH_PORT { String::new() } else { format!("-p {} ", host.port) };
     let user = host.user.as_ref().map_or_else(String::new, |user| format!("{user}@"));
@@ -225,11 +224,11 @@ fn manual_command(host: &SshHost, installed: &Installed) -> String {
     format!("ssh {port}{user}{} {sudo}{}", host.host, installed.program.join(" "))
 }
 
-/// A host that is a node.
+/// A host with a running agent.
 struct Host {
     agent: AgentHandle,
     session: Session,
-    /// By which address it knows itself, which is another one behind a router that translates.
+    /// The host's local address, which differs from the public one behind NAT.
     own_address: Option<IpAddr>,
 }
 
@@ -293,7 +292,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_person_can_run_what_is_advised() {
+    fn manual_command_has_user_port_and_sudo() {
         let dir = "/home/me/.cache/stormglass".to_owned();
         let installed =
             Installed { program: vec![format!("{dir}/5f3a")], dir, by_sudo: true, own_address: None };

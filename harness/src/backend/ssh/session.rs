@@ -1,4 +1,4 @@
-//! A connection to a host, and programs that run there.
+//! An SSH connection and the commands that run over it.
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,41 +18,39 @@ use super::known_hosts::KnownHosts;
 use super::login::{Credentials, log_in};
 use crate::agent::Pipe;
 
-/// How long a host may take to answer at all.
+/// The timeout for the TCP connection.
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
-/// How long greeting and login may take.
+/// The timeout for the handshake and authentication.
 const LOGIN_LIMIT: Duration = Duration::from_secs(30);
-/// After so long a silence the other side is asked whether it lives.
+/// The idle time before a keep-alive is sent.
 const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(2);
-/// So many questions may stay without an answer.
 const MAX_MISSED_KEEP_ALIVES: usize = 3;
-/// How much of what a program says is kept.
+/// The amount of output kept per stream of a command.
 const MAX_OUTPUT_BYTES: usize = 16 << 10;
-/// What an agent has written and nobody has read yet.
+/// The buffer size for an agent's unread output.
 const PIPE_BYTES: usize = 256 << 10;
-/// The number that SSH gives to standard error.
+/// The SSH extended data type for standard error.
 const STDERR: u32 = 1;
 
-/// A host that let us in.
+/// An authenticated connection to a host.
 pub(super) struct Session {
     handle: Handle<HostKeyCheck>,
     pub(super) host: SshHost,
-    /// The address that was connected to.
+    /// The resolved address of the host.
     pub(super) address: IpAddr,
 }
 
-/// How a program ended there.
+/// How a remote command ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) enum ExitStatus {
     Code(u32),
-    /// By its name, without `SIG`.
+    /// The signal's name, without `SIG`.
     Signal(String),
-    /// Nobody said: the connection went first.
+    /// The connection closed before a status arrived.
     #[default]
     Lost,
 }
 
-/// What came of a program.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CommandResult {
     pub(super) end: ExitStatus,
@@ -60,7 +58,7 @@ pub(super) struct CommandResult {
     pub(super) stderr: String,
 }
 
-/// The end of what a program says on standard error, and how it ended.
+/// The standard error and exit status of a long-running command, updated as they arrive.
 pub(super) type SharedResult = Arc<Mutex<CommandResult>>;
 
 impl Session {
@@ -75,7 +73,7 @@ impl Session {
             Err(_) => return Err(unreachable(format!("no answer within {} s", CONNECT_LIMIT.as_secs()))),
         };
         let address = stream.peer_addr().map_err(|error| unreachable(error.to_string()))?.ip().to_canonical();
-        // Requests are short, and each waits for its answer.
+        // Requests are small and wait for their replies, so Nagle's algorithm would only add latency.
         let _ = stream.set_nodelay(true);
         let config = client::Config {
             keepalive_interval: Some(KEEP_ALIVE_EVERY),
@@ -96,12 +94,14 @@ impl Session {
             Ok(Ok(handle)) => handle,
             Ok(Err(LoginError::Rejected(error))) => return Err(error),
             Ok(Err(LoginError::Protocol(error))) => return Err(unreachable(error.to_string())),
-            Err(_) => return Err(unreachable(format!("no login within {} s", LOGIN_LIMIT.as_secs()))),
+            Err(_) => {
+                return Err(unreachable(format!("the login timed out after {} s", LOGIN_LIMIT.as_secs())));
+            }
         };
         Ok(Session { handle, host: host.clone(), address })
     }
 
-    /// Runs a script of the Bourne shell to its end. `input` is what it reads.
+    /// Runs a POSIX shell script to completion, with `input` as its standard input.
     pub(super) async fn run(
         &self,
         script: &str,
@@ -110,7 +110,7 @@ impl Session {
     ) -> Result<CommandResult, russh::Error> {
         let (mut reader, writer) = self.exec(script, arguments).await?.split();
         let feed = async {
-            // A program that does not read to the end says itself why.
+            // If the command stops reading, its own output and status explain why.
             let _ = writer.data_bytes(input).await;
             let _ = writer.eof().await;
             std::future::pending::<()>().await;
@@ -130,7 +130,7 @@ impl Session {
         Ok(result)
     }
 
-    /// Starts a program that goes on, and speaks with it over a pipe.
+    /// Starts a long-running command and returns a pipe to its standard input and output.
     pub(super) async fn start(
         &self,
         script: &str,
@@ -144,7 +144,8 @@ impl Session {
             async move {
                 while let Some(message) = reader.wait().await {
                     let data = shared.lock().unwrap_or_else(PoisonError::into_inner).process_message(message);
-                    // When nobody reads any more, the rest is still heard, so that it can be said why.
+                    // Keep receiving after the reader is gone, to collect standard error and the exit
+                    // status.
                     if let Some(data) = data {
                         let _ = far.write_all(&data).await;
                     }
@@ -156,7 +157,7 @@ impl Session {
 
     async fn exec(&self, script: &str, arguments: &[&str]) -> Result<Channel<client::Msg>, russh::Error> {
         let channel = self.handle.channel_open_session().await?;
-        // The user's shell may be any; it only has to start this one.
+        // The login shell could be any shell, so use it only to start `sh`.
         let words = ["sh", "-c", script, "stormglass"].into_iter().chain(arguments.iter().copied());
         let command: Vec<String> = words.map(quote).collect();
         channel.exec(false, command.join(" ")).await?;
@@ -169,7 +170,7 @@ impl Session {
 }
 
 impl CommandResult {
-    /// Notes what a message says; returns what the program wrote to standard output.
+    /// Records standard error and the exit status. Returns the data if the message is standard output.
     fn process_message(&mut self, message: ChannelMsg) -> Option<Bytes> {
         match message {
             ChannelMsg::Data { data } => return Some(data),
@@ -183,7 +184,7 @@ impl CommandResult {
         None
     }
 
-    /// The complaint, and how it ended, in one line.
+    /// Formats standard error and the exit status as one line.
     pub(super) fn describe(&self) -> String {
         let stderr: Vec<&str> = self.stderr.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
         let end = match &self.end {
@@ -195,7 +196,7 @@ impl CommandResult {
     }
 }
 
-/// Keeps the last of what was said.
+/// Appends `data`, keeping only the last [`MAX_OUTPUT_BYTES`].
 fn append(text: &mut String, data: &[u8]) {
     text.push_str(&String::from_utf8_lossy(data));
     if text.len() > MAX_OUTPUT_BYTES {
@@ -207,23 +208,23 @@ fn append(text: &mut String, data: &[u8]) {
     }
 }
 
-/// A word that any shell takes for itself.
+/// Quotes `word` so that a shell treats it literally.
 fn quote(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
-/// Looks whether a server is who it should be.
+/// Verifies the server's host key during the handshake.
 pub(super) struct HostKeyCheck {
     host: SshHost,
     known: KnownHosts,
 }
 
-/// What goes wrong until we are in.
+/// An error during the handshake or authentication.
 #[derive(Debug)]
 pub(super) enum LoginError {
-    /// With SSH itself.
+    /// The SSH protocol or the connection failed.
     Protocol(russh::Error),
-    /// With keys, theirs or ours.
+    /// The host key or the credentials were rejected.
     Rejected(SshError),
 }
 
@@ -242,7 +243,7 @@ impl client::Handler for HostKeyCheck {
                 self.known.check(&self.host, key).map_err(LoginError::Rejected)?;
                 Ok(true)
             }
-            // None was asked for: nobody has said which authorities are trusted.
+            // Certificates are not requested, and no certificate authority is trusted.
             PublicKeyOrCertificate::Certificate(_) => Ok(false),
         }
     }
@@ -253,7 +254,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_reach_a_program_as_they_are() {
+    fn quoting_preserves_arguments() {
         let words = ["plain", "two words", "it's", "$HOME `date` \\ !!", ""];
         let command = format!("printf '%s|' {}", words.map(quote).join(" "));
         let output = std::process::Command::new("sh").args(["-c", &command]).output().expect("a shell");
@@ -261,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_was_killed_has_no_exit_code() {
+    fn describes_signal_and_lost_connection() {
         let mut result =
             CommandResult { stderr: "  cannot\n\nlive \n".to_owned(), ..CommandResult::default() };
         assert_eq!(result.describe(), "cannot / live (the connection broke)");
@@ -276,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_end_of_long_complaints_is_kept() {
+    fn keeps_only_the_end_of_long_output() {
         let mut text = String::new();
         append(&mut text, "ä".repeat(MAX_OUTPUT_BYTES).as_bytes());
         append(&mut text, b"the end");

@@ -1,4 +1,4 @@
-//! Clocks that are wrong.
+//! Varieties of the `clock` fault.
 
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -11,16 +11,16 @@ const fn variety(name: &'static str, summary: &'static str, amount: Option<Unit>
     Variety { name, summary, amount, fair: true }
 }
 
-/// What can be wrong with clocks.
+/// The varieties of `clock`.
 pub const VARIETIES: &[Variety] = &[
-    variety("offset", "ahead by this much, or behind", Some(Unit::Time)),
-    variety("jump", "jumps by this much, again and again", Some(Unit::Time)),
-    variety("drift", "too fast, or too slow", Some(Unit::PartsPerMillion)),
-    variety("strobe", "flips between the right time and one that far away", Some(Unit::Time)),
-    variety("freeze", "stands still", None),
+    variety("offset", "sets the clock ahead or behind by the amount", Some(Unit::Time)),
+    variety("jump", "steps the clock by the amount repeatedly", Some(Unit::Time)),
+    variety("drift", "makes the clock run too fast or too slow", Some(Unit::PartsPerMillion)),
+    variety("strobe", "alternates between the correct time and an offset of the amount", Some(Unit::Time)),
+    variety("freeze", "stops the clock", None),
 ];
 
-/// A fault of this variety, drawn where no amount was given.
+/// Draws a fault of the given variety, with a random amount if `amount` is `None`.
 pub fn draw(variety: &str, amount: Option<f64>, rng: &mut ChaCha8Rng) -> ClockFault {
     let mut some = |min: f64, max: f64| {
         amount.unwrap_or_else(|| {
@@ -43,7 +43,7 @@ pub fn draw(variety: &str, amount: Option<f64>, rng: &mut ChaCha8Rng) -> ClockFa
     }
 }
 
-/// The variety that a fault is of.
+/// Returns the name of the variety that `fault` belongs to.
 pub const fn name(fault: &ClockFault) -> &'static str {
     match fault {
         ClockFault::Offset { .. } => "offset",

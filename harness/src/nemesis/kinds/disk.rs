@@ -1,4 +1,4 @@
-//! Disks that forget, fail, fill up or lie.
+//! Varieties of the `disk` fault.
 
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -11,15 +11,15 @@ use crate::nemesis::class::{Unit, Variety};
 #[doc(hidden)]
 pub use crate::compat::faults::disk::*;
 
-/// What happens to a disk.
+/// The effect of a disk fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskFault {
-    /// The server is killed and its disk left as after a power failure.
+    /// Kills the server and leaves its disk as a power failure would.
     PowerFailure(PowerFailure),
-    /// The disk behaves so for as long as the fault lasts.
+    /// Applies these conditions while the fault is active.
     Conditions(DiskConditions),
-    /// The server is killed and its files are damaged.
+    /// Kills the server and damages its files.
     Damage(Damage),
 }
 
@@ -31,43 +31,43 @@ const fn unfair(name: &'static str, summary: &'static str, amount: Option<Unit>)
     Variety { name, summary, amount, fair: false }
 }
 
-/// The variety for which a disk has to be another from the beginning.
+/// The name of the variety that requires POSIX durability rules from the start of the run.
 pub const LOSE_NAMES: &str = "lose-names";
 
-/// What can be wrong with disks.
+/// The varieties of `disk`.
 pub const VARIETIES: &[Variety] = &[
-    fair("lose-unsynced", "a power failure: what was not fsynced is gone", None),
+    fair("lose-unsynced", "power failure: all data that was not fsynced is lost", None),
     unfair(
         LOSE_NAMES,
-        "the same of a disk that promises no more than POSIX: names go as well whose directory was not fsynced",
+        "power failure with strict POSIX rules: entries of directories that were not fsynced are lost too",
         None,
     ),
+    fair("torn", "power failure: a prefix of the unsynced writes survives, the last one partially", None),
+    fair("reordered", "power failure: an arbitrary subset of the unsynced writes survives", None),
+    fair("slow-fsync", "delays each fsync by the amount", Some(Unit::Time)),
+    fair("hang-fsync", "blocks fsync until the fault is healed", None),
+    fair("full", "fails writes that need more space", None),
+    fair("write-error", "fails the given share of writes", Some(Unit::Share)),
+    fair("read-error", "fails the given share of reads", Some(Unit::Share)),
     fair(
-        "torn",
-        "a power failure: of what was not fsynced a beginning is left, the last write in part",
+        "fsync-error",
+        "fails one fsync, drops its data and reports success afterwards, as Linux does",
         None,
     ),
-    fair("reordered", "a power failure: of what was not fsynced any part is left", None),
-    fair("slow-fsync", "fsync takes this much longer", Some(Unit::Time)),
-    fair("hang-fsync", "fsync does not return before the fault ends", None),
-    fair("full", "no room", None),
-    fair("write-error", "this share of writes fails", Some(Unit::Share)),
-    fair("read-error", "this share of reads fails", Some(Unit::Share)),
-    fair("fsync-error", "fsync fails once, forgets, and then claims success, as kernels do", None),
-    unfair("flip-on-read", "this share of reads returns a flipped bit", Some(Unit::Share)),
-    unfair("flip", "so many bits of each file are flipped while the server is down", Some(Unit::Count)),
+    unfair("flip-on-read", "flips a bit in the given share of reads", Some(Unit::Share)),
+    unfair("flip", "flips the given number of bits in each file while the server is down", Some(Unit::Count)),
     unfair(
         "truncate",
-        "up to so many bytes are cut off each file while the server is down",
+        "cuts up to the given number of bytes off each file while the server is down",
         Some(Unit::Count),
     ),
-    unfair("restore", "an older copy of the data is put back while the server is down: amnesia", None),
+    unfair("restore", "replaces the data with an older copy while the server is down", None),
 ];
 
-/// The varieties that damage files at rest, which can be chosen.
+/// The varieties that damage files at rest and accept a glob.
 const AT_REST: [&str; 3] = ["flip", "truncate", "restore"];
 
-/// Takes the files out of `disk:flip(**/*.log)=3`: the text without them, and their glob.
+/// Splits a fault such as `disk:flip(**/*.log)=3` into the text without the glob and the glob.
 pub fn split_files(text: &str) -> (String, Option<&str>) {
     let parts = text.split_once('(').and_then(|(before, rest)| {
         let (files, after) = rest.rsplit_once(')')?;
@@ -76,7 +76,7 @@ pub fn split_files(text: &str) -> (String, Option<&str>) {
     parts.unwrap_or_else(|| (text.to_owned(), None))
 }
 
-/// Why files cannot be chosen for this variety, or by this glob, if so.
+/// Returns an error message if the variety accepts no glob or the glob is invalid.
 pub fn files_error(variety: Option<&str>, files: &str) -> Option<String> {
     if !variety.is_some_and(|variety| AT_REST.contains(&variety)) {
         let [flip, truncate, restore] = AT_REST;
@@ -85,11 +85,11 @@ pub fn files_error(variety: Option<&str>, files: &str) -> Option<String> {
         ));
     }
     let error = glob::Pattern::new(files).err()?;
-    Some(format!("`{files}` is no glob ({error}); `**/*.log` are such files in all folders"))
+    Some(format!("invalid glob `{files}` ({error}); for example, `**/*.log` matches logs in all directories"))
 }
 
-/// A fault of this variety, drawn where no amount was given. `files` are those that may be damaged, as a
-/// glob below the data directory, if not all.
+/// Draws a fault of the given variety, with a random amount if `amount` is `None`. The glob `files`,
+/// relative to the data directory, restricts damage to the matching files.
 pub fn draw(variety: &str, amount: Option<f64>, files: Option<&str>, rng: &mut ChaCha8Rng) -> DiskFault {
     let well = DiskConditions::default();
     let share = |rng: &mut ChaCha8Rng| amount.unwrap_or_else(|| log_uniform(rng, 0.001, 0.1));

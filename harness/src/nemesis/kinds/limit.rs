@@ -1,4 +1,4 @@
-//! Processes that may have little more than they have.
+//! Varieties of the `limit` fault.
 
 use rand_chacha::ChaCha8Rng;
 
@@ -6,23 +6,23 @@ use super::log_uniform;
 use crate::nemesis::class::{Unit, Variety};
 use crate::nodes::Limits;
 
-/// What can be limited.
+/// The varieties of `limit`.
 pub const VARIETIES: &[Variety] = &[
     Variety {
         name: "memory",
-        summary: "so many more megabytes of address space, and no more",
+        summary: "allows only the given number of additional megabytes of address space",
         amount: Some(Unit::Count),
         fair: true,
     },
     Variety {
         name: "files",
-        summary: "so many more open files and connections, and no more",
+        summary: "allows only the given number of additional open files and connections",
         amount: Some(Unit::Count),
         fair: true,
     },
 ];
 
-/// Limits of this variety, drawn where no amount was given.
+/// Draws limits of the given variety, with a random amount if `amount` is `None`.
 pub fn draw(variety: &str, amount: Option<f64>, rng: &mut ChaCha8Rng) -> Limits {
     let count = amount.unwrap_or_else(|| log_uniform(rng, 1.0, 64.0)) as u64;
     match variety {

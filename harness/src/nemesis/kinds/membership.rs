@@ -1,23 +1,24 @@
-//! Members that leave and come back.
+//! Varieties of the `membership` fault.
 
 use serde::{Deserialize, Serialize};
 
 use crate::nemesis::class::Variety;
 
-/// What happens to a member. The cluster's own view is waited for at each step.
+/// A membership change. Each of its steps waits until the cluster confirms it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Change {
-    /// It is removed and stopped; when the fault ends, it joins again with its data wiped.
+    /// Removes and stops the node. When the fault is healed, the node rejoins with its data wiped.
     Remove,
-    /// It is removed, wiped and added again at once, as when a broken machine is replaced.
+    /// Removes the node, wipes it and adds it back at once, as when a broken machine is replaced.
     Replace,
-    /// One that was left out since the load began is added, and leaves again when the fault ends.
+    /// Adds a node that was excluded before the load began. When the fault is healed, the node leaves
+    /// again.
     Add,
 }
 
 impl Change {
-    /// Its name, as of a variety.
+    /// Returns the name of the variety.
     pub const fn name(self) -> &'static str {
         match self {
             Change::Remove => "remove",
@@ -27,30 +28,30 @@ impl Change {
     }
 }
 
-/// What can happen to members.
+/// The varieties of `membership`.
 pub const VARIETIES: &[Variety] = &[
     Variety {
         name: "remove",
-        summary: "a member leaves, and joins again later with nothing",
+        summary: "removes a member, which later rejoins without data",
         amount: None,
         fair: true,
     },
     Variety {
         name: "replace",
-        summary: "a member is replaced by a new one of the same name",
+        summary: "replaces a member with an empty node of the same name",
         amount: None,
         fair: true,
     },
     Variety {
         name: "add",
-        summary: "the last node, left out until then, joins the others; at the end it leaves",
+        summary: "adds the last node, which starts outside the cluster, and later removes it",
         amount: None,
-        // All others would go on without that node.
+        // The rest of the run would have one node less.
         fair: false,
     },
 ];
 
-/// The change of this name.
+/// Looks up a change by the name of its variety.
 pub fn named(variety: &str) -> Change {
     [Change::Remove, Change::Add]
         .into_iter()

@@ -1,4 +1,4 @@
-//! Links that are worse than they should be.
+//! Varieties of the `network` fault.
 
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -11,26 +11,26 @@ const fn variety(name: &'static str, summary: &'static str, amount: Option<Unit>
     Variety { name, summary, amount, fair: true }
 }
 
-/// What can be wrong with links.
+/// The varieties of `network`.
 pub const VARIETIES: &[Variety] = &[
-    variety("delay", "messages arrive later, by this much on the average", Some(Unit::Time)),
-    variety("lag", "messages arrive later, all by exactly this much", Some(Unit::Time)),
-    variety("loss", "this share of messages is lost, each by itself", Some(Unit::Share)),
-    variety("burst-loss", "this share of messages is lost, many in a row", Some(Unit::Share)),
-    variety("duplicate", "this share of messages arrives twice", Some(Unit::Share)),
-    variety("reorder", "this share of messages overtakes others", Some(Unit::Share)),
-    variety("corrupt", "this share of messages is damaged, which checksums notice", Some(Unit::Share)),
+    variety("delay", "delays packets by the amount on average, with jitter", Some(Unit::Time)),
+    variety("lag", "delays every packet by exactly the amount", Some(Unit::Time)),
+    variety("loss", "drops the given share of packets independently", Some(Unit::Share)),
+    variety("burst-loss", "drops the given share of packets in bursts", Some(Unit::Share)),
+    variety("duplicate", "duplicates the given share of packets", Some(Unit::Share)),
+    variety("reorder", "reorders the given share of packets", Some(Unit::Share)),
+    variety("corrupt", "corrupts the given share of packets, which checksums detect", Some(Unit::Share)),
     Variety {
         name: "tamper",
-        summary: "this share of messages is changed and its checksums mended: byzantine",
+        summary: "modifies the given share of packets and fixes their checksums (Byzantine)",
         amount: Some(Unit::Share),
         fair: false,
     },
-    variety("rate", "no more than this goes through", Some(Unit::Rate)),
-    variety("foul", "late, lossy, doubled and out of order, all at once", None),
+    variety("rate", "limits the bandwidth to the amount", Some(Unit::Rate)),
+    variety("foul", "combines delay, loss, duplication and reordering", None),
 ];
 
-/// Conditions of this variety, drawn where no amount was given.
+/// Draws conditions of the given variety, with a random amount if `amount` is `None`.
 pub fn draw(variety: &str, amount: Option<f64>, rng: &mut ChaCha8Rng) -> Conditions {
     let calm = Conditions::default();
     let share = |rng: &mut ChaCha8Rng, max: f64| amount.unwrap_or_else(|| log_uniform(rng, 0.02, max));
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lag_is_the_same_for_all_and_a_delay_is_not() {
+    fn delay_has_jitter_and_lag_has_none() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let mut drawn = |variety| draw(variety, Some(50.0), &mut rng).delay.unwrap();
         assert_eq!((drawn("lag").mean_us, drawn("lag").jitter_us), (50_000, 0));

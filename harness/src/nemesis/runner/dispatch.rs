@@ -14,16 +14,16 @@ use super::outcome::Injection;
 use super::pacer::{Pacer, Pacing};
 use crate::nemesis::schedule::Step;
 
-/// How often the pacer learns of the clients' successes.
+/// How often the pacer is updated with the clients' progress.
 const TICK: Duration = Duration::from_millis(10);
 
-/// What the load and the nemesis share. They run on different threads.
+/// The state shared by the load and the nemesis, which run on different threads.
 #[derive(Debug)]
 pub(crate) struct LoadStatus {
     pacing: Pacing,
-    /// When the load began, in ns of the run.
+    /// The start of the load, in nanoseconds since the start of the run.
     began: u64,
-    /// When the latest successful operation started, in ns of the run; 0 before the first.
+    /// The invocation time of the latest successful operation, on the same scale; 0 before the first.
     served: AtomicU64,
     has_refused: AtomicBool,
     needs_load: AtomicBool,
@@ -40,17 +40,17 @@ impl LoadStatus {
         }
     }
 
-    /// An operation that started at this time of the run has succeeded.
+    /// Notes the success of an operation that was invoked at `started`.
     pub(crate) fn note_success(&self, started: u64) {
         self.served.fetch_max(started, Relaxed);
     }
 
-    /// The system has rightly refused an operation, such as a request for a lock that is held.
+    /// Notes that the system correctly rejected an operation, such as a request for a held lock.
     pub(crate) fn note_refusal(&self) {
         self.has_refused.store(true, Relaxed);
     }
 
-    /// Whether the load has to go on after its time limit.
+    /// Returns whether the load must continue past its time limit.
     pub(crate) fn needs_load(&self) -> bool {
         self.needs_load.load(Relaxed)
     }
@@ -64,14 +64,14 @@ impl LoadStatus {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Delays {
     pub(crate) steps_planned: usize,
-    /// The steps that began, with the times that they really had.
+    /// The steps that began, with their actual times.
     pub(crate) begun: Vec<Step>,
     pub(crate) waited_seconds: f64,
     pub(crate) slowest_recovery_seconds: f64,
 }
 
 impl FaultRunner {
-    /// What the next fault is waiting for, for the status line.
+    /// Describes what the next fault is waiting for, for the status line.
     pub(crate) fn waiting_for(&self) -> Option<String> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner).map(|wait| wait.to_string())
     }
@@ -155,7 +155,8 @@ impl RunningSteps {
         }
     }
 
-    /// The next step that ends, and whether its fault took effect; `None` if no step runs.
+    /// Waits for a step to end and returns its id and whether it took effect. Returns `None` if no step
+    /// is running.
     async fn next_ended(&mut self, runner: &FaultRunner) -> Option<(u64, bool)> {
         let (task, took_effect) = self.tasks.join_next_with_id().await?.unwrap_or_else(|error| {
             tracing::error!(%error, "a step of the schedule failed");

@@ -1,4 +1,4 @@
-//! Servers that may die by themselves: a full disk or a missing file descriptor is a reason.
+//! Tracks which server crashes are explained by a fault, such as a full disk or a limit on open files.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,10 +11,10 @@ use crate::nodes::UnexpectedExit;
 #[doc(hidden)]
 pub use crate::compat::faults::expected_crashes::*;
 
-/// A server may notice only now what went wrong a moment ago.
+/// How long a crash is still expected after healing, since a server may notice a fault late.
 const GRACE_PERIOD: Duration = Duration::from_secs(2);
 
-/// Which servers have a reason to die by themselves, from faults in force.
+/// The server crashes that the injected faults would explain.
 #[derive(Debug, Default)]
 pub struct ExpectedCrashes {
     all: Mutex<Vec<ExpectedCrash>>,
@@ -31,16 +31,16 @@ struct ExpectedCrash {
     until: Option<Instant>,
 }
 
-/// What a reason is a reason for.
+/// The crashes that a fault explains.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum CrashScope {
-    /// Any end while the fault lasts.
+    /// Any crash while the fault is active.
     Everything,
-    /// This end alone.
+    /// Only an exit with this status.
     End(String),
-    /// Any end of the server with this pid, and of none that comes after it.
+    /// Any crash of the process with this pid, but not of its successors.
     Server(i32),
-    /// Any end for as long as the server has the files that were damaged.
+    /// Any crash for as long as the server has the damaged files.
     Damage,
     /// A refusal to start on files with a hole where a failed fsync dropped data. Later crashes are not covered.
     Hole,
@@ -53,7 +53,7 @@ impl CrashScope {
 }
 
 impl ExpectedCrashes {
-    /// From now on these servers have a reason.
+    /// Starts to expect crashes of these nodes on behalf of `step`.
     pub(super) fn begin(&self, step: u64, nodes: &[String], reason: &str, scope: &CrashScope) {
         let expected_crashes = nodes.iter().map(|node| ExpectedCrash {
             step,
@@ -73,7 +73,7 @@ impl ExpectedCrashes {
         self.begin(step, &nodes, "a failed fsync damaged its files (disk:fsync-error)", &CrashScope::Hole);
     }
 
-    /// Runs the start of a server, and remembers whether the server has answered since.
+    /// Runs `start` and tracks whether the server has responded since.
     pub(super) async fn during_start<E>(
         &self,
         node: &str,
@@ -87,7 +87,7 @@ impl ExpectedCrashes {
         Ok(seen)
     }
 
-    /// Soon the reason of this step counts no more.
+    /// Stops expecting the step's crashes after the grace period.
     pub(super) fn end(&self, step: u64) {
         let until = Instant::now() + GRACE_PERIOD;
         for expected in self
@@ -99,18 +99,18 @@ impl ExpectedCrashes {
         }
     }
 
-    /// The reason of this step does not count for this server, and never did.
+    /// Stops expecting the step's crashes on one node, without a grace period.
     pub(super) fn withdraw(&self, step: u64, node: &str) {
         self.lock().retain(|expected| expected.step != step || expected.node != node);
     }
 
-    /// This server has lost its files, and with them all damage.
+    /// Forgets all file damage on a node whose data was wiped.
     pub(super) fn wiped(&self, node: &str) {
         self.lock().retain(|expected| !expected.scope.lasts_with_the_files() || expected.node != node);
     }
 
-    /// Why this server may have ended like this, if there is a reason; without an `end`, why it may not
-    /// come up.
+    /// Returns the reason why this exit is expected, if it is. Without an `end`, returns why the server
+    /// may fail to start.
     pub fn reason(&self, node: &str, end: Option<&UnexpectedExit>) -> Option<String> {
         let mut all = self.lock();
         let now = Instant::now();
@@ -121,7 +121,7 @@ impl ExpectedCrashes {
             CrashScope::End(that) => end.is_some_and(|end| end.status == *that),
             CrashScope::Server(pid) => end.is_some_and(|end| end.pid == *pid),
         };
-        // The latest is the likeliest.
+        // The most recent fault is the most likely cause.
         all.iter()
             .rev()
             .filter(|expected| expected.node == node)
@@ -129,7 +129,7 @@ impl ExpectedCrashes {
             .map(|expected| expected.reason.clone())
     }
 
-    /// Why this server may stay down for good, if its files were damaged.
+    /// Returns why the server may stay down permanently, if its files were damaged.
     pub(crate) fn for_good(&self, node: &str) -> Option<String> {
         let all = self.lock();
         let damage =
@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_failed_fsync_excuses_a_failed_start_and_no_later_crash() {
+    async fn failed_fsync_explains_failed_start_but_no_later_crash() {
         let expected_crashes = ExpectedCrashes::default();
         let seen =
             |node, failed| serde_json::json!({"node": node, "server": {"counts": {"failed_fsyncs": failed}}});
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reason_covers_what_it_is_a_reason_for() {
+    fn crash_is_expected_only_within_its_scope() {
         let expected_crashes = ExpectedCrashes::default();
         let nodes = ["n1".to_owned(), "n2".to_owned()];
         let end = |pid, status: &str| UnexpectedExit { pid, status: status.to_owned() };

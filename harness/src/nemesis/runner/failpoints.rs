@@ -1,4 +1,4 @@
-//! Servers that die at a named place of their program.
+//! Crashes servers at named points in their code.
 
 use std::time::Duration;
 
@@ -14,14 +14,13 @@ use super::{FaultRunner, futures_all};
 use crate::nodes::process::describe_signal;
 use crate::nodes::{ServerState, Task};
 
-/// How often an armed server is looked at.
+/// How often an armed server is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
-/// Why a death does not count.
-const EXITED_ELSEWHERE: &str = "the server ended otherwise before it passed that place";
+const EXITED_ELSEWHERE: &str = "the server exited for another reason before it reached the failpoint";
 
 impl FaultRunner {
-    /// Arms these servers, and waits until they have died of it, or the deadline. Those that have not
-    /// passed the place by then are disarmed.
+    /// Arms the failpoint on these servers and waits until they crash. Servers that have not reached it
+    /// by the deadline are disarmed.
     pub(super) async fn arm(
         &self,
         id: u64,
@@ -31,12 +30,12 @@ impl FaultRunner {
         stop: &watch::Receiver<bool>,
     ) -> Injection {
         let scope = CrashScope::End(describe_signal(Signal::SIGKILL));
-        self.expected_crashes.begin(id, nodes, &format!("it was told to die at `{point}`"), &scope);
+        self.expected_crashes.begin(id, nodes, &format!("the failpoint `{point}` was armed"), &scope);
         let is_late = || Instant::now() >= deadline || *stop.borrow();
         let died = nodes.iter().map(async |name| {
             let crash = self.crash_at(name, point, is_late).await;
             if let Ok((pid, _)) = &crash {
-                // At once: others of this step may take their time.
+                // Do this now, because the step's other servers may take much longer.
                 self.processes.hold_down(id, name, *pid);
             }
             crash
@@ -70,16 +69,17 @@ impl FaultRunner {
             return Err(crate::nodes::local::NO_SERVER.to_owned());
         };
         if before.stopped {
-            return Err("the server is stopped, and would hear of it too late".to_owned());
+            return Err("the server is paused and cannot receive the failpoint in time".to_owned());
         }
         let address = self.cluster.addresses().iter().find(|address| address.name.as_str() == name.as_str());
-        let address = address.ok_or_else(|| format!("there is no node `{name}`"))?;
-        // A busy server can reach the failpoint before it confirms the order, so it is watched after an error too.
+        let address = address.ok_or_else(|| format!("unknown node `{name}`"))?;
+        // A busy server can reach the failpoint before it confirms the request, so watch it after an
+        // error too.
         let unconfirmed = self.cluster.target().arm(address, point).await.err();
         let died = |now: &ServerState| match &now.end {
             _ if now.pid != Some(pid) => Some(Err(EXITED_ELSEWHERE.to_owned())),
             Some(_) if now.ended_by_us => Some(Err(EXITED_ELSEWHERE.to_owned())),
-            // A failpoint is an end as if by SIGKILL; a panic is none.
+            // A failpoint exits with SIGKILL. Any other status, such as a panic, is a different crash.
             Some(end) if *end != describe_signal(Signal::SIGKILL) => Some(Err(EXITED_ELSEWHERE.to_owned())),
             Some(end) => {
                 Some(Ok((pid.into(), json!({"node": name, "pid": pid, "point": point, "end": end}))))
@@ -93,14 +93,15 @@ impl FaultRunner {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         self.disarm(name, address).await?;
-        // It may have died while it was being told not to.
+        // The server may have crashed while it was being disarmed.
         match died(&state().await?) {
             Some(Ok(crash)) => Ok(crash),
-            _ => Err(unconfirmed.unwrap_or_else(|| format!("the server did not pass `{point}` in time"))),
+            _ => Err(unconfirmed.unwrap_or_else(|| format!("the server did not reach `{point}` in time"))),
         }
     }
 
-    /// A server that does not listen must not die of it later: it is started anew.
+    /// Disarms the failpoint. An unresponsive server is restarted instead, so that it cannot crash there
+    /// later.
     async fn disarm(&self, name: &str, address: &NodeAddress) -> Result<(), String> {
         let is_down = async || self.cluster.server_state(name).await.is_ok_and(|state| !state.running);
         if self.cluster.target().disarm(address).await.is_ok() || is_down().await {

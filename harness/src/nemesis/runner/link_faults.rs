@@ -1,4 +1,4 @@
-//! Bad links in force: what is made is the weather of all of them together.
+//! Tracks the active `network` faults and applies their combined link conditions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,10 +11,9 @@ use super::outcome::{Healing, Injection};
 use crate::backend::{LinkCheck, LinkConditions, LinkError, Links};
 use crate::net::Conditions;
 
-/// What looks that contradict the weather are called.
-const PROBE_MISMATCH: &str = "the links were not found as the fault says";
+const PROBE_MISMATCH: &str = "the probe results do not match the link conditions";
 
-/// The weather of all steps that make some now.
+/// The link conditions of the active steps.
 pub(super) struct LinkFaults {
     links: Arc<dyn Links>,
     steps: Mutex<BTreeMap<u64, LinkConditions>>,
@@ -26,7 +25,7 @@ impl LinkFaults {
         LinkFaults { links, steps: Mutex::default(), has_independent_servers }
     }
 
-    /// From now on the links from and to `affected` are so.
+    /// Applies `conditions` to all links from and to the `affected` nodes.
     pub(super) async fn begin(
         &self,
         id: u64,
@@ -40,7 +39,7 @@ impl LinkFaults {
         let link_conditions: LinkConditions =
             degraded.map(|(from, to)| ((from.clone(), to.clone()), conditions)).collect();
         if link_conditions.is_empty() {
-            return Injection::Skipped("there is no link between nodes that it could strike".to_owned());
+            return Injection::Skipped("there is no link between nodes to degrade".to_owned());
         }
         let mut steps = self.steps.lock().await;
         steps.insert(id, link_conditions);
@@ -55,13 +54,13 @@ impl LinkFaults {
         }
     }
 
-    /// The weather of a step ends.
+    /// Removes the link conditions of a step.
     pub(super) async fn end(&self, id: u64) -> Healing {
         let mut steps = self.steps.lock().await;
         steps.remove(&id);
         match self.apply(&steps).await {
             Ok(LinkCheck { holds: true, mut evidence }) => {
-                // Only local links count frames; elsewhere the target has to know.
+                // Only local links count frames. On other backends, rely on what the target declares.
                 let counted =
                     evidence["counted_while_bad"]["frames"].as_object().filter(|_| steps.is_empty());
                 if counted.map_or(self.has_independent_servers, serde_json::Map::is_empty) {
@@ -76,7 +75,7 @@ impl LinkFaults {
         }
     }
 
-    /// All is calm.
+    /// Removes all link conditions.
     pub(super) async fn end_all(&self) -> Result<LinkCheck, LinkError> {
         let mut steps = self.steps.lock().await;
         steps.clear();

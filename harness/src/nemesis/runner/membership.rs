@@ -1,4 +1,4 @@
-//! Members that leave and come back, always by way of the cluster's own view.
+//! Removes and adds cluster members, confirming each change with the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,13 +15,13 @@ use super::processes::Processes;
 use crate::nemesis::kinds::membership::Change;
 use crate::nodes::{Cluster, Task};
 
-/// How long the cluster may take to agree to one change. etcd refuses any until all members have been
-/// connected for five seconds, and some may have been started just now.
+/// The timeout for one change. etcd rejects changes until all members have been connected for five
+/// seconds, and some may have just started.
 const CHANGE_LIMIT: Duration = Duration::from_secs(25);
-/// Why a server may end by itself.
+/// The crash reason for a server that exits after its removal.
 const REMOVED: &str = "it was removed from the cluster";
 
-/// Members that are away.
+/// Tracks the nodes that are currently outside the cluster.
 pub(super) struct Members {
     cluster: Arc<Cluster>,
     processes: Arc<Processes>,
@@ -29,18 +29,17 @@ pub(super) struct Members {
     absent: Mutex<BTreeMap<String, AbsentMember>>,
 }
 
-/// A node that is no member.
 #[derive(Clone, Copy)]
 struct AbsentMember {
-    /// The step that will have it join again, [`SPARE`] if none will.
+    /// The step that will add the node back, or [`SPARE`] if there is none.
     step: u64,
-    /// Whether its data are gone: not if the cluster did not say in time that it was removed.
+    /// Whether the node's data was wiped. This is false until the cluster confirms the removal.
     wiped: bool,
-    /// Whether its step has ended without bringing it back.
+    /// Whether the step ended without adding the node back.
     is_overdue: bool,
 }
 
-/// In the place of a step: the node was left out on purpose, until it is added.
+/// The pseudo step id of a node that is deliberately excluded until `membership:add` adds it.
 const SPARE: u64 = u64::MAX;
 
 impl Members {
@@ -52,25 +51,25 @@ impl Members {
         Members { cluster, processes, expected_crashes, absent: Mutex::default() }
     }
 
-    /// Removes a node that is to be added later.
+    /// Removes a node so that a later step can add it.
     pub(super) async fn leave_out(&self, name: &str) -> Injection {
         self.change_each(SPARE, &[name.to_owned()], Change::Remove).await
     }
 
-    /// Removes members one by one, stops their servers and wipes their data; replaced ones join again at
-    /// once. Or adds those that were left out.
+    /// Applies the change to the nodes one by one. Removed nodes are stopped and wiped, and replaced
+    /// nodes rejoin at once.
     pub(super) async fn begin(&self, id: u64, nodes: &[String], change: Change) -> Injection {
-        // Changes that did not finish would add up until the cluster has no quorum.
+        // Unfinished changes would accumulate until the cluster has no quorum.
         let unfinished = self.rejoin_all(|absent| absent.is_overdue).await;
         if let Some(reason) = unfinished.error {
-            return Injection::Skipped(format!("an earlier change of members is unfinished: {reason}"));
+            return Injection::Skipped(format!("an earlier membership change is unfinished: {reason}"));
         }
-        // Whose removal is in doubt may be a member still, and would not be added.
+        // A node with an unconfirmed removal may still be a member, so adding it would do nothing.
         let is_spare =
             |name: &String| self.lock().get(name).is_some_and(|absent| absent.step == SPARE && absent.wiped);
         let suitable: Vec<String> = match change {
             Change::Add => nodes.iter().filter(|name| is_spare(name)).cloned().collect(),
-            // Somebody has to agree to it.
+            // One member must remain to accept the changes.
             Change::Remove if nodes.len() >= self.cluster.names().len() => nodes[1..].to_vec(),
             Change::Remove | Change::Replace => nodes.to_vec(),
         };
@@ -79,13 +78,13 @@ impl Members {
             .filter(|name| change == Change::Add || !self.processes.is_held_down(name))
             .collect();
         match free.as_slice() {
-            [] if change == Change::Add => Injection::Skipped("no node was left out".to_owned()),
-            [] => Injection::Skipped(format!("down for another fault: {}", nodes.join(", "))),
+            [] if change == Change::Add => Injection::Skipped("there is no spare node to add".to_owned()),
+            [] => Injection::Skipped(format!("down because of another fault: {}", nodes.join(", "))),
             free => self.change_each(id, free, change).await,
         }
     }
 
-    /// The members that this step removed join again; one that it added leaves.
+    /// Reverts the step: removed members rejoin, and an added member leaves.
     pub(super) async fn end(&self, id: u64, nodes: &[String], change: Change) -> Healing {
         if change == Change::Add {
             return match self.change_each(SPARE, nodes, Change::Remove).await {
@@ -102,30 +101,31 @@ impl Members {
         healing
     }
 
-    /// Whether the cluster has confirmed that this node is no member.
+    /// Returns whether the cluster has confirmed the node's removal.
     pub(super) fn is_removed(&self, name: &str) -> bool {
         self.lock().get(name).is_some_and(|absent| absent.wiped)
     }
 
-    /// Who is no member now.
+    /// Returns the nodes that are leaving, outside or rejoining the cluster.
     pub(super) fn absent(&self) -> BTreeSet<String> {
         self.lock().keys().cloned().collect()
     }
 
-    /// Everybody joins again.
+    /// Adds all absent nodes back and returns the errors.
     pub(super) async fn end_all(&self) -> Vec<String> {
-        // Who was added and does not run can keep the others out, so of several each has a second chance.
+        // A node that was added but is not running can block the others, so try twice if there are
+        // several.
         if self.lock().len() > 1 {
             self.rejoin_all(|_| true).await;
         }
         self.rejoin_all(|_| true).await.error.into_iter().collect()
     }
 
-    /// Changes one after the other: a cluster agrees to one change at a time.
+    /// Changes the nodes sequentially, because a cluster accepts one change at a time.
     async fn change_each(&self, id: u64, nodes: &[String], change: Change) -> Injection {
         let target = Arc::clone(self.cluster.target());
         let Some(membership) = target.membership() else {
-            return Injection::Skipped(format!("{} cannot change its members while it runs", target.name()));
+            return Injection::Skipped(format!("{} does not support membership changes", target.name()));
         };
         let mut seen = Vec::new();
         for name in nodes {
@@ -155,7 +155,7 @@ impl Members {
         let target = Arc::clone(self.cluster.target());
         let (mut seen, mut errors) = (Vec::new(), Vec::new());
         for name in &names {
-            // Whoever is away was removed by way of it.
+            // Nodes can only be absent if the target supports membership changes.
             let Some(membership) = target.membership() else { continue };
             match self.rejoin(membership, name).await {
                 Ok(evidence) => seen.push(evidence),
@@ -177,16 +177,16 @@ impl Members {
     async fn remove(&self, id: u64, membership: &dyn Membership, name: &str) -> Result<Json, String> {
         let address = self.address(name)?;
         let all = self.cluster.addresses();
-        // It may end by itself when it hears of it.
+        // The server may exit when it learns of its removal, so note its pid.
         let server =
             self.cluster.server_state(name).await.map_err(|error| error.to_string())?.pid.unwrap_or_default();
-        // From here on it counts as away, so that it comes back whatever happens next.
+        // Mark the node as absent first, so that it is added back even if a later step fails.
         self.lock().insert(name.to_owned(), AbsentMember { step: id, wiped: false, is_overdue: false });
         self.processes.hold_down(id, name, server.into());
         self.expected_crashes.begin(id, &[name.to_owned()], REMOVED, &CrashScope::Server(server));
         with_timeout("removing", name, membership.remove(all, address)).await?;
         self.wipe(name).await?;
-        let left = with_timeout("asking for the members without", name, membership.members(all)).await?;
+        let left = with_timeout("listing the members after removing", name, membership.members(all)).await?;
         Ok(json!({"node": name, "members_left": as_strs(&left)}))
     }
 
@@ -201,15 +201,18 @@ impl Members {
         Ok(())
     }
 
-    /// A node that is away becomes a member again.
+    /// Makes an absent node a member again.
     async fn rejoin(&self, membership: &dyn Membership, name: &str) -> Result<Json, String> {
         let Some(AbsentMember { step, wiped, .. }) = self.lock().get(name).copied() else {
             return Ok(json!({"node": name, "is": "a member"}));
         };
         let (address, all) = (self.address(name)?, self.cluster.addresses());
-        // A removal in doubt may have happened since, and who was removed must not come back as it was.
+        // An unconfirmed removal may have completed since, and a removed node must not return with its
+        // old data.
         if !wiped
-            && !with_timeout("asking about", name, membership.members(all)).await?.contains(&address.name)
+            && !with_timeout("checking the membership of", name, membership.members(all))
+                .await?
+                .contains(&address.name)
         {
             self.wipe(name).await?;
         }
@@ -223,13 +226,13 @@ impl Members {
         self.lock().remove(name);
         self.processes.release(step, name);
         self.expected_crashes.withdraw(step, name);
-        let members = with_timeout("asking for the members with", name, membership.members(all)).await?;
+        let members = with_timeout("listing the members after adding", name, membership.members(all)).await?;
         Ok(json!({"node": name, "started": started, "members": as_strs(&members)}))
     }
 
     fn address(&self, name: &str) -> Result<&NodeAddress, String> {
         let found = self.cluster.addresses().iter().find(|address| address.name.as_str() == name);
-        found.ok_or_else(|| format!("there is no node `{name}`"))
+        found.ok_or_else(|| format!("unknown node `{name}`"))
     }
 }
 
@@ -245,7 +248,7 @@ async fn with_timeout<T>(
     match timeout(CHANGE_LIMIT, answer).await {
         Ok(answer) => answer.map_err(|reason| format!("{what} {name}: {reason}")),
         Err(_) => {
-            Err(format!("{what} {name}: the cluster had not agreed after {} s", CHANGE_LIMIT.as_secs()))
+            Err(format!("{what} {name}: the cluster did not confirm within {} s", CHANGE_LIMIT.as_secs()))
         }
     }
 }

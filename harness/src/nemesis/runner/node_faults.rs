@@ -1,4 +1,4 @@
-//! What nodes suffer while they run: slowness, limits, wrong clocks, bad disks.
+//! Faults that affect a running server: throttling, resource limits, clock skew and disk conditions.
 
 use std::collections::BTreeMap;
 use std::mem::discriminant;
@@ -14,12 +14,12 @@ use crate::nodes::cluster::futures_all;
 use crate::nodes::local::NO_SERVER;
 use crate::nodes::{Answer, Cluster, Task};
 
-/// How long a server may take to die of what has just ended.
+/// How long after healing a server may still crash because of the fault.
 const CRASH_DELAY: Duration = Duration::from_millis(200);
-/// The same for a server that no longer answers. PostgreSQL takes 5 s to exit after a failed recovery.
+/// How long an unresponsive server may take to exit. PostgreSQL takes 5 s after a failed recovery.
 const SHUTDOWN_LIMIT: Duration = Duration::from_secs(8);
 
-/// The afflictions of all steps in force.
+/// Tracks the active node faults by step id.
 pub(super) struct NodeFaults {
     cluster: Arc<Cluster>,
     processes: Arc<Processes>,
@@ -27,21 +27,21 @@ pub(super) struct NodeFaults {
     affected: Mutex<BTreeMap<u64, ActiveNodeFault>>,
 }
 
-/// What nodes are to suffer.
+/// Describes how to inject and heal a fault on one node.
 #[derive(Clone)]
 pub(super) struct NodeFault {
     pub(super) task: Task,
-    /// Ends it.
+    /// The task that heals the fault.
     pub(super) undo: Task,
-    /// Of what a server may die, if it may.
+    /// The reason to record if the fault crashes the server, or `None` if it should not.
     pub(super) crash_reason: Option<String>,
-    /// Whether it ends with the server that suffers: the next one is well.
+    /// Whether a restart of the server ends the fault.
     pub(super) ends_with_server: bool,
 }
 
 #[derive(Clone)]
 struct ActiveNodeFault {
-    /// The nodes, each with the pid that its server had, if that matters.
+    /// The affected nodes, each with its server's pid if the fault ends with that server.
     nodes: BTreeMap<String, Option<i32>>,
     fault: NodeFault,
 }
@@ -55,18 +55,18 @@ impl NodeFaults {
         NodeFaults { cluster, processes, expected_crashes, affected: Mutex::default() }
     }
 
-    /// Has nodes suffer until the step ends. Those that suffer the same for another step are passed over:
-    /// the end of one would be the end of both.
+    /// Injects the fault. Skips nodes on which another step has the same type of fault, because healing
+    /// one would heal both.
     pub(super) async fn begin(&self, id: u64, nodes: &[String], fault: NodeFault) -> Injection {
         let Some(fresh) = self.reserve(id, nodes, &fault) else {
-            return Injection::Skipped("another fault of this kind is in force there".to_owned());
+            return Injection::Skipped("another fault of this kind is active on these nodes".to_owned());
         };
         let mut affected = BTreeMap::new();
         let injections = fresh.iter().map(async |name| {
             let pid = match self.cluster.server_state(name).await {
                 _ if !fault.ends_with_server => None,
                 Ok(state) if state.running => state.pid,
-                // One that starts meanwhile would suffer with nobody knowing which one it was.
+                // A server that starts right now would get the fault under an unknown pid.
                 Ok(_) => return (None, Ok(Answer::Nothing(NO_SERVER.to_owned()))),
                 Err(error) => return (None, Err(error)),
             };
@@ -93,8 +93,8 @@ impl NodeFaults {
         answers.injection("none of the nodes has a running server")
     }
 
-    /// Cures what this step has afflicted, and starts servers that died of it. A cure that does not
-    /// take is tried again when everything is healed.
+    /// Heals the step's fault and restarts servers that crashed because of it. If healing fails,
+    /// [`Self::end_all`] retries it.
     pub(super) async fn end(&self, id: u64) -> Healing {
         let Some(active) = self.of(id) else {
             return Healing::done(json!({"nothing_to_heal": true}));
@@ -111,7 +111,7 @@ impl NodeFaults {
             self.expected_crashes.end(id);
             let mut dead = Vec::new();
             for name in active.nodes.keys().filter(|name| !self.processes.is_held_down(name)) {
-                // Whoever has killed it will start it.
+                // A server that another step killed is restarted by that step.
                 if self
                     .cluster
                     .server_state(name)
@@ -130,7 +130,8 @@ impl NodeFaults {
         healing
     }
 
-    /// Waits while a server runs and does not answer: it may be about to exit, and then needs a restart.
+    /// Waits while a server is running but unresponsive. It may be about to exit, and then needs a
+    /// restart.
     async fn answers_or_exits(&self, name: &str) {
         let Some(address) = self.cluster.addresses().iter().find(|address| address.name.as_str() == name)
         else {
@@ -143,8 +144,7 @@ impl NodeFaults {
         }
     }
 
-    /// Cures everything, and says what would not be cured. Servers that died are not looked after, but
-    /// have died when this returns.
+    /// Heals all faults and returns the errors. Waits for late crashes but does not restart servers.
     pub(super) async fn end_all(&self) -> Vec<String> {
         let all: Vec<(u64, ActiveNodeFault)> =
             self.affected().iter().map(|(id, active)| (*id, active.clone())).collect();
@@ -159,7 +159,7 @@ impl NodeFaults {
         errors
     }
 
-    /// Servers that were started anew since, and so have not suffered to the end.
+    /// Returns evidence for the servers whose fault ended early because they were restarted.
     async fn ended_early(
         &self,
         ActiveNodeFault { nodes, fault }: &ActiveNodeFault,
@@ -183,7 +183,7 @@ impl NodeFaults {
         healing
     }
 
-    /// Those of the nodes that suffer nothing of the kind; from now on they are this step's.
+    /// Reserves and returns the nodes that have no fault of this type yet, or `None` if there are none.
     fn reserve(&self, id: u64, nodes: &[String], fault: &NodeFault) -> Option<Vec<String>> {
         let mut affected = self.affected();
         let kind = discriminant(&fault.undo);

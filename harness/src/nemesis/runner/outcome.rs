@@ -1,10 +1,11 @@
-//! What became of an injection, and of a healing.
+//! The outcomes of injecting and healing a fault.
 
 use serde_json::{Value as Json, json};
 
 use crate::nodes::{Answer, NodeError};
 
-/// What became of an injection. DESIGN §4.3.
+/// The outcome of an injection: installed with evidence, skipped with a reason, or indeterminate with
+/// both.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Injection {
     Installed(Json),
@@ -13,7 +14,7 @@ pub(super) enum Injection {
 }
 
 impl Injection {
-    /// The outcome in a word, as it is recorded, and what goes with it.
+    /// Returns the outcome and the evidence to record.
     pub(super) fn into_record(self) -> (&'static str, Json) {
         match self {
             Injection::Installed(evidence) => ("installed", evidence),
@@ -25,10 +26,10 @@ impl Injection {
     }
 }
 
-/// What became of a healing.
+/// The outcome of healing a fault.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Healing {
-    /// Why it is in doubt, if it is.
+    /// The reason why the fault may still be active, if there is one.
     pub(super) error: Option<String>,
     pub(super) evidence: Json,
 }
@@ -42,18 +43,17 @@ impl Healing {
     }
 }
 
-/// What several nodes said to the same task.
+/// The answers of several nodes to the same task.
 #[derive(Debug, Default)]
 pub(super) struct Answers {
-    /// What was seen where it worked.
+    /// The evidence from nodes that performed the task.
     pub(super) evidence: Vec<Json>,
-    /// Why there was nothing to do.
+    /// The reasons from nodes that had nothing to do.
     pub(super) nothing: Vec<String>,
-    /// Why it cannot be done there.
+    /// The reasons from nodes that do not support the task.
     pub(super) cannot: Vec<String>,
-    /// What went wrong, …
     pub(super) errors: Vec<String>,
-    /// … and where: nobody knows how these nodes are.
+    /// The nodes that returned an error. Their state is unknown.
     pub(super) failed_nodes: Vec<String>,
 }
 
@@ -82,8 +82,8 @@ impl FromIterator<Result<Answer, NodeError>> for Answers {
 }
 
 impl Answers {
-    /// Installed if it took on at least one node, in doubt if it went wrong on any. `otherwise` says
-    /// why it took nowhere, if the nodes do not.
+    /// Returns `Indeterminate` if any node failed, or else `Installed` if any performed the task.
+    /// `otherwise` is the default reason for `Skipped`.
     pub(super) fn injection(self, otherwise: &str) -> Injection {
         if !self.errors.is_empty() {
             return Injection::Indeterminate(self.errors.join("; "), json!({"nodes": self.evidence}));
@@ -94,7 +94,7 @@ impl Answers {
         Injection::Skipped(self.cannot.into_iter().next().unwrap_or_else(|| otherwise.to_owned()))
     }
 
-    /// Healed unless it went wrong somewhere; where nothing was to be done, nothing is wrong.
+    /// Reports success unless a node failed. Having nothing to heal is not a failure.
     pub(super) fn healing(self) -> Healing {
         let evidence = json!({"nodes": self.evidence});
         if self.errors.is_empty() {

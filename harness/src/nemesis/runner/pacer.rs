@@ -14,7 +14,7 @@ use crate::nemesis::{FaultClass, NodeSelector};
 
 /// The load never lasts more than this beyond its time limit.
 pub(crate) const MAX_EXTENSION: Duration = Duration::from_secs(60);
-/// After the time limit, a class is given up once this many of its steps had no effect.
+/// After the time limit, a class is abandoned once this many of its steps had no effect.
 const MAX_RETRIES: usize = 6;
 /// Clients are served for an eighth of a fault's length before it begins, but no longer than this.
 const MAX_SERVICE_BEFORE_FAULT: Duration = Duration::from_millis(500);
@@ -29,7 +29,7 @@ pub(crate) struct Pacing {
     pub(crate) recovery_limit: Duration,
     /// Operations per second over all clients; 0 for no limit.
     pub(crate) rate: f64,
-    /// Faults that must take effect once, as `class` or `class:kind`.
+    /// The faults that must take effect at least once, as `class` or `class:kind`.
     pub(crate) required: BTreeSet<String>,
     /// Whether every step must run, as with a schedule from a file.
     pub(crate) requires_every_step: bool,
@@ -50,9 +50,9 @@ pub(super) enum Wait {
 impl fmt::Display for Wait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Wait::FirstSuccess => f.write_str("the first successful change"),
+            Wait::FirstSuccess => f.write_str("the first successful write"),
             Wait::Healing(class) => write!(f, "`{class}` to be healed"),
-            Wait::Service => f.write_str("the system to serve again"),
+            Wait::Service => f.write_str("the system to become available"),
             Wait::Uptime => f.write_str("uptime to exceed downtime"),
         }
     }
@@ -61,7 +61,7 @@ impl fmt::Display for Wait {
 /// A step that has ended.
 #[derive(Clone, Copy)]
 struct Healed {
-    /// When the schedule has it end.
+    /// The end time according to the schedule.
     planned_end_ms: u64,
     at: Duration,
     /// When an operation that started after the healing succeeded.
@@ -110,7 +110,7 @@ impl Pacer {
         }
     }
 
-    /// `served` is when the latest successful operation started.
+    /// Advances to `now`. `served` is the invocation time of the latest successful operation.
     pub(super) fn observe(&mut self, now: Duration, served: Option<Duration>) {
         let Some(uptime) = &mut self.uptime else { return };
         uptime.observe(now, served, self.faults_end.is_some());
@@ -125,12 +125,12 @@ impl Pacer {
         }
     }
 
-    /// A right refusal shows that the system is up, but faults still wait for a success.
+    /// Notes a correct rejection. It shows that the system is up, but faults still wait for a success.
     pub(super) fn observe_refusal(&mut self) {
         self.uptime.iter_mut().for_each(Uptime::end_outage);
     }
 
-    /// The step that begins now, with the time that it has waited.
+    /// Returns the step to begin now, if any, and how long it has waited.
     pub(super) fn start_next(&mut self, now: Duration) -> Option<(Step, Duration)> {
         while self.pending.front().is_some_and(|step| self.leaves_out(step, now)) {
             self.pending.pop_front();
@@ -154,7 +154,7 @@ impl Pacer {
         Some((step, waited))
     }
 
-    /// When the next step begins if it does not have to wait.
+    /// Returns when the next step begins if it does not have to wait.
     pub(super) fn next_due(&self) -> Option<Duration> {
         self.pending.front().map(|step| Duration::from_millis(step.at_ms) + self.delay)
     }
@@ -172,13 +172,13 @@ impl Pacer {
         }
     }
 
-    /// Steps to heal before their time, because the downtime of the run is used up.
+    /// Returns the steps to heal early because the run's downtime budget is used up.
     pub(super) fn to_heal_early(&self, now: Duration) -> impl Iterator<Item = u64> {
         let is_over = self.is_downtime_used_up(now) && self.uptime.as_ref().is_some_and(Uptime::is_down);
         self.running.iter().filter(move |step| is_over && !self.is_required(step)).map(|step| step.id)
     }
 
-    /// Whether the load has to go on after its time limit.
+    /// Returns whether the load must continue past its time limit.
     pub(super) fn needs_load(&self, now: Duration) -> bool {
         let Some(uptime) = self.uptime.as_ref().filter(|uptime| uptime.has_served_since(Duration::ZERO))
         else {
@@ -189,7 +189,7 @@ impl Pacer {
         if self.running.is_empty() && unavailable >= self.pacing.recovery_limit {
             return false;
         }
-        // A step that is written to outlast the load is healed when the load ends.
+        // A step that is scheduled to outlast the load is healed when the load ends.
         let outlasts = |step: &Step| Duration::from_millis(end_ms(step)) > self.pacing.time_limit;
         if self.running.iter().any(outlasts) {
             return false;
@@ -203,18 +203,19 @@ impl Pacer {
         self.waiting
     }
 
-    /// How long steps have waited in all, including the one that waits now.
+    /// Returns the total time that steps have waited, including the current wait.
     pub(super) fn waited(&self, now: Duration) -> Duration {
         let current = self.waiting.and(self.next_due()).map(|due| now.saturating_sub(due));
         self.delay + current.unwrap_or_default()
     }
 
-    /// The longest time from the planned end of all faults in force until the system served again.
+    /// Returns the longest time from the planned end of all active faults until the system was available
+    /// again.
     pub(super) fn slowest_recovery(&self) -> Duration {
         self.slowest_recovery
     }
 
-    /// For each required fault that has not taken effect, the first step that never began.
+    /// Returns the first pending step of each required fault that has not taken effect.
     pub(super) fn never_begun(&self) -> Vec<&Step> {
         let first = |name: &String| self.pending.iter().find(|step| is_named(step, name));
         let by_id: BTreeMap<u64, &Step> =
@@ -228,7 +229,7 @@ impl Pacer {
     }
 
     fn leaves_out(&self, step: &Step, now: Duration) -> bool {
-        // In a profile that is behind its schedule, a class does not repeat before the others had their turn.
+        // When a profile is behind schedule, no class repeats until every class has begun once.
         let delays_others = || {
             let is_behind = self.pacing.limits_downtime && self.delay >= self.pacing.time_limit / 4;
             is_behind
@@ -259,7 +260,8 @@ impl Pacer {
 
     fn wait_reason(&self, step: &Step, now: Duration) -> Option<Wait> {
         let class = step.fault.class();
-        // A change of members needs a quorum, and a cluster that lacks a member tolerates one fault less.
+        // A membership change needs a quorum, and a cluster that lacks a member tolerates one fault
+        // less.
         let excludes = |other: &Step| {
             self.pacing.limits_downtime && [class, other.fault.class()].contains(&FaultClass::Membership)
         };
@@ -297,7 +299,8 @@ impl Pacer {
     }
 }
 
-/// Whether the step is meant for a moment such as an election or a restart, which is over once the system serves.
+/// Returns whether the step targets an event, such as an election or a restart, that is over once the
+/// system is available.
 fn awaits_event(step: &Step) -> bool {
     step.after.is_some() || selects_recovering(step)
 }
@@ -310,7 +313,7 @@ fn end_ms(step: &Step) -> u64 {
     step.at_ms.saturating_add(step.for_ms)
 }
 
-/// Whether `name` is the step's `class` or `class:kind`.
+/// Returns whether `name` is the step's `class` or `class:kind`.
 fn is_named(step: &Step, name: &str) -> bool {
     let (class, kind) = name.split_once(':').map_or((name, None), |(class, kind)| (class, Some(kind)));
     class == step.fault.class().name() && kind.is_none_or(|kind| kind == step.fault.kind())

@@ -1,4 +1,4 @@
-//! Partitions in force: what is imposed is all of them together.
+//! Tracks the active partitions and applies their union to the network.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,21 +13,21 @@ use crate::backend::{LinkCheck, LinkError, Links};
 use crate::nemesis::grudge::{CLIENTS, Grudge, client_name, client_number};
 use crate::nemesis::spec::CUSTOM;
 
-/// What probes that contradict the grudge are called.
-const PROBE_MISMATCH: &str = "probes found links other than the grudge says";
-/// Why a partition that was in force does not count.
+const PROBE_MISMATCH: &str = "the probe results do not match the partition";
+/// The reason why an installed partition counts as skipped.
 const NO_TRAFFIC: &str = "the servers sent nothing over the links that were cut";
-/// The same, for servers that have sent each other nothing in the whole run.
-const NEVER_ANY_TRAFFIC: &str = "the servers never talk to each other, so it cut no traffic; cut clients off \
-                                 instead, with `independent_servers = true` in the target file or with --grudge";
+/// Replaces [`NO_TRAFFIC`] if the servers have exchanged no traffic in the whole run.
+const NEVER_ANY_TRAFFIC: &str = "the servers never talk to each other, so it cut no traffic; partition the clients instead, with \
+     `independent_servers = true` in the target file or with --partition";
 
-/// The grudges of all steps that cut something now.
+/// The active partitions by step id.
 pub(super) struct Partitions {
     links: Arc<dyn Links>,
     grudges: Mutex<BTreeMap<u64, Grudge>>,
-    /// By step, whether its links dropped a frame of the servers; absent where that was not counted.
+    /// Whether each step dropped any server traffic. There is no entry if the backend does not count
+    /// frames.
     cut_traffic: Mutex<BTreeMap<u64, bool>>,
-    /// Clients that are on the same side as their home node, by name, with that node.
+    /// The `(client, home node)` pairs of clients that stay on the side of their home node.
     clients: Vec<(String, String)>,
 }
 
@@ -40,8 +40,8 @@ impl Partitions {
         self.clients = (0..clients).map(client_name).zip(nodes.iter().cloned().cycle()).collect();
     }
 
-    /// Cuts each included client off from the nodes that its home node is cut off from. A partition that
-    /// the user wrote stays as it is.
+    /// Cuts each included client off from the nodes that its home node is cut off from. User-defined
+    /// partitions are not changed.
     pub(super) fn with_clients(&self, kind: &str, grudge: &Grudge) -> Grudge {
         let mut whole = grudge.clone();
         if kind == CUSTOM || grudge.lone_clients().is_some() {
@@ -59,17 +59,17 @@ impl Partitions {
         whole
     }
 
-    /// A step's partition begins. One that would cut nothing that is not cut already is skipped:
-    /// nobody could tell whether it happened.
+    /// Injects a step's partition. It is skipped if it cuts no new link, because its effect could not be
+    /// observed.
     pub(super) async fn begin(&self, id: u64, grudge: Grudge) -> Injection {
         let mut grudges = self.grudges.lock().await;
         let cut: BTreeSet<(String, String)> = links_of(grudges.values());
         let new = links_of([&grudge]).iter().filter(|link| !covers(&cut, link)).count();
         if new == 0 {
-            return Injection::Skipped("every link that it would cut is cut already".to_owned());
+            return Injection::Skipped("all of its links are already cut".to_owned());
         }
         if grudge.lone_clients().is_some() {
-            // Links of clients count no frames, and carry the load.
+            // Client links have no frame counters, but they carry the load.
             self.cut_traffic.lock().await.insert(id, true);
         }
         grudges.insert(id, grudge);
@@ -84,7 +84,7 @@ impl Partitions {
         }
     }
 
-    /// A step's partition moves elsewhere, at once.
+    /// Replaces a step's partition without healing in between.
     pub(super) async fn shift(&self, id: u64, grudge: Grudge) -> Result<LinkCheck, LinkError> {
         let mut grudges = self.grudges.lock().await;
         grudges.insert(id, grudge);
@@ -93,7 +93,8 @@ impl Partitions {
         Ok(check)
     }
 
-    /// Adds what the links that were just opened have counted. Returns whether the step has cut traffic.
+    /// Accounts for the frames dropped on the links that were just opened. Returns whether the step has
+    /// cut any traffic.
     async fn count_traffic(&self, id: u64, check: &LinkCheck) -> Option<bool> {
         let mut cut_traffic = self.cut_traffic.lock().await;
         if let Some(frames) = check.evidence["counted_while_cut"]["frames"].as_object() {
@@ -102,7 +103,7 @@ impl Partitions {
         cut_traffic.get(&id).copied()
     }
 
-    /// A step's partition ends; links that others cut stay cut, and the evidence says how many.
+    /// Heals a step's partition. Links that other steps cut stay cut, and the evidence has their number.
     pub(super) async fn end(&self, id: u64) -> Healing {
         let mut grudges = self.grudges.lock().await;
         let Some(ended) = grudges.remove(&id) else { return Healing::done(json!({"nothing_to_heal": true})) };
@@ -131,7 +132,8 @@ impl Partitions {
         self.impose(&grudges).await
     }
 
-    /// The caller holds the lock: two partitions that begin together must not undo one another.
+    /// Applies the union of all partitions. The caller holds the lock so that concurrent steps cannot
+    /// undo each other.
     async fn impose(&self, grudges: &BTreeMap<u64, Grudge>) -> Result<LinkCheck, LinkError> {
         let mut all = Grudge::default();
         for grudge in grudges.values() {
@@ -146,7 +148,7 @@ fn links_of<'a>(grudges: impl IntoIterator<Item = &'a Grudge>) -> BTreeSet<(Stri
     links.map(|(from, to)| (from.to_owned(), to.to_owned())).collect()
 }
 
-/// Whether a link is cut, by itself or with those of all clients.
+/// Returns whether a link is cut, either individually or as one of the links of all clients.
 fn covers(cut: &BTreeSet<(String, String)>, (from, to): &(String, String)) -> bool {
     let end = |name: &String| match client_number(name) {
         Some(_) => CLIENTS.to_owned(),

@@ -1,5 +1,4 @@
-//! Servers that were brought down or paused: who was struck by which step, and whether it still
-//! holds.
+//! Tracks which step has stopped or paused which server.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,23 +12,23 @@ use super::outcome::{Answers, Healing, Injection};
 use crate::nodes::cluster::{StartError, futures_all};
 use crate::nodes::{Answer, Cluster, NodeError, Task};
 
-/// Nodes by the step that struck them, each with the pid that its server had then, if that is known.
+/// The affected nodes by step id, each with its server's pid at injection if that is known.
 type AffectedNodes = Mutex<BTreeMap<u64, BTreeMap<String, Option<i64>>>>;
 
-/// How often a server is started that was still dying of an earlier kill.
+/// The number of attempts to start a server that is still exiting from an earlier kill.
 const MAX_START_ATTEMPTS: usize = 3;
-/// How often a crash loop looks at least whether a server may live again.
+/// The minimum pause of a crash loop while another step keeps its server down.
 const MIN_UPTIME: Duration = Duration::from_millis(5);
 
-/// The process faults of all steps in force.
+/// The active process faults.
 pub(super) struct Processes {
     cluster: Arc<Cluster>,
     expected_crashes: Arc<ExpectedCrashes>,
     down: AffectedNodes,
     paused: AffectedNodes,
-    /// Those that steps are bringing down at this moment.
+    /// The servers that steps are stopping right now.
     stopping: AffectedNodes,
-    /// Read by kills of crash loops that are on their way; whoever starts servers again waits for them.
+    /// Crash loops hold a read lock during each kill. A restart takes the write lock to wait for them.
     killing: Arc<RwLock<()>>,
 }
 
@@ -45,8 +44,7 @@ impl Processes {
         }
     }
 
-    /// Brings servers down by `how`, which is a task that ends a server; those that do not run are
-    /// passed over.
+    /// Stops servers with the task `how`, skipping those that are not running.
     pub(super) async fn bring_down(&self, id: u64, nodes: &[String], how: &Task) -> Injection {
         let stopping = nodes.iter().map(|name| (name.clone(), None)).collect();
         self.stopping.lock().unwrap_or_else(PoisonError::into_inner).insert(id, stopping);
@@ -56,33 +54,33 @@ impl Processes {
         answers.injection("none of the nodes has a running server")
     }
 
-    /// Takes note that a step has brought a server down in another way.
+    /// Notes that a step has stopped a server by other means.
     pub(super) fn hold_down(&self, id: u64, node: &str, pid: i64) {
         let mut down = self.down.lock().unwrap_or_else(PoisonError::into_inner);
         down.entry(id).or_default().insert(node.to_owned(), Some(pid));
     }
 
-    /// The nodes that this step has brought down, or may have.
+    /// Returns the nodes that the step has stopped or may have stopped.
     pub(super) fn brought_down_by(&self, id: u64) -> Vec<String> {
         let down = self.down.lock().unwrap_or_else(PoisonError::into_inner);
         down.get(&id).into_iter().flat_map(BTreeMap::keys).cloned().collect()
     }
 
-    /// Takes note that a step holds this node down no more.
+    /// Notes that the step no longer keeps this node down.
     pub(super) fn release(&self, id: u64, node: &str) {
         if let Some(nodes) = self.down.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&id) {
             nodes.remove(node);
         }
     }
 
-    /// Starts what this step brought down, and nothing that another one holds down.
+    /// Restarts the servers that the step stopped, except those that another step keeps down.
     pub(super) async fn restart(&self, id: u64) -> Healing {
         let affected = forget(&self.down, id);
         drop(self.killing.write().await);
         self.start(affected.keys().filter(|name| !self.is_held_down(name))).await
     }
 
-    /// Starts these servers, unless they run.
+    /// Starts those of the servers that are not running.
     pub(super) async fn start(&self, nodes: impl Iterator<Item = &String>) -> Healing {
         let started = futures_all(nodes.map(async |name| match self.start_one(name).await {
             Ok(seen) => Ok(Answer::Done(seen)),
@@ -90,7 +88,7 @@ impl Processes {
             Err(StartError::Server(_)) if self.is_held_down(name) => {
                 Ok(Answer::Done(json!({"node": name, "down_again": "for another fault"})))
             }
-            // The fault that keeps it from starting will see to it when it ends.
+            // The fault that prevents the start will restart the server when it is healed.
             Err(StartError::Server(error)) => match self.expected_crashes.reason(name, None) {
                 Some(why) => {
                     Ok(Answer::Done(json!({"node": name, "stays_down": error.reason, "because": why})))
@@ -101,7 +99,7 @@ impl Processes {
         started.await.into_iter().collect::<Answers>().healing()
     }
 
-    /// Starts this server, unless it runs.
+    /// Starts the server if it is not running.
     pub(super) async fn start_one(&self, name: &str) -> Result<Json, StartError> {
         for _ in 1..MAX_START_ATTEMPTS {
             let seen = self.start_once(name).await?;
@@ -118,7 +116,7 @@ impl Processes {
         self.expected_crashes.during_start(name, self.cluster.start(name)).await
     }
 
-    /// Whether some step keeps this node's server down.
+    /// Returns whether any step keeps this node's server down.
     pub(super) fn is_held_down(&self, node: &str) -> bool {
         holder(&self.down, node).is_some()
     }
@@ -128,8 +126,8 @@ impl Processes {
         down.iter().any(|(other, nodes)| *other != id && nodes.contains_key(node))
     }
 
-    /// Starts and kills what this step brought down, again and again, for as long as it is polled.
-    /// `count` is how often, so far.
+    /// Starts and kills the step's servers repeatedly until the future is dropped. Adds each kill to
+    /// `count`.
     pub(super) async fn crash_again(&self, id: u64, up: Duration, count: &mut u64) {
         let affected = self.down.lock().unwrap_or_else(PoisonError::into_inner).get(&id).cloned();
         let affected: Vec<String> = affected.unwrap_or_default().into_keys().collect();
@@ -141,7 +139,7 @@ impl Processes {
                 }
                 let killed = async {
                     tokio::time::sleep(up).await;
-                    // The loop may end at any moment, and no kill is to be given up half-way.
+                    // The loop can be cancelled at any time, so spawn the kill to let it finish.
                     let in_flight = Arc::clone(&self.killing).read_owned().await;
                     let (cluster, name) = (Arc::clone(&self.cluster), name.clone());
                     let killing = tokio::spawn(async move {
@@ -151,7 +149,7 @@ impl Processes {
                     });
                     killing.await
                 };
-                // It is killed whether or not it answers by then: that is the point.
+                // Deliberately kill the server even if it is not ready yet.
                 let (_, killed) = futures_util::future::join(self.start_once(name), killed).await;
                 matches!(killed, Ok(Ok(Answer::Done(_))))
             });
@@ -159,16 +157,16 @@ impl Processes {
         }
     }
 
-    /// SIGSTOP; nodes that are stopped already, or have no running server, are passed over.
+    /// Pauses servers, skipping those that are already paused or not running.
     pub(super) async fn pause(&self, id: u64, nodes: &[String]) -> Injection {
         let fresh: Vec<&String> = nodes.iter().filter(|name| holder(&self.paused, name).is_none()).collect();
         let answers = self.perform_on(fresh.into_iter(), &Task::Pause).await;
         remember(&self.paused, id, &answers);
-        answers.injection("none of the nodes has a running server that is not stopped already")
+        answers.injection("all of the servers are down or already paused")
     }
 
-    /// SIGCONT to what this step stopped. Looks first: a server that was killed and started again
-    /// meanwhile was not paused until now, and the evidence says so.
+    /// Resumes the servers that the step paused. The evidence lists those whose pause ended early, for
+    /// example through a kill.
     pub(super) async fn resume(&self, id: u64) -> Healing {
         let affected = forget(&self.paused, id);
         let mut ended_early = Vec::new();
@@ -177,7 +175,7 @@ impl Processes {
                 Ok(state) if !state.running => "killed meanwhile",
                 Ok(state) if pid.is_some() && state.pid.map(i64::from) != *pid => "restarted meanwhile",
                 Ok(state) if !state.stopped => "running",
-                // What cannot be looked at is told by the task that follows.
+                // If the node is unreachable, the resume task below reports the error.
                 Ok(_) | Err(_) => continue,
             };
             ended_early.push(json!({"node": name, "found": found}));
@@ -189,14 +187,14 @@ impl Processes {
         healing
     }
 
-    /// Has these nodes do the same, side by side.
+    /// Performs the task on the nodes concurrently.
     async fn perform_on(&self, nodes: impl Iterator<Item = &String>, task: &Task) -> Answers {
         let answers: Vec<Result<Answer, NodeError>> =
             futures_all(nodes.map(|name| self.cluster.perform(name, task.clone()))).await;
         answers.into_iter().collect()
     }
 
-    /// Forgets every step; whoever calls this starts and resumes all nodes.
+    /// Forgets all steps. The caller must start and resume all servers.
     pub(super) fn forget_all(&self) {
         for affected in [&self.down, &self.paused] {
             affected.lock().unwrap_or_else(PoisonError::into_inner).clear();
@@ -204,7 +202,8 @@ impl Processes {
     }
 }
 
-/// Also those where it went wrong: whoever may have been struck must be healed.
+/// Records the affected nodes. Nodes that returned an error are included, because they may need healing
+/// too.
 fn remember(affected: &AffectedNodes, id: u64, answers: &Answers) {
     let seen = answers.evidence.iter();
     let seen = seen.filter_map(|found| Some((found["node"].as_str()?.to_owned(), found["pid"].as_i64())));
@@ -216,7 +215,7 @@ fn forget(affected: &AffectedNodes, id: u64) -> BTreeMap<String, Option<i64>> {
     affected.lock().unwrap_or_else(PoisonError::into_inner).remove(&id).unwrap_or_default()
 }
 
-/// The step that has struck this node, if one has.
+/// Returns the step that affects this node, if any.
 fn holder(affected: &AffectedNodes, name: &str) -> Option<u64> {
     let affected = affected.lock().unwrap_or_else(PoisonError::into_inner);
     affected.iter().find(|(_, nodes)| nodes.contains_key(name)).map(|(id, _)| *id)

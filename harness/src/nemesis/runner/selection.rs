@@ -1,4 +1,4 @@
-//! What cannot be known before a fault begins: who is primary, and who is not.
+//! Resolves the parts of a fault that depend on the state of the cluster at injection.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,13 +13,13 @@ use crate::nemesis::selector::NodeSelector;
 use crate::nemesis::shape::PartitionKind;
 use crate::nodes::Cluster;
 
-/// How often the cluster is asked while something waits for a new primary.
+/// How often the cluster is polled for a new primary.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Whoever was started within this time is recovering.
+/// A server counts as recovering for this long after its start.
 const RECOVERY_WINDOW: Duration = Duration::from_secs(2);
 
-/// That a node says it is primary. The latest term first: a primary that was cut off may still
+/// A node's claim to be primary. The latest term sorts first, because an isolated primary may still
 /// claim an older one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Claim {
@@ -27,7 +27,7 @@ pub(super) struct Claim {
     name: String,
 }
 
-/// All claims now, the latest term first.
+/// Returns the current claims, latest term first.
 pub(super) async fn claims(cluster: &Cluster) -> BTreeSet<Claim> {
     let statuses = cluster.statuses().await.into_iter();
     let claims = statuses.filter_map(|(name, status)| {
@@ -37,7 +37,7 @@ pub(super) async fn claims(cluster: &Cluster) -> BTreeSet<Claim> {
     claims.collect()
 }
 
-/// Waits until a node claims what nobody claimed `before`, and returns its name.
+/// Waits for a claim that is not in `before` and returns the node's name.
 pub(super) async fn new_primary(cluster: &Cluster, before: &BTreeSet<Claim>) -> String {
     loop {
         if let Some(claim) = claims(cluster).await.difference(before).next() {
@@ -47,7 +47,7 @@ pub(super) async fn new_primary(cluster: &Cluster, before: &BTreeSet<Claim>) -> 
     }
 }
 
-/// The fault with its nodes or links filled in. They are none if nobody says that it is primary.
+/// Fills in the nodes or links of a fault. They are empty if no node matches.
 pub(super) async fn resolve(cluster: &Cluster, id: u64, fault: Fault) -> Fault {
     let primaries =
         || async { claims(cluster).await.into_iter().map(|claim| claim.name).collect::<Vec<_>>() };
@@ -66,15 +66,15 @@ pub(super) async fn resolve(cluster: &Cluster, id: u64, fault: Fault) -> Fault {
 
 fn selected(selector: NodeSelector, primaries: Vec<String>, names: &[String]) -> Vec<String> {
     match selector {
-        // Whoever does not answer may be the primary: without one, nobody is a mere follower.
+        // Without a known primary, any unresponsive node could be the primary.
         NodeSelector::Followers if primaries.is_empty() => Vec::new(),
         NodeSelector::Followers => names.iter().filter(|name| !primaries.contains(name)).cloned().collect(),
         _ => primaries,
     }
 }
 
-/// The grudge of a kind that depends on who is primary. `turn` changes the company, for which
-/// `spared` are taken last.
+/// Builds a partition around the primaries. `turn` seeds the choice of the other nodes in the minority,
+/// and nodes in `spared` are chosen last.
 pub(super) fn grudge_around(
     primaries: &[String],
     names: &[String],
@@ -85,10 +85,10 @@ pub(super) fn grudge_around(
     match PartitionKind::named(kind) {
         Some(PartitionKind::PrimaryMinority | PartitionKind::Rolling) => {
             let mut order = names.to_vec();
-            // The schedule fixes the id, so that a replay draws the same company.
+            // `turn` derives from the step id, so a replay chooses the same nodes.
             order.shuffle(&mut ChaCha8Rng::seed_from_u64(turn));
             order.sort_by_key(|name| spared.contains(name));
-            // The latest primary; one of an older term is company like any other.
+            // Only the latest primary counts. Primaries of older terms are treated as ordinary nodes.
             Grudge::minority_around(primaries.get(..1).unwrap_or_default(), &order)
         }
         _ => Grudge::isolate(primaries, names),
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_primary_nobody_is_a_follower() {
+    fn selects_no_followers_without_a_primary() {
         let all = names(&["n1", "n2", "n3"]);
         assert!(selected(NodeSelector::Followers, Vec::new(), &all).is_empty());
         assert_eq!(selected(NodeSelector::Followers, names(&["n2"]), &all), ["n1", "n3"]);
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn the_latest_primary_is_cut_off_and_those_spared_join_last() {
+    fn minority_has_latest_primary_and_avoids_spared_nodes() {
         let all = names(&["n1", "n2", "n3", "n4", "n5"]);
         for turn in 0..20 {
             let grudge = grudge_around(&names(&["n3", "n1"]), &all, "rolling", turn, &names(&["n1", "n2"]));

@@ -10,12 +10,12 @@ use crate::nemesis::NodeSelector;
 use crate::nodes::fake::{FakeTarget, cluster_of, done};
 use crate::nodes::{LocalNode, Node, NodeError};
 
-/// Links that remember what was imposed on them.
+/// Links that record every change.
 #[derive(Default)]
 struct FakeLinks {
     imposed: Mutex<Vec<Grudge>>,
     link_conditions: Mutex<Vec<LinkConditions>>,
-    /// Whether probes find something else.
+    /// Whether probes contradict the requested state.
     fails_probes: AtomicBool,
 }
 
@@ -49,12 +49,12 @@ struct Fixture {
 }
 
 impl Fixture {
-    /// Three nodes with servers, all calm.
+    /// Creates three running nodes without faults.
     async fn new() -> Self {
         Fixture::of(|node| Arc::new(node)).await
     }
 
-    /// The same with nodes that are something else besides.
+    /// Like `new`, but wraps each node with `make`.
     async fn of(make: impl Fn(LocalNode) -> Arc<dyn Node>) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let (cluster, _) = cluster_of(FakeTarget::default(), 3, dir.path(), make);
@@ -70,7 +70,7 @@ impl Fixture {
         Fixture { runner: Arc::new(runner), links, recorder, dir }
     }
 
-    /// Carries out steps that begin at once, until `stop` finds that it is enough.
+    /// Starts all faults at once and runs until they end or `enough` returns true.
     async fn run(&self, faults: &[(u64, Fault)], enough: impl Fn() -> bool) {
         let step = |(id, (for_ms, fault)): (usize, &(u64, Fault))| Step {
             id: id as u64,
@@ -87,13 +87,17 @@ impl Fixture {
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(20), waited).await.expect("the storm gets there");
-        // Nobody listens any more when every step has ended.
+        tokio::time::timeout(Duration::from_secs(20), waited).await.expect("the awaited state");
+        // The receiver is gone if every step has ended.
         let _ = stop_tx.send(true);
-        tokio::time::timeout(Duration::from_secs(20), running).await.expect("calm comes").unwrap().unwrap();
+        tokio::time::timeout(Duration::from_secs(20), running)
+            .await
+            .expect("the runner stops")
+            .unwrap()
+            .unwrap();
     }
 
-    /// What was recorded: `f action outcome`, and the reason where there is one.
+    /// Returns each recorded event as `f action outcome`, with its reason if it has one.
     async fn events(self) -> Vec<(String, String)> {
         self.runner.cluster.teardown().await;
         self.recorder.close().unwrap();
@@ -125,7 +129,7 @@ fn pause(aim: NodeSelector, nodes: Option<Vec<String>>) -> Fault {
 }
 
 #[tokio::test]
-async fn a_fault_on_a_server_that_does_not_run_is_skipped() {
+async fn skips_fault_on_stopped_server() {
     let fixture = Fixture::new().await;
     done(&fixture.runner.cluster, "n1", Task::Kill).await.expect("a running server");
     fixture.run(&[(0, on_n1(kill)), (0, on_n1(pause))], || false).await;
@@ -134,28 +138,28 @@ async fn a_fault_on_a_server_that_does_not_run_is_skipped() {
     events.sort();
     let expected = [
         ("kill install skipped", "none of the nodes has a running server"),
-        ("pause install skipped", "none of the nodes has a running server that is not stopped already"),
+        ("pause install skipped", "all of the servers are down or already paused"),
     ]
     .map(|(what, why)| (what.to_owned(), why.to_owned()));
-    assert_eq!(events, expected, "and nothing is healed that was not done");
+    assert_eq!(events, expected, "skipped faults are not healed");
 }
 
 #[tokio::test]
-async fn a_grudge_that_probes_do_not_find_is_in_doubt() {
+async fn unconfirmed_partition_is_indeterminate() {
     let fixture = Fixture::new().await;
     fixture.links.fails_probes.store(true, SeqCst);
     fixture.run(&[(0, cut("n1:n2"))], || false).await;
-    assert_eq!(fixture.links.imposed(), ["n1:n2", ""], "in doubt, it is healed all the same");
+    assert_eq!(fixture.links.imposed(), ["n1:n2", ""], "an indeterminate fault is still healed");
     let events = fixture.events().await;
     let expected = [
-        ("partition install indeterminate", "probes found links other than the grudge says"),
-        ("partition heal indeterminate", "probes found links other than the grudge says"),
+        ("partition install indeterminate", "the probe results do not match the partition"),
+        ("partition heal indeterminate", "the probe results do not match the partition"),
     ];
     assert_eq!(events, expected.map(|(what, why)| (what.to_owned(), why.to_owned())));
 }
 
 #[tokio::test]
-async fn calm_heals_what_is_in_force() {
+async fn stopping_heals_active_faults() {
     let fixture = Fixture::new().await;
     const LONG: u64 = 600_000;
     let faults = [(LONG, cut("n1:n2")), (LONG, on_n1(pause))];
@@ -175,7 +179,7 @@ async fn calm_heals_what_is_in_force() {
 }
 
 #[tokio::test]
-async fn a_step_that_calm_comes_before_is_not_begun() {
+async fn no_step_begins_after_stop() {
     let fixture = Fixture::new().await;
     let (stop_tx, stop) = watch::channel(true);
     let steps = vec![Step { id: 0, at_ms: 600_000, for_ms: 1, after: None, fault: cut("n1:n2") }];
@@ -186,7 +190,7 @@ async fn a_step_that_calm_comes_before_is_not_begun() {
 }
 
 #[tokio::test]
-async fn partitions_that_overlap_add_up_and_heal_one_by_one() {
+async fn overlapping_partitions_combine_and_heal_separately() {
     let fixture = Fixture::new().await;
     let partitions = &fixture.runner.partitions;
     let begin = |id, grudge: &str| partitions.begin(id, grudge.parse().unwrap());
@@ -203,7 +207,7 @@ async fn partitions_that_overlap_add_up_and_heal_one_by_one() {
 }
 
 #[tokio::test]
-async fn whoever_is_primary_is_found_out_when_the_fault_begins() {
+async fn resolves_primary_at_injection() {
     let fixture = Fixture::new().await;
     let around = Fault::Partition { kind: "primaries".to_owned(), grudge: None };
     fixture.run(&[(0, around)], || false).await;
@@ -212,7 +216,7 @@ async fn whoever_is_primary_is_found_out_when_the_fault_begins() {
 }
 
 #[tokio::test]
-async fn healing_everything_starts_and_continues_every_server() {
+async fn heal_all_starts_and_resumes_every_server() {
     let fixture = Fixture::new().await;
     let cluster = &fixture.runner.cluster;
     done(cluster, "n1", Task::Kill).await.expect("a running server");
@@ -223,14 +227,14 @@ async fn healing_everything_starts_and_continues_every_server() {
     let started = cluster.start("n1").await.unwrap();
     assert_eq!(started["already_running"], true);
     fixture.links.fails_probes.store(true, SeqCst);
-    let still = ["links are still blocked after healing", "links are still bad after healing"];
+    let still = ["links are still blocked after healing", "links are still degraded after healing"];
     assert_eq!(fixture.runner.heal_all().await.ours, still);
     let events: Vec<_> = fixture.events().await.into_iter().map(|(what, _)| what).collect();
     assert_eq!(events, ["heal heal healed", "heal heal indeterminate"]);
 }
 
 #[tokio::test]
-async fn a_pause_that_a_kill_cut_short_is_not_said_to_have_lasted() {
+async fn reports_pause_that_a_kill_ended_early() {
     let fixture = Fixture::new().await;
     let (processes, n1) = (&fixture.runner.processes, ["n1".to_owned()]);
     assert!(matches!(processes.pause(1, &n1).await, Injection::Installed(_)));
@@ -244,7 +248,7 @@ async fn a_pause_that_a_kill_cut_short_is_not_said_to_have_lasted() {
 }
 
 #[tokio::test]
-async fn a_restart_starts_only_what_its_own_step_killed() {
+async fn step_restarts_only_servers_that_it_killed() {
     let fixture = Fixture::new().await;
     let (processes, both) = (&fixture.runner.processes, ["n1".to_owned(), "n2".to_owned()]);
     processes.bring_down(1, &both[..1], &Task::Kill).await;
@@ -258,7 +262,7 @@ async fn a_restart_starts_only_what_its_own_step_killed() {
 }
 
 #[tokio::test]
-async fn what_servers_suffer_begins_is_seen_and_ends() {
+async fn injects_and_heals_node_and_link_faults() {
     let fixture = Fixture::new().await;
     const LONG: u64 = 600_000;
     let n1 = || Some(vec!["n1".to_owned()]);
@@ -292,7 +296,7 @@ async fn what_servers_suffer_begins_is_seen_and_ends() {
 }
 
 #[tokio::test]
-async fn what_a_server_suffers_is_as_long_as_it_is_said_to_be() {
+async fn restart_ends_limits_but_not_throttling() {
     let fixture = Fixture::new().await;
     let (runner, n1) = (&fixture.runner, ["n1".to_owned()]);
     let slow = |share| NodeFault {
@@ -303,13 +307,13 @@ async fn what_a_server_suffers_is_as_long_as_it_is_said_to_be() {
     };
     assert!(matches!(runner.node_faults.begin(1, &n1, slow(0.5)).await, Injection::Installed(_)));
     let second = runner.node_faults.begin(2, &n1, slow(0.1)).await;
-    assert!(matches!(second, Injection::Skipped(_)), "the end of one would be the end of both: {second:?}");
+    assert!(matches!(second, Injection::Skipped(_)), "healing one would heal both: {second:?}");
 
     let limits = Limits { more_files: Some(3), ..Limits::default() };
     let limit = NodeFault {
         task: Task::Limit(limits),
         undo: Task::Limit(Limits::default()),
-        crash_reason: Some("want".to_owned()),
+        crash_reason: Some("limited".to_owned()),
         ends_with_server: true,
     };
     runner.processes.bring_down(2, &n1, &Task::Kill).await;
@@ -318,29 +322,25 @@ async fn what_a_server_suffers_is_as_long_as_it_is_said_to_be() {
     runner.processes.restart(2).await;
     let pid = runner.cluster.server_state("n1").await.unwrap().pid.unwrap();
     let end = |pid| crate::nodes::UnexpectedExit { pid, status: "exit code 1".to_owned() };
-    assert_eq!(
-        runner.expected_crashes.reason("n1", Some(&end(pid))),
-        None,
-        "nobody was there to want for anything"
-    );
+    assert_eq!(runner.expected_crashes.reason("n1", Some(&end(pid))), None, "the limit was never applied");
     assert!(matches!(runner.node_faults.begin(3, &n1, limit).await, Injection::Installed(_)));
-    assert_eq!(runner.expected_crashes.reason("n1", Some(&end(pid))).as_deref(), Some("want"));
+    assert_eq!(runner.expected_crashes.reason("n1", Some(&end(pid))).as_deref(), Some("limited"));
     runner.processes.bring_down(4, &n1, &Task::Kill).await;
     runner.processes.restart(4).await;
     let after = runner.cluster.server_state("n1").await.unwrap().pid.unwrap();
     assert_eq!(
         runner.expected_crashes.reason("n1", Some(&end(after))),
         None,
-        "the next server wants for nothing"
+        "the restarted server has no limit"
     );
     let healed = runner.node_faults.end(3).await;
     assert_eq!(healed.evidence["ended_early"][0]["found"], "restarted meanwhile", "{healed:?}");
     let slowed = runner.node_faults.end(1).await;
-    assert_eq!(slowed.evidence["nodes"][0]["pid"], after, "slow again, and well now: {slowed:?}");
+    assert_eq!(slowed.evidence["nodes"][0]["pid"], after, "the restarted server was throttled: {slowed:?}");
 }
 
 #[tokio::test]
-async fn a_crash_loop_kills_again_and_again_and_leaves_a_running_server() {
+async fn crash_loop_kills_repeatedly_and_ends_with_running_server() {
     let fixture = Fixture::new().await;
     let fault = Fault::CrashLoop { aim: NodeSelector::One, nodes: Some(vec!["n3".to_owned()]), up_ms: 1 };
     let step = Step { id: 5, at_ms: 0, for_ms: 600, after: None, fault };
@@ -355,7 +355,7 @@ async fn a_crash_loop_kills_again_and_again_and_leaves_a_running_server() {
 }
 
 #[tokio::test]
-async fn a_fault_waits_for_a_text_in_a_log_and_for_a_recovery() {
+async fn faults_wait_for_log_and_recovery_triggers() {
     let fixture = Fixture::new().await;
     let log = fixture.dir.path().join("n1/server.log");
     let step = |id, after, node: &str| Step {
@@ -373,7 +373,7 @@ async fn a_fault_waits_for_a_text_in_a_log_and_for_a_recovery() {
     let running = tokio::spawn(Arc::clone(&fixture.runner).run(Schedule { format: 1, steps }, stop));
     let down = async |node: &str| {
         while fixture.runner.cluster.server_state(node).await.unwrap().running {
-            // Written and restarted again and again: the first ones may be too early to be waited for.
+            // Repeat both events, because the first ones may occur before the steps begin to wait.
             let mut file = std::fs::OpenOptions::new().append(true).open(&log).unwrap();
             std::io::Write::write_all(&mut file, b"it was compacted\n").unwrap();
             done(&fixture.runner.cluster, "n1", Task::Kill).await;
@@ -388,7 +388,7 @@ async fn a_fault_waits_for_a_text_in_a_log_and_for_a_recovery() {
 }
 
 #[tokio::test]
-async fn what_a_system_cannot_do_is_skipped_with_the_reason() {
+async fn skips_unsupported_faults_with_a_reason() {
     let fixture = Fixture::new().await;
     let n1 = || Some(vec!["n1".to_owned()]);
     let change = crate::nemesis::kinds::membership::Change::Remove;
@@ -399,14 +399,14 @@ async fn what_a_system_cannot_do_is_skipped_with_the_reason() {
     fixture.run(&faults, || false).await;
     let events = fixture.events().await;
     for (what, why) in [
-        ("membership install skipped", "fake cannot change its members while it runs"),
+        ("membership install skipped", "fake does not support membership changes"),
         ("failpoint install skipped", "fake has no failpoint \"there\""),
     ] {
         assert!(events.contains(&(what.to_owned(), why.to_owned())), "{events:?}");
     }
 }
 
-/// A node that fails at the first cure.
+/// A node that fails the first attempt to end throttling.
 struct FailsFirstUndo(LocalNode, AtomicBool);
 
 #[async_trait]
@@ -420,7 +420,7 @@ impl Node for FailsFirstUndo {
 }
 
 #[tokio::test]
-async fn a_cure_that_did_not_take_is_tried_again_when_everything_is_healed() {
+async fn heal_all_retries_failed_healing() {
     let fixture = Fixture::of(|node| Arc::new(FailsFirstUndo(node, AtomicBool::new(false)))).await;
     let slow = on_n1(|aim, nodes| Fault::Slow { aim, nodes, share: 0.5 });
     fixture.run(&[(400, slow)], || false).await;
@@ -430,7 +430,7 @@ async fn a_cure_that_did_not_take_is_tried_again_when_everything_is_healed() {
 }
 
 #[tokio::test]
-async fn what_was_passed_over_is_not_called_struck() {
+async fn event_lists_unaffected_nodes_separately() {
     let fixture = Fixture::new().await;
     done(&fixture.runner.cluster, "n2", Task::Kill).await.expect("a running server");
     let all = ["n1", "n2", "n3"].map(str::to_owned).to_vec();

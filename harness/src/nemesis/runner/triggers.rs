@@ -1,4 +1,4 @@
-//! What a fault waits for.
+//! Waits for the events that trigger faults.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,10 +7,10 @@ use super::selection;
 use crate::nemesis::schedule::Trigger;
 use crate::nodes::{Answer, Cluster, Task};
 
-/// How often logs are read for a text.
+/// How often the server logs are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Waits until what `trigger` says is seen.
+/// Waits until `trigger` occurs.
 pub(super) async fn seen(cluster: &Cluster, trigger: &Trigger) {
     match trigger {
         Trigger::NewPrimary => {
@@ -22,7 +22,7 @@ pub(super) async fn seen(cluster: &Cluster, trigger: &Trigger) {
     }
 }
 
-/// Waits until a server writes `text` to its log. Nodes whose log cannot be read are passed over.
+/// Waits until a server writes `text` to its log. Unreadable logs are ignored.
 async fn logged(cluster: &Cluster, text: &str) {
     let mut read_to: BTreeMap<&String, u64> = BTreeMap::new();
     loop {
@@ -31,7 +31,7 @@ async fn logged(cluster: &Cluster, text: &str) {
             let Ok(Answer::Done(read)) = cluster.perform(name, Task::ReadLog { from }).await else {
                 continue;
             };
-            // The text may be written in two pieces, so the end of what was read is read again.
+            // The text may span two reads, so let them overlap.
             let next = read["next"].as_u64().unwrap_or(0);
             read_to.insert(name, next.saturating_sub(text.len() as u64).max(from.unwrap_or(next)));
             if from.is_some() && read["text"].as_str().is_some_and(|new| new.contains(text)) {

@@ -1,4 +1,4 @@
-//! How long faults have kept the system from serving, measured while the load runs.
+//! Measures the downtime that faults cause during the load.
 
 use std::time::Duration;
 
@@ -20,18 +20,19 @@ pub(super) struct Uptime {
     last_success: Duration,
     /// The time since the last success during which a fault or its recovery went on.
     gap: Duration,
-    /// The sum of all outages that are over.
+    /// The total duration of the finished outages.
     past_outages: Duration,
 }
 
 impl Uptime {
-    /// For a load of `rate` operations per second; 0 for no limit.
+    /// Creates a tracker for a load of `rate` operations per second, or 0 for no limit.
     pub(super) fn at_rate(rate: f64) -> Self {
         let by_rate = Duration::try_from_secs_f64(OPERATIONS_PER_OUTAGE / rate).unwrap_or_default();
         Uptime { min_outage: by_rate.max(MIN_OUTAGE), ..Uptime::default() }
     }
 
-    /// Time without faults never counts as downtime: clients of a lock wait for each other then, too.
+    /// Advances to `now`. Time without faults never counts as downtime, since clients of a lock also
+    /// wait for each other in a healthy system.
     pub(super) fn observe(&mut self, now: Duration, served: Option<Duration>, under_faults: bool) {
         if under_faults {
             self.gap += now.saturating_sub(self.now);
@@ -47,7 +48,7 @@ impl Uptime {
         (self.past_outages, self.gap) = (self.downtime(), Duration::ZERO);
     }
 
-    /// Whether an operation that started at `time` or later has succeeded.
+    /// Returns whether an operation invoked at `time` or later has succeeded.
     pub(super) fn has_served_since(&self, time: Duration) -> bool {
         self.served >= Some(time)
     }
@@ -64,7 +65,7 @@ impl Uptime {
         self.downtime() <= self.now.mul_f64(MAX_DOWN_SHARE)
     }
 
-    /// Whether a load of this length has room for no further outage.
+    /// Returns whether a load of this length has no downtime budget left.
     pub(super) fn is_used_up(&self, load: Duration) -> bool {
         self.downtime() >= load.mul_f64(LAST_DOWN_SHARE)
     }

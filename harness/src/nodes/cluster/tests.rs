@@ -3,17 +3,17 @@ use std::time::Duration;
 use crate::nodes::fake::{FakeTarget, cluster, done};
 use crate::nodes::{Answer, Limits, Task};
 
-/// The complaint of a deploy that fails.
+/// Returns the error message of a deployment that must fail.
 async fn deploy_error(target: FakeTarget) -> String {
     let dir = tempfile::tempdir().unwrap();
     let (cluster, _) = cluster(target, 2, dir.path());
-    let error = cluster.deploy().await.expect_err("no deploy").to_string();
+    let error = cluster.deploy().await.expect_err("deployment fails").to_string();
     cluster.teardown().await;
     error
 }
 
 #[tokio::test]
-async fn a_server_that_dies_at_start_is_told_with_the_end_of_its_log() {
+async fn startup_crash_is_reported_with_log_tail() {
     let command = &["sh", "-c", "echo the disk is on fire >&2; exit 3"];
     let error = deploy_error(FakeTarget { command, answers: false, primary: None }).await;
     for part in ["node n1", "while starting (exit code 3)", "n1/server.log", "the disk is on fire"] {
@@ -22,23 +22,23 @@ async fn a_server_that_dies_at_start_is_told_with_the_end_of_its_log() {
 }
 
 #[tokio::test]
-async fn a_server_that_dies_before_there_is_a_primary_is_told_without_waiting_for_one() {
-    // It lives long enough to be asked, and to answer.
+async fn crash_before_election_is_reported_at_once() {
+    // The server runs long enough to answer a status request.
     let command = &["sh", "-c", "sleep 0.3; exit 4"];
     let target = FakeTarget { command, answers: true, primary: None };
     let error = tokio::time::timeout(Duration::from_secs(10), deploy_error(target)).await;
-    let error = error.expect("no waiting for a primary that cannot be");
+    let error = error.expect("deployment fails before the election timeout");
     assert!(error.contains("while starting (exit code 4)"), "{error}");
 }
 
 #[tokio::test]
-async fn a_program_that_is_not_there_is_named() {
+async fn error_names_missing_program() {
     let error = deploy_error(FakeTarget { command: &["/nowhere/server"], ..FakeTarget::default() }).await;
     assert!(error.contains("cannot start `/nowhere/server`: No such file"), "{error}");
 }
 
 #[tokio::test]
-async fn what_we_do_to_servers_is_read_back_and_is_no_crash() {
+async fn kill_and_pause_are_verified_and_are_not_crashes() {
     let dir = tempfile::tempdir().unwrap();
     let (cluster, crashes) = cluster(FakeTarget::default(), 2, dir.path());
     cluster.deploy().await.unwrap();
@@ -66,11 +66,11 @@ async fn what_we_do_to_servers_is_read_back_and_is_no_crash() {
 }
 
 #[tokio::test]
-async fn a_server_that_dies_by_itself_is_a_crash_with_the_end_of_its_log() {
+async fn unexpected_exit_is_reported_with_log_tail() {
     let dir = tempfile::tempdir().unwrap();
     let command = &["sh", "-c", "echo out of luck; kill -SEGV $$"];
     let (cluster, crashes) = cluster(FakeTarget { command, ..FakeTarget::default() }, 1, dir.path());
-    // It may die before or after it has been asked.
+    // The server may crash before or after the status request.
     let _ = cluster.deploy().await;
     let reported = async {
         while crashes.lock().unwrap().is_empty() {
@@ -83,7 +83,7 @@ async fn a_server_that_dies_by_itself_is_a_crash_with_the_end_of_its_log() {
 }
 
 #[tokio::test]
-async fn a_server_that_is_told_to_end_may_take_its_time_but_not_more() {
+async fn terminate_kills_after_the_grace_period() {
     let dir = tempfile::tempdir().unwrap();
     let command = &["sh", "-c", "trap 'exit 0' TERM; while :; do sleep 0.01; done"];
     let (cluster, crashes) = cluster(FakeTarget { command, ..FakeTarget::default() }, 1, dir.path());
@@ -94,38 +94,41 @@ async fn a_server_that_is_told_to_end_may_take_its_time_but_not_more() {
     assert!(cluster.server_state("n1").await.unwrap().ended_by_us);
 
     cluster.start("n1").await.unwrap();
-    // Stopped, it cannot obey.
+    // A paused server cannot handle SIGTERM.
     done(&cluster, "n1", Task::Pause).await.expect("a running server");
     let ended = done(&cluster, "n1", Task::Terminate { grace_ms: 50 }).await.expect("a running server");
     assert_eq!(ended["reaped"], "killed by SIGKILL");
     assert_eq!(done(&cluster, "n1", graceful).await, None);
-    assert_eq!(*crashes.lock().unwrap(), [], "an end that we wanted is no crash");
+    assert_eq!(*crashes.lock().unwrap(), [], "a requested exit is not a crash");
 }
 
 #[tokio::test]
-async fn a_slow_server_is_seen_stopped_and_running_and_a_pause_outlasts_it() {
+async fn throttling_is_observed_and_does_not_end_a_pause() {
     let dir = tempfile::tempdir().unwrap();
     let (cluster, _) = cluster(FakeTarget::default(), 1, dir.path());
     cluster.deploy().await.unwrap();
     let slow = done(&cluster, "n1", Task::Throttle { share: 0.3 }).await.expect("a running server");
     assert!(slow["seen_running"].as_f64().unwrap() < 1.0, "{slow}");
     done(&cluster, "n1", Task::Pause).await.expect("a running server");
-    assert_eq!(done(&cluster, "n1", Task::Throttle { share: 1.0 }).await, None, "it is not slow, it stands");
-    assert!(cluster.server_state("n1").await.unwrap().stopped, "whoever ends the slowness does not wake it");
+    assert_eq!(done(&cluster, "n1", Task::Throttle { share: 1.0 }).await, None, "the server is paused");
+    assert!(
+        cluster.server_state("n1").await.unwrap().stopped,
+        "ending the throttle must not resume the server"
+    );
     done(&cluster, "n1", Task::Resume).await.expect("a running server");
     assert!(!cluster.server_state("n1").await.unwrap().stopped);
     cluster.teardown().await;
 }
 
 #[tokio::test]
-async fn data_is_wiped_only_of_a_server_that_is_down() {
+async fn wipe_requires_a_stopped_server() {
     let dir = tempfile::tempdir().unwrap();
     let command = &["sh", "-c", "echo kept > data/file; sleep 600"];
     let (cluster, _) = cluster(FakeTarget { command, ..FakeTarget::default() }, 1, dir.path());
     cluster.deploy().await.unwrap();
     let file = dir.path().join("n1/data/file");
-    let refused = cluster.perform("n1", Task::Wipe).await.expect_err("it runs");
-    assert!(refused.to_string().contains("end it first"), "{refused}");
+    let refused = cluster.perform("n1", Task::Wipe).await.expect_err("the server is running");
+    assert!(refused.to_string().contains("stop it first"), "{refused}");
     done(&cluster, "n1", Task::Kill).await.expect("a running server");
     assert!(matches!(cluster.perform("n1", Task::Wipe).await, Ok(Answer::Done(_))));
     assert!(!file.exists() && file.parent().unwrap().is_dir());

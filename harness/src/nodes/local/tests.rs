@@ -4,10 +4,10 @@ use std::time::Duration;
 use crate::nodes::fake::{FakeTarget, cluster, done};
 use crate::nodes::{Cluster, Task};
 
-/// How long anything may take that comes by itself.
+/// The timeout for every wait in these tests.
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// Waits until a file is there that a server writes, and reads the pid in it.
+/// Waits until the server has written a pid to `file` and returns it.
 async fn pid_in(file: &Path) -> i32 {
     let written = async {
         loop {
@@ -25,7 +25,7 @@ fn state(pid: i32) -> Option<char> {
     std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?.rsplit_once(") ")?.1.chars().next()
 }
 
-/// How many processes have this word in their command line.
+/// Counts the processes that have `word` as an argument.
 fn count_processes(word: &str) -> usize {
     let entries = std::fs::read_dir("/proc").unwrap().flatten();
     let commands = entries.filter_map(|entry| std::fs::read(entry.path().join("cmdline")).ok());
@@ -37,7 +37,7 @@ async fn server_state(cluster: &Cluster) -> crate::nodes::ServerState {
 }
 
 #[tokio::test]
-async fn children_in_sessions_of_their_own_share_the_fate_of_their_server() {
+async fn signals_reach_children_in_other_sessions() {
     let dir = tempfile::tempdir().unwrap();
     let command = &["sh", "-c", "setsid sh -c 'echo $$ > child; exec sleep 600' & wait"];
     let (cluster, _) = cluster(FakeTarget { command, ..FakeTarget::default() }, 1, dir.path());
@@ -64,9 +64,9 @@ async fn children_in_sessions_of_their_own_share_the_fate_of_their_server() {
 }
 
 #[tokio::test]
-async fn a_server_that_forks_cannot_outrun_its_end() {
+async fn kill_leaves_no_child_of_a_forking_server() {
     let dir = tempfile::tempdir().unwrap();
-    // The fraction tells them from all other sleepers.
+    // The fraction distinguishes these processes from any other `sleep`.
     let command = &["sh", "-c", "echo $$ > pid; while :; do setsid sleep 600.1234321 & sleep 0.002; done"];
     let (cluster, _) = cluster(FakeTarget { command, ..FakeTarget::default() }, 1, dir.path());
     for _ in 0..3 {
@@ -84,7 +84,7 @@ async fn a_server_that_forks_cannot_outrun_its_end() {
 }
 
 #[tokio::test]
-async fn nobody_is_patient_with_a_server_that_somebody_wants_to_kill() {
+async fn kill_cuts_the_grace_period_short() {
     let dir = tempfile::tempdir().unwrap();
     let command = &["sh", "-c", "trap 'echo $$ > asked' TERM; echo $$ > ready; while :; do sleep 0.01; done"];
     let (cluster, _) = cluster(FakeTarget { command, ..FakeTarget::default() }, 1, dir.path());
@@ -96,6 +96,6 @@ async fn nobody_is_patient_with_a_server_that_somebody_wants_to_kill() {
         cluster.teardown().await;
     };
     let both = futures_util::future::join(terminate, kill);
-    let (ended, ()) = tokio::time::timeout(LIMIT, both).await.expect("no waiting for the grace");
+    let (ended, ()) = tokio::time::timeout(LIMIT, both).await.expect("the grace period ends early");
     assert_eq!(ended.expect("a running server")["reaped"], "killed by SIGKILL");
 }

@@ -1,4 +1,4 @@
-//! The pacer against simulated systems, in virtual time.
+//! Tests the pacer against simulated systems in virtual time.
 
 use super::*;
 use crate::nemesis::profile::Profile;
@@ -6,7 +6,7 @@ use crate::nemesis::{Fault, FaultSpec, Schedule, ScheduleOptions, Trigger};
 
 const TICK_MS: u64 = 20;
 
-/// A system that every fault stops which takes a server down or pauses it.
+/// A system that is unavailable during any fault that stops or pauses a server.
 #[derive(Clone, Copy)]
 struct System {
     first_success_ms: u64,
@@ -87,13 +87,13 @@ fn starts(run: &Run) -> Vec<u64> {
 }
 
 #[test]
-fn a_system_that_recovers_at_once_gets_the_schedule_as_written() {
+fn instant_recovery_keeps_the_schedule() {
     let run = simulate(kills(&[(1000, 800), (1800, 200), (3000, 800)]), 5, false, INSTANT);
     assert_eq!((starts(&run), run.load_ms), (vec![1000, 1800, 3000], 5000));
 }
 
 #[test]
-fn a_fault_waits_until_the_last_is_healed_and_the_system_has_served() {
+fn fault_waits_for_healing_and_a_success() {
     let slow = System { first_success_ms: 2000, restart_ms: 7000, election_ms: 1000 };
     let run = simulate(kills(&[(1000, 800), (3000, 800), (5000, 800)]), 15, false, slow);
     assert_eq!(starts(&run), [2000, 2000 + 800 + 7000 + 1000 + 100]);
@@ -101,7 +101,7 @@ fn a_fault_waits_until_the_last_is_healed_and_the_system_has_served() {
 }
 
 #[test]
-fn a_system_that_never_serves_gets_no_fault_and_no_extra_time() {
+fn unavailable_system_gets_no_faults_and_no_extra_time() {
     let run =
         simulate(kills(&[(1000, 800), (3000, 800)]), 5, false, System { first_success_ms: 6000, ..INSTANT });
     assert_eq!((starts(&run), run.load_ms), (vec![], 5000));
@@ -109,13 +109,13 @@ fn a_system_that_never_serves_gets_no_fault_and_no_extra_time() {
 }
 
 #[test]
-fn a_system_that_does_not_recover_is_given_up_after_the_recovery_limit() {
+fn load_ends_at_the_recovery_limit() {
     let run = simulate(kills(&[(1000, 800)]), 5, true, System { election_ms: 999_000, ..INSTANT });
     assert_eq!(run.load_ms, 1800 + 20_000);
 }
 
 #[test]
-fn steps_written_beyond_the_time_limit_do_not_extend_the_load() {
+fn steps_beyond_the_time_limit_do_not_extend_the_load() {
     for (times, began) in [((1000, 600_000), vec![1000]), ((9000, 100), vec![])] {
         let run = simulate(kills(&[times]), 5, false, INSTANT);
         assert_eq!((starts(&run), run.load_ms), (began, 5000));
@@ -123,7 +123,7 @@ fn steps_written_beyond_the_time_limit_do_not_extend_the_load() {
 }
 
 #[test]
-fn every_profile_injects_every_class_and_leaves_the_system_up_for_half_of_the_load() {
+fn profiles_inject_every_class_and_keep_half_uptime() {
     let system = System { first_success_ms: 100, restart_ms: 400, election_ms: 800 };
     for profile in [Profile::Gentle, Profile::Default, Profile::Brutal, Profile::Clock, Profile::Disk] {
         for (seed, (seconds, interval_ms)) in (0..8).zip([(5, 1250), (30, 5000)].into_iter().cycle()) {
@@ -147,7 +147,7 @@ fn pause(at_ms: u64, aim: NodeSelector, after: Option<Trigger>) -> Step {
 }
 
 #[test]
-fn a_fault_for_a_restart_or_an_election_does_not_wait_until_that_is_over() {
+fn triggered_fault_does_not_wait_for_recovery() {
     let slow = System { first_success_ms: 0, restart_ms: 3000, election_ms: 1000 };
     for step in [
         pause(2000, NodeSelector::Recovering, None),
@@ -161,7 +161,7 @@ fn a_fault_for_a_restart_or_an_election_does_not_wait_until_that_is_over() {
 }
 
 #[test]
-fn a_kill_is_not_left_out_while_a_required_fault_needs_its_restart() {
+fn keeps_kill_that_a_required_fault_depends_on() {
     let steps =
         [kills(&[(1000, 800), (3000, 800)]), vec![pause(3500, NodeSelector::Recovering, None)]].concat();
     assert_eq!(simulate(steps, 5, false, System { restart_ms: 7000, ..INSTANT }).steps.len(), 3);
