@@ -10,7 +10,7 @@ use std::fmt;
 use std::io::{self, BufRead, Read};
 
 use crate::event::{Event, EventType, Extra, Name, Process};
-use crate::formats::json::line::{self as plain, RecentNames};
+use crate::formats::json::line::{self as fast_path, RecentNames};
 use crate::history::{History, HistoryBuilder, Lines, Rules};
 use crate::value::Value;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
@@ -19,6 +19,9 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 mod error;
 
 pub use error::ReadError;
+
+#[doc(hidden)]
+pub use crate::compat::formats_and_invariants::jsonl::*;
 
 /// Longest line that is read, in bytes; what is longer is refused before it is held in memory.
 pub const MAX_LINE_BYTES: usize = 16 << 20;
@@ -77,7 +80,7 @@ impl Serialize for Line<'_> {
 
 /// What to do with a last line that has no line end: a writer was killed in the middle of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TornTail {
+pub enum TruncatedTail {
     /// An error: a file that somebody hands us must be whole.
     Refuse,
     /// Left out, and reported in [`Reading::torn_bytes`]: our own history after a crash.
@@ -97,8 +100,8 @@ pub struct Reading {
 ///
 /// # Errors
 /// The first line that is not an event or breaks a rule of histories.
-pub fn read(input: impl BufRead, torn_tail: TornTail) -> Result<Reading, ReadError> {
-    read_from(input, Writer::Recorder(torn_tail))
+pub fn read(input: impl BufRead, truncated_tail: TruncatedTail) -> Result<Reading, ReadError> {
+    read_from(input, Writer::Recorder(truncated_tail))
 }
 
 /// As [`read`], for a file that may have blank lines or lack its last line end.
@@ -109,7 +112,7 @@ pub(crate) fn read_edited(input: impl BufRead) -> Result<History, ReadError> {
 /// What wrote the file last.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Writer {
-    Recorder(TornTail),
+    Recorder(TruncatedTail),
     Editor,
 }
 
@@ -122,7 +125,7 @@ fn read_from(mut input: impl BufRead, writer: Writer) -> Result<Reading, ReadErr
     let mut torn_bytes = 0;
     loop {
         let before = builder.len();
-        read_plain_lines(&mut input, &mut builder, &mut names, blank_lines)?;
+        read_fast_lines(&mut input, &mut builder, &mut names, blank_lines)?;
         if builder.len() > before {
             lines.push(before + blank_lines + 1, builder.len() - before);
         }
@@ -146,16 +149,16 @@ fn read_from(mut input: impl BufRead, writer: Writer) -> Result<Reading, ReadErr
             }
             match writer {
                 Writer::Editor if serde_json::from_slice::<IgnoredAny>(&buffer).is_ok() => {}
-                Writer::Editor | Writer::Recorder(TornTail::Refuse) => {
+                Writer::Editor | Writer::Recorder(TruncatedTail::Refuse) => {
                     return Err(ReadError::Truncated { line, bytes: read });
                 }
-                Writer::Recorder(TornTail::Drop) => {
+                Writer::Recorder(TruncatedTail::Drop) => {
                     torn_bytes = read;
                     break;
                 }
             }
         }
-        let pushed = match plain::read(&buffer, index, &mut builder, &mut names) {
+        let pushed = match fast_path::read(&buffer, index, &mut builder, &mut names) {
             Some((head, _)) => builder.push(head),
             None => builder.push_event(&parse_line(&buffer, line, index)?),
         };
@@ -168,7 +171,7 @@ fn read_from(mut input: impl BufRead, writer: Writer) -> Result<Reading, ReadErr
 }
 
 /// Reads the plain lines that lie whole in the reader's buffer, up to the first one that is not.
-fn read_plain_lines(
+fn read_fast_lines(
     input: &mut impl BufRead,
     builder: &mut HistoryBuilder,
     names: &mut RecentNames,
@@ -180,7 +183,7 @@ fn read_plain_lines(
         Err(source) => return Err(ReadError::Io { line: builder.len() + blank_lines + 1, source }),
     };
     let mut done = 0;
-    while let Some((head, length)) = plain::read(&bytes[done..], builder.len() as u64, builder, names) {
+    while let Some((head, length)) = fast_path::read(&bytes[done..], builder.len() as u64, builder, names) {
         if length > MAX_LINE_BYTES {
             break;
         }
@@ -251,9 +254,10 @@ impl<'de> Visitor<'de> for EventSeed {
         let process: Process = process.ok_or_else(missing("process"))?;
         let event_type = event_type.ok_or_else(missing("type"))?;
         // Whoever forgot to record what a read was told must not be told that it was null.
-        let may_say_nothing = process.is_nemesis() || matches!(event_type, EventType::Fail | EventType::Info);
+        let value_is_optional =
+            process.is_nemesis() || matches!(event_type, EventType::Fail | EventType::Info);
         let value = match value {
-            None if !may_say_nothing => {
+            None if !value_is_optional => {
                 return Err(de::Error::custom(
                     "missing field `value`; write null if there is nothing to say",
                 ));
@@ -412,12 +416,12 @@ mod tests {
 "#;
 
     fn error_of(text: &str) -> String {
-        read(text.as_bytes(), TornTail::Refuse).map(|r| r.history.len()).unwrap_err().to_string()
+        read(text.as_bytes(), TruncatedTail::Refuse).map(|r| r.history.len()).unwrap_err().to_string()
     }
 
     #[test]
     fn what_is_read_is_written_again_to_the_letter() {
-        let reading = read(GOOD.as_bytes(), TornTail::Refuse).unwrap();
+        let reading = read(GOOD.as_bytes(), TruncatedTail::Refuse).unwrap();
         let mut out = Vec::new();
         for (index, event) in reading.history.events().enumerate() {
             write_event(&mut out, index as u64, &event.to_event()).unwrap();
@@ -449,7 +453,7 @@ mod tests {
     }
 
     /// Every line by itself, by the general way.
-    fn read_generally(text: &[u8]) -> Result<Vec<Event>, ()> {
+    fn read_slow_path(text: &[u8]) -> Result<Vec<Event>, ()> {
         let mut builder = HistoryBuilder::new(Rules::STRICT);
         for (number, line) in text.split_inclusive(|byte| *byte == b'\n').enumerate() {
             if line.last() != Some(&b'\n') {
@@ -462,7 +466,7 @@ mod tests {
 
     #[test]
     fn a_plain_line_means_what_it_means_in_general() {
-        let plain = GOOD.split_inclusive('\n').take(2).collect::<String>();
+        let fast_path = GOOD.split_inclusive('\n').take(2).collect::<String>();
         let values = [
             "null",
             "true",
@@ -503,24 +507,24 @@ mod tests {
             let nested = "[".repeat(depth) + &"]".repeat(depth);
             texts.push(GOOD.replace("null", &nested).into_bytes());
         }
-        for at in 0..plain.len() {
+        for at in 0..fast_path.len() {
             for byte in b"\" ,:{}[]0a-\n\\\xff\0" {
-                let mut replaced = plain.clone().into_bytes();
+                let mut replaced = fast_path.clone().into_bytes();
                 replaced[at] = *byte;
                 texts.push(replaced.clone());
-                replaced.insert(at, plain.as_bytes()[at]);
+                replaced.insert(at, fast_path.as_bytes()[at]);
                 texts.push(replaced);
             }
-            let mut shorter = plain.clone().into_bytes();
+            let mut shorter = fast_path.clone().into_bytes();
             shorter.remove(at);
             texts.push(shorter);
         }
         for text in texts {
-            let general = read_generally(&text);
+            let general = read_slow_path(&text);
             // A small buffer cuts lines in two, and then they are read otherwise.
             for capacity in [1, 70, 1 << 16] {
                 let input = io::BufReader::with_capacity(capacity, &text[..]);
-                let found = read(input, TornTail::Refuse).map_err(drop);
+                let found = read(input, TruncatedTail::Refuse).map_err(drop);
                 let found = found
                     .map(|found| found.history.events().map(|event| event.to_event()).collect::<Vec<_>>());
                 assert_eq!(found, general, "{}", String::from_utf8_lossy(&text));
@@ -544,18 +548,21 @@ mod tests {
             );
         }
         for kind in ["fail", "info"] {
-            let reading = read((invoke.clone() + &line("0", kind, none)).as_bytes(), TornTail::Refuse);
+            let reading = read((invoke.clone() + &line("0", kind, none)).as_bytes(), TruncatedTail::Refuse);
             assert_eq!(reading.unwrap().history.len(), 2);
         }
-        let reading = read(line("\"nemesis\"", "info", none).as_bytes(), TornTail::Refuse);
+        let reading = read(line("\"nemesis\"", "info", none).as_bytes(), TruncatedTail::Refuse);
         assert_eq!(reading.unwrap().history.len(), 1);
     }
 
     #[test]
     fn a_torn_tail_is_dropped_only_on_request() {
         let torn = &GOOD[..GOOD.len() - 5];
-        assert!(matches!(read(torn.as_bytes(), TornTail::Refuse), Err(ReadError::Truncated { line: 4, .. })));
-        let reading = read(torn.as_bytes(), TornTail::Drop).unwrap();
+        assert!(matches!(
+            read(torn.as_bytes(), TruncatedTail::Refuse),
+            Err(ReadError::Truncated { line: 4, .. })
+        ));
+        let reading = read(torn.as_bytes(), TruncatedTail::Drop).unwrap();
         assert_eq!(reading.history.len(), 3);
         assert!(reading.torn_bytes > 0);
     }

@@ -65,7 +65,7 @@ pub use encoding::ValueRef;
 pub use event::{Event, EventRef, EventType, Extra, Name, Process};
 pub use evidence::Evidence;
 pub use history::{History, HistoryError, HistoryProblem, OpStatus, Operation};
-pub use invariants::{SetFull, SetPromise};
+pub use invariants::{SetFull, SetGuarantee};
 pub use linearizability::Linearizability;
 pub use sequential::Sequential;
 pub use staleness::Staleness;

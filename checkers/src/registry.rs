@@ -2,7 +2,7 @@
 //! whoever chooses them on a command line: the one place from which they are listed.
 
 use crate::checker::Checker;
-use crate::invariants::{self, SetPromise};
+use crate::invariants::{self, SetGuarantee};
 use crate::linearizability::Linearizability;
 use crate::models::{CasRegister, PerKey};
 use crate::sequential::{Scope, Sequential};
@@ -98,21 +98,21 @@ pub fn checker_by_name(name: &str) -> Option<Box<dyn Checker>> {
     if let Some(inner) = name.strip_prefix("per-key-") {
         // Once: a key of keys is a key.
         let inner = checker_by_name(inner).filter(|_| !inner.starts_with("per-key-"))?;
-        return Some(Box::new(invariants::PerKey::new(inner)));
+        return Some(Box::new(invariants::PerKeyChecker::new(inner)));
     }
     Some(match name {
         "stats" => Box::new(StatsChecker),
         "staleness" => Box::new(Staleness::default()),
-        "set-full" => Box::new(invariants::SetFull { promise: SetPromise::Durable }),
-        "set-full-per-element" => Box::new(invariants::SetFull { promise: SetPromise::PerElement }),
-        "set-full-linearizable" => Box::new(invariants::SetFull { promise: SetPromise::Linearizable }),
+        "set-full" => Box::new(invariants::SetFull { promise: SetGuarantee::Durable }),
+        "set-full-per-element" => Box::new(invariants::SetFull { promise: SetGuarantee::PerElement }),
+        "set-full-linearizable" => Box::new(invariants::SetFull { promise: SetGuarantee::Linearizable }),
         "list-append" => Box::new(transactions::ListAppend::default()),
         "rw-register" => Box::new(transactions::RwRegister::default()),
         "closed-predicate" => Box::new(transactions::ClosedPredicate::default()),
-        "set" => Box::new(invariants::Set),
+        "set" => Box::new(invariants::FinalSet),
         "queue" => Box::new(invariants::Queue),
         "total-queue" => Box::new(invariants::TotalQueue::default()),
-        "counter" => Box::new(invariants::Counter::default()),
+        "counter" => Box::new(invariants::CounterBounds::default()),
         "unique-ids" => Box::new(invariants::UniqueIds),
         "bank" => Box::new(invariants::Bank::default()),
         "long-fork" => Box::new(invariants::LongFork::default()),
@@ -130,7 +130,7 @@ pub fn checker_by_name(name: &str) -> Option<Box<dyn Checker>> {
         "convergence" => Box::new(invariants::Convergence::default()),
         "durability" => Box::new(invariants::Durability),
         "atomic-commit" => Box::new(invariants::AtomicCommit),
-        "watch" => Box::new(invariants::Watch::default()),
+        "watch" => Box::new(invariants::WatchDelivery::default()),
         _ => return None,
     })
 }

@@ -8,6 +8,8 @@ pub(crate) mod formats_and_invariants;
 pub(crate) mod models;
 
 pub(crate) mod root {
+    pub use super::formats_and_invariants::invariants::SetPromise;
+
     #[deprecated(note = "use `CheckResult`")]
     pub type Judgement = crate::CheckResult;
     #[deprecated(note = "use `OpStatus`")]

@@ -39,12 +39,12 @@ use std::collections::HashMap;
 use std::io::BufRead;
 
 use super::FormatError;
+use super::charset::BYTE_ORDER_MARK;
 use super::edn::text::Cursor;
-use super::encoding::BYTE_ORDER_MARK;
-use super::events::{Events, Fields, Who};
+use super::events::{Events, Fields, ProcessField};
 use super::operation::Syntax;
 use super::source::{MAX_EVENT_BYTES, Source, shortened, too_large};
-use super::stamp::{Stamp, Unit};
+use super::timestamp::{Timestamp, Unit};
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::{EventType, Process};
 use crate::hash::FastHash;
@@ -53,7 +53,7 @@ use crate::history::{History, Lines};
 mod cells;
 mod processes;
 
-use cells::{Cell, OPEN_QUOTE, Wrong, cells};
+use cells::{Cell, OPEN_QUOTE, RowError, cells};
 use processes::Processes;
 
 /// How many lines of titles and comments may precede the header.
@@ -76,13 +76,13 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
             row if table.is_comment(line, row.as_ref().map_or(0, Vec::len)) => {}
             Ok(row) => table.row(&row, first_line)?,
             Err((_, reason)) if reason == OPEN_QUOTE => unfinished = Some(line.to_vec()),
-            Err(wrong) => return Err(syntax(first_line, wrong)),
+            Err(error) => return Err(syntax(first_line, error)),
         }
         source.consume(length);
         if let Some(mut text) = unfinished {
             read_to_closing_quote(&mut source, &mut text, &mut line_number)?;
             table.row(
-                &cells(&text, table.separator).map_err(|wrong| syntax(first_line, wrong))?,
+                &cells(&text, table.separator).map_err(|error| syntax(first_line, error))?,
                 first_line,
             )?;
         }
@@ -90,7 +90,7 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     table.finish()
 }
 
-fn syntax(line: usize, (column, reason): Wrong) -> FormatError {
+fn syntax(line: usize, (column, reason): RowError) -> FormatError {
     FormatError::Syntax { line, column: column + 1, reason }
 }
 
@@ -108,10 +108,10 @@ fn find_header(
                 return Ok(Some(table));
             }
             Err(_) if line.trim_ascii().is_empty() => {}
-            Err(wrong) if *line_number <= MAX_TITLE_LINES && is_title(line) => {
-                first_error.get_or_insert(syntax(*line_number, wrong));
+            Err(error) if *line_number <= MAX_TITLE_LINES && is_title(line) => {
+                first_error.get_or_insert(syntax(*line_number, error));
             }
-            Err(wrong) => return Err(syntax(*line_number, wrong)),
+            Err(error) => return Err(syntax(*line_number, error)),
         }
         source.consume(length);
     }
@@ -125,7 +125,7 @@ fn separator_of(line: &[u8]) -> char {
     b"\t|;,".iter().copied().max_by_key(count).map_or(',', char::from)
 }
 
-fn header(line: &[u8]) -> Result<Table, Wrong> {
+fn header(line: &[u8]) -> Result<Table, RowError> {
     let with = |separator| Table::new(&cells(line, separator)?, separator).map_err(|reason| (0, reason));
     let table = with(',').or_else(|_| with(separator_of(line)))?;
     // A comment that lists the columns is not the header.
@@ -202,20 +202,20 @@ struct Table {
     /// That of starts and ends: seconds if any of them has a fraction.
     unit: Unit,
     /// The next process, where there is no column of them.
-    made_up: u32,
+    next_synthetic: u32,
     bytes: Vec<u8>,
 }
 
 /// An operation whose place in time is not known yet.
 struct Row {
     line: usize,
-    who: Who,
+    process: ProcessField,
     f: crate::history::NameId,
     event_type: Option<EventType>,
-    start: Stamp,
-    end: Option<Stamp>,
-    asked: Vec<u8>,
-    told: Vec<u8>,
+    start: Timestamp,
+    end: Option<Timestamp>,
+    request: Vec<u8>,
+    answer: Vec<u8>,
     extra: Option<Box<crate::Extra>>,
     node: Option<crate::history::NameId>,
 }
@@ -266,7 +266,7 @@ impl Table {
             events,
             rows: Vec::new(),
             unit: Unit::Nanoseconds,
-            made_up: 0,
+            next_synthetic: 0,
             bytes: Vec::new(),
         })
     }
@@ -285,7 +285,7 @@ impl Table {
     }
 
     fn row(&mut self, cells: &[Cell], line: usize) -> Result<(), FormatError> {
-        let at = |wrong| syntax(line, wrong);
+        let at = |error| syntax(line, error);
         let texts = || cells.iter().map(|(_, text)| &**text);
         // Concatenated files repeat the header.
         if texts().all(str::is_empty) || texts().eq(&self.names) {
@@ -324,7 +324,7 @@ impl Table {
         let value = self.pair(&row.key, &row.value).map_err(|reason| at((0, reason)))?;
         self.events.value().copy(ValueRef::new(&value));
         let fields = Fields {
-            who: row.who,
+            process: row.process,
             event_type: row.event_type,
             f: Some(f),
             time: row.time,
@@ -338,7 +338,7 @@ impl Table {
 
     /// Gives a completion with an empty key the key of its invocation.
     fn complete_key(&mut self, row: &mut Cells) {
-        let (Who::Known(process), Some(key)) = (row.who, &row.key) else { return };
+        let (ProcessField::Known(process), Some(key)) = (row.process, &row.key) else { return };
         if row.event_type == Some(EventType::Invoke) {
             self.keys.entry(process).or_default().clone_from(&row.key);
         } else if ValueRef::new(key).as_str() == Some("")
@@ -355,7 +355,7 @@ impl Table {
             return Ok(());
         }
         match column {
-            Column::Process => row.who = Who::Known(process(text)?),
+            Column::Process => row.process = ProcessField::Known(process(text)?),
             Column::F => row.f = text.strip_prefix(':').unwrap_or(text).to_owned(),
             Column::Value => row.value = self.value(text)?,
             Column::Key => row.key = Some(self.value(text)?),
@@ -400,7 +400,7 @@ impl Table {
         Ok(self.bytes.clone())
     }
 
-    fn parse_time(&self, text: &str) -> Result<(Stamp, bool), String> {
+    fn parse_time(&self, text: &str) -> Result<(Timestamp, bool), String> {
         // Spreadsheets separate by semicolons where the comma is the decimal mark.
         let grouped = |(high, low): (&str, &str)| high.len() <= 3 && !high.starts_with('0') && low.len() == 3;
         if self.separator == ';' && text.split_once('.').is_some_and(grouped) {
@@ -410,14 +410,14 @@ impl Table {
         }
         if self.separator == ';'
             && text.contains(',')
-            && let Ok(time) = Stamp::parse(&text.replace(',', "."))
+            && let Ok(time) = Timestamp::parse(&text.replace(',', "."))
         {
             return Ok(time);
         }
-        Stamp::parse(text)
+        Timestamp::parse(text)
     }
 
-    fn stamp(&mut self, text: &str) -> Result<Stamp, String> {
+    fn stamp(&mut self, text: &str) -> Result<Timestamp, String> {
         let (stamp, fraction) = self.parse_time(text)?;
         if fraction {
             self.unit = Unit::Seconds;
@@ -448,32 +448,34 @@ impl Table {
         node: Option<crate::history::NameId>,
         line: usize,
     ) -> Result<(), FormatError> {
-        let wrong = |reason: String| FormatError::Syntax { line, column: 1, reason };
-        let Some(start) = row.start else { return Err(wrong("this operation has no `start`".into())) };
+        let error = |reason: String| FormatError::Syntax { line, column: 1, reason };
+        let Some(start) = row.start else { return Err(error("this operation has no `start`".into())) };
         if row.event_type == Some(EventType::Invoke) {
-            return Err(wrong("the type of an operation is ok, fail or info".into()));
+            return Err(error("the type of an operation is ok, fail or info".into()));
         }
-        let who = match row.who {
-            Who::Known(process) => Who::Known(process),
-            Who::Unsaid => {
-                let number = self.made_up;
-                self.made_up = self.made_up.saturating_add(1);
+        let process = match row.process {
+            ProcessField::Known(process) => ProcessField::Known(process),
+            ProcessField::Absent => {
+                let number = self.next_synthetic;
+                self.next_synthetic = self.next_synthetic.saturating_add(1);
                 let process = Process::client(number.into());
-                Who::Known(process.ok_or_else(|| wrong("too many operations without a process".into()))?)
+                ProcessField::Known(
+                    process.ok_or_else(|| error("too many operations without a process".into()))?,
+                )
             }
         };
         let reads = matches!(&*row.f, "read" | "get" | "r");
-        let told = self.pair(&row.key, &row.value).map_err(wrong)?;
-        let asked = if reads { self.pair(&row.key, &[]).map_err(wrong)? } else { told.clone() };
+        let answer = self.pair(&row.key, &row.value).map_err(error)?;
+        let request = if reads { self.pair(&row.key, &[]).map_err(error)? } else { answer.clone() };
         self.rows.push(Row {
             line,
-            who,
+            process,
             f,
             event_type: row.event_type,
             start,
             end: row.end,
-            asked,
-            told,
+            request,
+            answer,
             extra: row.extra,
             node,
         });
@@ -482,13 +484,13 @@ impl Table {
 
     fn push(&mut self, fields: Fields, line: usize) -> Result<(), FormatError> {
         self.lines.push(line, 1);
-        self.events.push(fields, || line).map_err(|refused| refused.in_line(line, 1))
+        self.events.push(fields, || line).map_err(|error| error.in_line(line, 1))
     }
 
     fn finish(mut self) -> Result<History, FormatError> {
         let rows = std::mem::take(&mut self.rows);
         // At one time invocations come first: operations that touch overlap.
-        let mut order: Vec<(Stamp, bool, usize)> = Vec::with_capacity(rows.len() * 2);
+        let mut order: Vec<(Timestamp, bool, usize)> = Vec::with_capacity(rows.len() * 2);
         for (at, row) in rows.iter().enumerate() {
             order.push((row.start, false, at));
             let Some(end) = row.end else { continue };
@@ -502,15 +504,15 @@ impl Table {
         let mut rows: Vec<Row> = rows;
         let mut processes = Processes::of(&rows);
         for (time, completes, at) in order {
-            processes.place(&mut rows, at, completes);
+            processes.assign(&mut rows, at, completes);
             let row = &mut rows[at];
             let (event_type, value) = match completes {
-                false => (EventType::Invoke, &row.asked),
-                true => (row.event_type.unwrap_or(EventType::Ok), &row.told),
+                false => (EventType::Invoke, &row.request),
+                true => (row.event_type.unwrap_or(EventType::Ok), &row.answer),
             };
             self.events.value().copy(ValueRef::new(value));
             let fields = Fields {
-                who: row.who,
+                process: row.process,
                 event_type: Some(event_type),
                 f: Some(row.f),
                 time: Some(time.nanoseconds(self.unit)),
@@ -532,14 +534,14 @@ impl Table {
 /// The cells of a row by their meaning.
 #[derive(Default)]
 struct Cells {
-    who: Who,
+    process: ProcessField,
     f: String,
     value: Vec<u8>,
     key: Option<Vec<u8>>,
     event_type: Option<EventType>,
     time: Option<u64>,
-    start: Option<Stamp>,
-    end: Option<Stamp>,
+    start: Option<Timestamp>,
+    end: Option<Timestamp>,
     index: Option<i64>,
     node: Option<String>,
     extra: Option<Box<crate::Extra>>,

@@ -26,7 +26,7 @@ use std::io::BufRead;
 use super::FormatError;
 use super::json::text::{Cursor, Dialect};
 use super::sessions::{Access, Sessions, TransactionId, Zero, number};
-use super::source::{Parse, Source, Stop, shortened, wrong};
+use super::source::{Parse, Source, Stop, shortened, syntax_error};
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::hash::FastHash;
 use crate::history::History;
@@ -38,7 +38,7 @@ use crate::history::History;
 pub fn read_json(input: impl BufRead) -> Result<History, FormatError> {
     let mut source = Source::new(input);
     let mut reader =
-        JsonReader { sessions: Sessions::default(), place: Place::Start, wrapped: false, session: 0 };
+        JsonReader { sessions: Sessions::default(), state: State::Start, wrapped: false, session: 0 };
     let mut line = 1;
     loop {
         let mut cursor = Cursor::new(source.rest(), source.ended(), Dialect::FromEdn);
@@ -47,7 +47,7 @@ pub fn read_json(input: impl BufRead) -> Result<History, FormatError> {
                 let at = cursor.at;
                 line += source.rest()[..at].iter().filter(|byte| **byte == b'\n').count();
                 source.consume(at);
-                if matches!(reader.place, Place::End) {
+                if matches!(reader.state, State::End) {
                     return reader.sessions.finish(Zero::IsInitial);
                 }
             }
@@ -59,7 +59,7 @@ pub fn read_json(input: impl BufRead) -> Result<History, FormatError> {
 
 /// Between which things the reader stands.
 #[derive(Clone, Copy, Debug)]
-enum Place {
+enum State {
     Start,
     /// In the object around the sessions.
     Wrapper {
@@ -78,7 +78,7 @@ enum Place {
 
 struct JsonReader {
     sessions: Sessions,
-    place: Place,
+    state: State,
     wrapped: bool,
     session: u32,
 }
@@ -87,62 +87,65 @@ impl JsonReader {
     /// Passes one thing. A window that ends too early changes nothing.
     fn step(&mut self, cursor: &mut Cursor<'_>, line: usize) -> Parse<()> {
         cursor.skip();
-        self.place = match self.place {
-            Place::Start => match cursor.peek()? {
+        self.state = match self.state {
+            State::Start => match cursor.peek()? {
                 b'[' => {
                     cursor.at += 1;
-                    Place::Sessions { first: true }
+                    State::Sessions { first: true }
                 }
                 b'{' => {
                     cursor.at += 1;
                     self.wrapped = true;
-                    Place::Wrapper { first: true }
+                    State::Wrapper { first: true }
                 }
-                _ => return cursor.wrong("expected the array of sessions, or an object with it as `data`"),
+                _ => {
+                    return cursor
+                        .syntax_error("expected the array of sessions, or an object with it as `data`");
+                }
             },
-            Place::Wrapper { first } => {
-                if !cursor.another(first, b'}')? {
-                    Place::Tail
+            State::Wrapper { first } => {
+                if !cursor.has_next(first, b'}')? {
+                    State::Tail
                 } else {
                     let key = cursor.key()?;
                     cursor.skip();
                     if key == "data" && cursor.peek()? == b'[' {
                         cursor.at += 1;
-                        Place::Sessions { first: true }
+                        State::Sessions { first: true }
                     } else {
                         cursor.value(&mut ValueWriter::new(&mut Vec::new()), 1)?;
-                        Place::Wrapper { first: false }
+                        State::Wrapper { first: false }
                     }
                 }
             }
-            Place::Sessions { first } => {
-                if cursor.another(first, b']')? {
+            State::Sessions { first } => {
+                if cursor.has_next(first, b']')? {
                     if cursor.peek()? != b'[' {
-                        return cursor.wrong("expected a session: an array of transactions");
+                        return cursor.syntax_error("expected a session: an array of transactions");
                     }
                     cursor.at += 1;
-                    Place::Session { first: true }
+                    State::Session { first: true }
                 } else if self.wrapped {
-                    Place::Wrapper { first: false }
+                    State::Wrapper { first: false }
                 } else {
-                    Place::Tail
+                    State::Tail
                 }
             }
-            Place::Session { first } => {
-                if cursor.another(first, b']')? {
+            State::Session { first } => {
+                if cursor.has_next(first, b']')? {
                     self.transaction(cursor, line)?;
-                    Place::Session { first: false }
+                    State::Session { first: false }
                 } else {
                     self.session = self.session.saturating_add(1);
-                    Place::Sessions { first: false }
+                    State::Sessions { first: false }
                 }
             }
-            Place::Tail | Place::End => {
+            State::Tail | State::End => {
                 if !cursor.is_at_end() {
                     cursor.peek()?;
-                    return cursor.wrong("expected the end of the file behind the sessions");
+                    return cursor.syntax_error("expected the end of the file behind the sessions");
                 }
-                Place::End
+                State::End
             }
         };
         Ok(())
@@ -154,13 +157,13 @@ impl JsonReader {
         cursor.value(&mut ValueWriter::new(&mut bytes), 3)?;
         let value = ValueRef::new(&bytes);
         let Some(events) = value.get("events").and_then(ValueRef::as_list) else {
-            return wrong(at, "expected a transaction: an object with the list `events`");
+            return syntax_error(at, "expected a transaction: an object with the list `events`");
         };
         let mut accesses = Vec::with_capacity(events.len());
         let mut failed_writes = Vec::new();
         for event in events {
             let Some((access, success)) = access(event) else {
-                return wrong(
+                return syntax_error(
                     at,
                     format!(
                         "`{}` is no event; expected {{\"Read\":{{\"variable\":0,\"version\":1}}}}, the same with `Write`, \
@@ -181,7 +184,7 @@ impl JsonReader {
         // Only a whole transaction is added, since a window may end in the middle of one.
         self.add(&accesses, committed, line)
             .and_then(|()| self.add(&failed_writes, false, line))
-            .or_else(|_| wrong(at, "too many transactions"))
+            .or_else(|_| syntax_error(at, "too many transactions"))
     }
 
     fn add(&mut self, accesses: &[Access], committed: bool, line: usize) -> Result<(), FormatError> {

@@ -6,7 +6,7 @@ use std::io::Read;
 use super::FormatError;
 use super::order::Times;
 use super::source::Source;
-use super::stamp::Stamp;
+use super::timestamp::Timestamp;
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::{EventType, Extra, Process};
 use crate::hash::FastHash;
@@ -20,10 +20,10 @@ const TXN: &str = "txn";
 
 /// Who, as far as the history says.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Who {
+pub(crate) enum ProcessField {
     /// No process, or nil.
     #[default]
-    Unsaid,
+    Absent,
     /// This one.
     Known(Process),
 }
@@ -31,7 +31,7 @@ pub(crate) enum Who {
 /// What one map of a history says, but for the value, which is on the tape already.
 #[derive(Debug, Default)]
 pub(crate) struct Fields {
-    pub(crate) who: Who,
+    pub(crate) process: ProcessField,
     pub(crate) event_type: Option<EventType>,
     pub(crate) f: Option<NameId>,
     pub(crate) time: Option<u64>,
@@ -43,32 +43,32 @@ pub(crate) struct Fields {
 
 /// Why a map is not an event of the history.
 #[derive(Debug)]
-pub(crate) enum Refused {
+pub(crate) enum EventError {
     /// Something is missing or makes no sense.
     Reason(String),
     /// It breaks a rule.
     Rule(HistoryError),
 }
 
-impl Refused {
+impl EventError {
     /// The error that this is in the text of `source`, where the event begins at `offset`.
     pub(crate) fn at<R: Read>(self, source: &Source<R>, offset: usize) -> FormatError {
-        let (line, column) = source.place(offset);
+        let (line, column) = source.position(offset);
         self.in_line(line, column)
     }
 
     /// The error that this is.
     pub(crate) fn in_line(self, line: usize, column: usize) -> FormatError {
         match self {
-            Refused::Rule(error) => FormatError::History { line, error },
-            Refused::Reason(reason) => FormatError::Syntax { line, column, reason },
+            EventError::Rule(error) => FormatError::History { line, error },
+            EventError::Reason(reason) => FormatError::Syntax { line, column, reason },
         }
     }
 }
 
-impl From<HistoryError> for Refused {
+impl From<HistoryError> for EventError {
     fn from(error: HistoryError) -> Self {
-        Refused::Rule(error)
+        EventError::Rule(error)
     }
 }
 
@@ -84,12 +84,12 @@ pub(crate) struct Events {
     last_time: u64,
     last_index: i64,
     /// Whether events so far said who; `None` before the first.
-    said_who: Option<bool>,
-    nameless: Nameless,
+    has_processes: Option<bool>,
+    anonymous: Anonymous,
     /// Processes with several operations outstanding.
     overlapping: HashMap<Process, Overlap, FastHash>,
     /// The next process that is made up, counted down.
-    made_up: u32,
+    next_synthetic: u32,
 }
 
 /// See [`Events::overlap`].
@@ -110,10 +110,10 @@ impl Events {
             times: Times::default(),
             last_time: 0,
             last_index: -1,
-            said_who: None,
-            nameless: Nameless::default(),
+            has_processes: None,
+            anonymous: Anonymous::default(),
             overlapping: HashMap::default(),
-            made_up: Process::MAX_CLIENT,
+            next_synthetic: Process::MAX_CLIENT,
         }
     }
 
@@ -137,7 +137,7 @@ impl Events {
     }
 
     /// The time to store in the next event, of which `stamp` is the exact time.
-    pub(super) fn time(&mut self, stamp: Stamp) -> u64 {
+    pub(super) fn time(&mut self, stamp: Timestamp) -> u64 {
         self.times.record(self.builder.len(), stamp)
     }
 
@@ -170,8 +170,8 @@ impl Events {
 
     /// Ends an event, which stands in the line that `line` says.
     #[inline]
-    pub(crate) fn push(&mut self, fields: Fields, line: impl FnOnce() -> usize) -> Result<(), Refused> {
-        let Fields { who, event_type, f, time, index, node, value_is_list, extra } = fields;
+    pub(crate) fn push(&mut self, fields: Fields, line: impl FnOnce() -> usize) -> Result<(), EventError> {
+        let Fields { process, event_type, f, time, index, node, value_is_list, extra } = fields;
         let Some(event_type) = event_type else {
             return reason("this operation has no `type`; it must be one of invoke, ok, fail and info");
         };
@@ -195,18 +195,18 @@ impl Events {
             }
             self.last_index = index;
         }
-        let process = match who {
-            Who::Known(process) => {
-                if !process.is_nemesis() && self.said_who.replace(true) == Some(false) {
-                    return self.some_say_who();
+        let process = match process {
+            ProcessField::Known(process) => {
+                if !process.is_nemesis() && self.has_processes.replace(true) == Some(false) {
+                    return self.mixed_processes_error();
                 }
                 process
             }
-            Who::Unsaid => {
-                if self.said_who.replace(false) == Some(true) {
-                    return self.some_say_who();
+            ProcessField::Absent => {
+                if self.has_processes.replace(false) == Some(true) {
+                    return self.mixed_processes_error();
                 }
-                self.nameless.process(event_type, f, self.builder.written())?
+                self.anonymous.process(event_type, f, self.builder.written())?
             }
         };
         let process = match self.overlapping.is_empty() {
@@ -217,7 +217,7 @@ impl Events {
             self.times.first_missing.get_or_insert(self.builder.len());
         }
         let time = time.unwrap_or(self.last_time);
-        self.times.go_back |= time < self.last_time;
+        self.times.decrease |= time < self.last_time;
         self.last_time = time;
         let mut head = EventHead { time, process, event_type, f, node, extra };
         match self.builder.push_head(&mut head) {
@@ -231,14 +231,14 @@ impl Events {
     /// and it can always be told which; the operations are then processes of their own, so that no
     /// order is claimed but that of events. Otherwise a completion was lost, and that is an error.
     #[cold]
-    fn overlap(&mut self, head: EventHead, error: HistoryError, line: usize) -> Result<(), Refused> {
+    fn overlap(&mut self, head: EventHead, error: HistoryError, line: usize) -> Result<(), EventError> {
         let HistoryProblem::StillOutstanding { process, outstanding: before } = error.problem else {
             return Err(error.into());
         };
         let (f, value) = self.builder.asked(before);
         let mut outstanding = Outstanding::default();
         if let Some(number) = process.number() {
-            outstanding.invoked(number, question(f, value));
+            outstanding.invoked(number, request(f, value));
         }
         self.overlapping.insert(process, Overlap { outstanding, line, error });
         let process = self.overlapped(process, head.event_type, head.f)?;
@@ -247,22 +247,27 @@ impl Events {
 
     /// The process that an event of an overlapping process is given.
     #[cold]
-    fn overlapped(&mut self, process: Process, event_type: EventType, f: NameId) -> Result<Process, Refused> {
+    fn overlapped(
+        &mut self,
+        process: Process,
+        event_type: EventType,
+        f: NameId,
+    ) -> Result<Process, EventError> {
         let Some(overlap) = self.overlapping.get_mut(&process) else { return Ok(process) };
-        let question = question(f, self.builder.written());
+        let request = request(f, self.builder.written());
         if event_type == EventType::Invoke {
-            let number = self.made_up;
-            self.made_up = self.made_up.saturating_sub(1);
-            overlap.outstanding.invoked(number, question);
+            let number = self.next_synthetic;
+            self.next_synthetic = self.next_synthetic.saturating_sub(1);
+            overlap.outstanding.invoked(number, request);
             return client(number);
         }
-        let number = overlap.outstanding.completed(&question).map_err(|count| {
-            Refused::Reason(format!(
+        let number = overlap.outstanding.completed(&request).map_err(|count| {
+            EventError::Reason(format!(
                 "process {process} has {count} operations outstanding, and it cannot be told which of them this \
                  completes; a process has one operation at a time"
             ))
         })?;
-        if overlap.outstanding.questions.is_empty() {
+        if overlap.outstanding.requests.is_empty() {
             self.overlapping.remove(&process);
         }
         client(number)
@@ -275,7 +280,7 @@ impl Events {
         }
     }
 
-    fn some_say_who(&self) -> Result<(), Refused> {
+    fn mixed_processes_error(&self) -> Result<(), EventError> {
         reason(
             "some operations have a `process` and some have none; \
              either all clients' operations name their process, or none does",
@@ -283,33 +288,38 @@ impl Events {
     }
 }
 
-fn reason<T>(text: impl Into<String>) -> Result<T, Refused> {
-    Err(Refused::Reason(text.into()))
+fn reason<T>(text: impl Into<String>) -> Result<T, EventError> {
+    Err(EventError::Reason(text.into()))
 }
 
 /// Operations of a history that does not say who: every operation is a process of its own, so that
 /// nothing is claimed but the order of events, and a completion belongs to the one outstanding
 /// operation to which it can belong. If there are several, nobody can tell, and it is refused.
 #[derive(Default)]
-struct Nameless {
+struct Anonymous {
     /// Outstanding ones by function.
     by_f: HashMap<NameId, Outstanding, FastHash>,
     next: u32,
     any_invocation: bool,
 }
 
-impl Nameless {
-    fn process(&mut self, event_type: EventType, f: NameId, value: ValueRef<'_>) -> Result<Process, Refused> {
+impl Anonymous {
+    fn process(
+        &mut self,
+        event_type: EventType,
+        f: NameId,
+        value: ValueRef<'_>,
+    ) -> Result<Process, EventError> {
         if event_type == EventType::Invoke {
             let number = self.fresh();
-            self.by_f.entry(f).or_default().invoked(number, question(f, value));
+            self.by_f.entry(f).or_default().invoked(number, request(f, value));
             self.any_invocation = true;
             return client(number);
         }
         if !self.any_invocation {
             return client(self.fresh());
         }
-        match self.by_f.entry(f).or_default().completed(&question(f, value)) {
+        match self.by_f.entry(f).or_default().completed(&request(f, value)) {
             Ok(number) => client(number),
             Err(0) => reason("this completes an operation that nobody has invoked"),
             Err(count) => reason(format!(
@@ -329,16 +339,16 @@ impl Nameless {
 /// Outstanding operations of which a completion says only what was asked.
 #[derive(Default)]
 struct Outstanding {
-    by_question: HashMap<Vec<u8>, Vec<u32>, FastHash>,
-    questions: HashMap<u32, Vec<u8>, FastHash>,
+    by_request: HashMap<Vec<u8>, Vec<u32>, FastHash>,
+    requests: HashMap<u32, Vec<u8>, FastHash>,
     /// Exclusive or of their numbers: where there is one, its number.
     sum: u32,
 }
 
 impl Outstanding {
-    fn invoked(&mut self, number: u32, question: Vec<u8>) {
-        self.by_question.entry(question.clone()).or_default().push(number);
-        self.questions.insert(number, question);
+    fn invoked(&mut self, number: u32, request: Vec<u8>) {
+        self.by_request.entry(request.clone()).or_default().push(number);
+        self.requests.insert(number, request);
         self.sum ^= number;
     }
 
@@ -346,29 +356,29 @@ impl Outstanding {
     ///
     /// # Errors
     /// It may be none of them, or several. How many there are.
-    fn completed(&mut self, question: &[u8]) -> Result<u32, usize> {
-        let number = match (self.questions.len(), self.by_question.get(question).map(Vec::as_slice)) {
+    fn completed(&mut self, request: &[u8]) -> Result<u32, usize> {
+        let number = match (self.requests.len(), self.by_request.get(request).map(Vec::as_slice)) {
             // The one that it must be, whatever its value is.
             (1, _) => self.sum,
             (_, Some(&[number])) => number,
             (count, _) => return Err(count),
         };
-        if let Some(question) = self.questions.remove(&number) {
-            self.by_question.remove(&question);
+        if let Some(request) = self.requests.remove(&number) {
+            self.by_request.remove(&request);
         }
         self.sum ^= number;
         Ok(number)
     }
 }
 
-fn client(number: u32) -> Result<Process, Refused> {
+fn client(number: u32) -> Result<Process, EventError> {
     Process::client(number.into())
-        .ok_or_else(|| Refused::Reason("too many operations without a process".into()))
+        .ok_or_else(|| EventError::Reason("too many operations without a process".into()))
 }
 
 /// What was asked, which an invocation and its completion both say: function and value, without the
 /// results of reads in a transaction.
-fn question(f: NameId, value: ValueRef<'_>) -> Vec<u8> {
+fn request(f: NameId, value: ValueRef<'_>) -> Vec<u8> {
     let mut asked = f.to_bytes().to_vec();
     let Some(micro_operations) = value.as_list() else {
         asked.extend_from_slice(value.as_bytes());

@@ -12,10 +12,10 @@
 use std::io::BufRead;
 
 use super::FormatError;
-use super::events::{Events, Fields, Who};
+use super::events::{Events, Fields, ProcessField};
 use super::json::text::{Cursor, Dialect};
 use super::operation::encoded;
-use super::source::{Parse, Source, wrong};
+use super::source::{Parse, Source, syntax_error};
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::{EventType, Process};
 use crate::history::History;
@@ -31,8 +31,8 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
         let parsed = if line.trim_ascii().is_empty() { Ok(None) } else { parse(line, &mut events) };
         match parsed {
             Ok(Some(fields)) => {
-                let pushed = events.push(fields, || source.place(0).0);
-                pushed.map_err(|refused| refused.at(&source, 0))?;
+                let pushed = events.push(fields, || source.position(0).0);
+                pushed.map_err(|error| error.at(&source, 0))?;
                 source.mark_event(0);
             }
             Ok(None) => {}
@@ -59,11 +59,11 @@ fn parse(line: &[u8], events: &mut Events) -> Parse<Option<Fields>> {
     let mut cas = false;
     cursor.skip();
     if cursor.peek()? != b'{' {
-        return cursor.wrong("expected an event, such as {\"i\":0,\"t\":1,\"p\":2,\"type\":\"invoke\",\"f\":\"r\",\"k\":0,\"v\":null}");
+        return cursor.syntax_error("expected an event, such as {\"i\":0,\"t\":1,\"p\":2,\"type\":\"invoke\",\"f\":\"r\",\"k\":0,\"v\":null}");
     }
     cursor.at += 1;
     let mut first = true;
-    while cursor.another(first, b'}')? {
+    while cursor.has_next(first, b'}')? {
         first = false;
         let name = cursor.key()?;
         cursor.skip();
@@ -81,8 +81,10 @@ fn parse(line: &[u8], events: &mut Events) -> Parse<Option<Fields>> {
             "t" => fields.time = scalar.as_int().and_then(|time| u64::try_from(time).ok()),
             "p" => {
                 let process = scalar.as_int().and_then(|n| Process::client(u64::try_from(n).ok()?));
-                let Some(process) = process else { return wrong(at, "expected a process, a number from 0") };
-                fields.who = Who::Known(process);
+                let Some(process) = process else {
+                    return syntax_error(at, "expected a process, a number from 0");
+                };
+                fields.process = ProcessField::Known(process);
             }
             "type" => {
                 fields.event_type = Some(match scalar.as_str() {
@@ -91,7 +93,7 @@ fn parse(line: &[u8], events: &mut Events) -> Parse<Option<Fields>> {
                     Some("ok") => EventType::Ok,
                     Some("fail") => EventType::Fail,
                     Some("info") => EventType::Info,
-                    _ => return wrong(at, "the type is invoke, ok, fail or info"),
+                    _ => return syntax_error(at, "the type is invoke, ok, fail or info"),
                 });
             }
             "f" => {
@@ -99,20 +101,20 @@ fn parse(line: &[u8], events: &mut Events) -> Parse<Option<Fields>> {
                     Some("r") => "read",
                     Some("w") => "write",
                     Some("cas") => "cas",
-                    _ => return wrong(at, "the function is r, w or cas"),
+                    _ => return syntax_error(at, "the function is r, w or cas"),
                 };
                 cas = f == "cas";
-                fields.f = Some(events.name(f).or_else(|error| wrong(at, error.to_string()))?);
+                fields.f = Some(events.name(f).or_else(|error| syntax_error(at, error.to_string()))?);
             }
             _ => {}
         }
     }
     cursor.skip();
     if !cursor.is_at_end() {
-        return cursor.wrong("expected the end of the line");
+        return cursor.syntax_error("expected the end of the line");
     }
     if key.is_empty() || value.is_empty() {
-        return wrong(0, "this event has no key `k`, or no value `v`");
+        return syntax_error(0, "this event has no key `k`, or no value `v`");
     }
     let mut writer = events.value();
     let pair = writer.begin();

@@ -14,9 +14,9 @@ use std::io::BufRead;
 
 use super::FormatError;
 use super::edn::text::Cursor;
-use super::events::{Events, Fields, Who};
+use super::events::{Events, Fields, ProcessField};
 use super::operation::{Syntax, encoded};
-use super::source::{Parse, Source, Stop, Wrong, wrong};
+use super::source::{Parse, Source, Stop, SyntaxError, syntax_error};
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::{EventType, Process};
 use crate::history::History;
@@ -31,27 +31,27 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     let mut events = Events::new();
     let mut number = 0;
     let mut first_damaged = None;
-    let mut nothing_but_chatter = false;
+    let mut only_other_lines = false;
     while let Some((line, length)) = source.line()? {
         number += 1;
-        let line = line.strip_prefix(super::encoding::BYTE_ORDER_MARK).unwrap_or(line);
+        let line = line.strip_prefix(super::charset::BYTE_ORDER_MARK).unwrap_or(line);
         let at = |stop| error(stop, number);
         match Logged::find(line).map_err(at)? {
             Some(logged) => {
                 let fields = logged.read(&mut events).map_err(at)?;
-                events.push(fields, || number).map_err(|refused| refused.at(&source, 0))?;
+                events.push(fields, || number).map_err(|error| error.at(&source, 0))?;
                 source.mark_event(0);
-                nothing_but_chatter = false;
+                only_other_lines = false;
             }
             None => {
-                nothing_but_chatter |= events.is_empty() && !line.trim_ascii().is_empty();
+                only_other_lines |= events.is_empty() && !line.trim_ascii().is_empty();
                 // Jepsen puts a tab before a keyword only in operations.
                 first_damaged = first_damaged.or_else(|| super::contains(line, b"\t:").then_some(number));
             }
         }
         source.consume(length);
     }
-    if nothing_but_chatter {
+    if only_other_lines {
         let reason =
             "no line is an operation, such as `0\t:invoke\t:read\tnil`; is this a log of Jepsen?".into();
         return Err(FormatError::Syntax { line: 1, column: 1, reason });
@@ -71,8 +71,8 @@ pub(super) fn looks_like(line: &[u8]) -> bool {
 fn error(stop: Stop, line: usize) -> FormatError {
     match stop {
         Stop::More => FormatError::CutOff { line },
-        Stop::Wrong(wrong) => {
-            let Wrong { offset, reason } = *wrong;
+        Stop::Syntax(error) => {
+            let SyntaxError { offset, reason } = *error;
             FormatError::Syntax { line, column: offset + 1, reason }
         }
     }
@@ -104,7 +104,7 @@ impl<'a> Logged<'a> {
                 _ => continue,
             };
             let Some((start, end)) = word(line, end) else {
-                return wrong(line.len(), "the function that was called is missing");
+                return syntax_error(line.len(), "the function that was called is missing");
             };
             let f = super::json::text::utf8(start, &line[start..end])?;
             let f = f.strip_prefix(':').unwrap_or(f);
@@ -114,19 +114,19 @@ impl<'a> Logged<'a> {
     }
 
     fn read(&self, events: &mut Events) -> Parse<Fields> {
-        let f = events.name(self.f).or_else(|error| wrong(0, error.to_string()))?;
+        let f = events.name(self.f).or_else(|error| syntax_error(0, error.to_string()))?;
         let mut fields = Fields {
-            who: Who::Known(self.process),
+            process: ProcessField::Known(self.process),
             event_type: Some(self.event_type),
             f: Some(f),
             ..Fields::default()
         };
         // A keyword is where a value should be.
-        let unhappy = matches!(self.event_type, EventType::Fail | EventType::Info);
+        let unsuccessful = matches!(self.event_type, EventType::Fail | EventType::Info);
         let word = word(self.line, self.rest);
         let mut cursor = Cursor::new(self.line, true);
-        cursor.pass_to(self.rest);
-        let instead = unhappy && word.is_some_and(|(start, _)| self.line[start] == b':');
+        cursor.seek(self.rest);
+        let instead = unsuccessful && word.is_some_and(|(start, _)| self.line[start] == b':');
         if self.process.is_nemesis() {
             // A fault is described in whatever way, up to a tab.
             let start = word.map_or(self.line.len(), |(start, _)| start);
@@ -137,7 +137,7 @@ impl<'a> Logged<'a> {
                 (_, Some(bytes)) => events.value().copy(ValueRef::new(&bytes)),
                 (_, None) => encoded(start, events.value().str(&String::from_utf8_lossy(text)))?,
             }
-            cursor.pass_to(start + text.len());
+            cursor.seek(start + text.len());
         } else if instead {
             events.value().nil();
         } else {

@@ -17,7 +17,7 @@
 //! [`detect`] tells them apart by the first bytes. A reader takes any [`BufRead`], holds no more of it
 //! than [`MAX_EVENT_BYTES`], and says of a bad file the line, the column, what was expected and what to
 //! do. Nothing is guessed: what a history does not say, the verdict does not rest on. [`History::warnings`]
-//! lists what a reader ignored or reordered. Pass UTF-16 text through [`encoding::decode`] first.
+//! lists what a reader ignored or reordered. Pass UTF-16 text through [`charset::decode`] first.
 //!
 //! ```
 //! use checkers::formats;
@@ -30,10 +30,10 @@
 //! ```
 
 pub mod awdit;
+pub mod charset;
 pub mod csv;
 pub mod dbcop;
 pub mod edn;
-pub mod encoding;
 pub(crate) mod events;
 mod fields;
 pub mod histgen;
@@ -45,7 +45,7 @@ mod order;
 pub mod plume;
 mod sessions;
 mod source;
-mod stamp;
+mod timestamp;
 
 use std::fmt;
 use std::io::{self, BufRead};
@@ -56,6 +56,9 @@ use crate::history::{History, HistoryError};
 use crate::jsonl;
 pub use source::MAX_EVENT_BYTES;
 pub(crate) use source::shortened;
+
+#[doc(hidden)]
+pub use crate::compat::formats_and_invariants::formats::*;
 
 /// In which way a history is written. See the [module](self).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -150,7 +153,7 @@ pub const DETECT_BYTES: usize = 64 << 10;
 /// The name of the file, which may be empty, decides only where the bytes do not. `None` if nothing
 /// fits.
 pub fn detect(first_bytes: &[u8], file_name: &str) -> Option<Format> {
-    let bytes = first_bytes.strip_prefix(encoding::BYTE_ORDER_MARK).unwrap_or(first_bytes);
+    let bytes = first_bytes.strip_prefix(charset::BYTE_ORDER_MARK).unwrap_or(first_bytes);
     let bytes = &bytes[..bytes.len().min(DETECT_BYTES)];
     let first_line = || bytes.split(|byte| *byte == b'\n').find(|line| !line.trim_ascii().is_empty());
     let Some(line) = first_line().map(<[u8]>::trim_ascii) else { return by_name(file_name) };

@@ -4,11 +4,11 @@ use std::borrow::Cow;
 use std::io::Read;
 
 use super::FormatError;
-use super::encoding::BYTE_ORDER_MARK;
-use super::events::{Events, Fields, Who};
+use super::charset::BYTE_ORDER_MARK;
+use super::events::{Events, Fields, ProcessField};
 use super::json::text::utf8;
-use super::source::{Parse, Source, Stop, shortened, wrong};
-use super::stamp::Stamp;
+use super::source::{Parse, Source, Stop, shortened, syntax_error};
+use super::timestamp::Timestamp;
 use crate::encoding::{EncodeError, ValueRef, ValueWriter, View};
 use crate::event::{EventType, Extra, Process};
 use crate::history::{History, NameId};
@@ -28,7 +28,7 @@ pub(crate) trait Syntax<'a> {
     fn peek(&self) -> Parse<u8>;
 
     /// Passes a byte, which has been looked at.
-    fn pass(&mut self);
+    fn bump(&mut self);
 
     /// Passes what means nothing.
     fn skip(&mut self) -> Parse<()>;
@@ -38,7 +38,7 @@ pub(crate) trait Syntax<'a> {
 
     /// Whether another element follows in a list that `end` closes; passes what separates them, or
     /// the end. `first` is whether none was read yet.
-    fn another(&mut self, first: bool, end: u8) -> Parse<bool>;
+    fn has_next(&mut self, first: bool, end: u8) -> Parse<bool>;
 
     /// The next key of a map, with the cursor on its value then; or nothing and the cursor behind the
     /// map. Nobody has looked whether it is UTF-8.
@@ -73,8 +73,8 @@ where
             Ok((Step::Done, _)) => return events.finish(source.into_lines()),
             Ok((Step::Bracket, at)) => source.consume(at),
             Ok((Step::Event(start), at)) => {
-                let pushed = events.push(std::mem::take(&mut operations.fields), || source.place(start).0);
-                pushed.map_err(|refused| refused.at(&source, start))?;
+                let pushed = events.push(std::mem::take(&mut operations.fields), || source.position(start).0);
+                pushed.map_err(|error| error.at(&source, start))?;
                 source.mark_event(start);
                 source.consume(at);
             }
@@ -120,7 +120,7 @@ pub(crate) fn next<'a>(
 ) -> Parse<Step> {
     cursor.skip()?;
     if let Some(List { end, first }) = list
-        && !cursor.another(*first, *end)?
+        && !cursor.has_next(*first, *end)?
     {
         *list = None;
         return Ok(Step::Bracket);
@@ -141,25 +141,25 @@ pub(crate) fn next<'a>(
         0xef if list.is_none() => {
             for byte in BYTE_ORDER_MARK {
                 if cursor.peek()? != *byte {
-                    return wrong(start, "expected an operation");
+                    return syntax_error(start, "expected an operation");
                 }
-                cursor.pass();
+                cursor.bump();
             }
             Ok(Step::Bracket)
         }
         b'/' | b'#' | b'`' => {
-            wrong(start, "expected an operation, not a comment or a code fence; remove the line")
+            syntax_error(start, "expected an operation, not a comment or a code fence; remove the line")
         }
         byte if list.as_ref().is_some_and(|list| list.end == byte) => {
-            wrong(start, "expected an operation after the last comma; remove the comma")
+            syntax_error(start, "expected an operation after the last comma; remove the comma")
         }
         byte => match closing(cursor, byte) {
             Some(end) if list.is_none() => {
-                cursor.pass();
+                cursor.bump();
                 *list = Some(List { end, first: true });
                 Ok(Step::Bracket)
             }
-            _ => wrong(
+            _ => syntax_error(
                 start,
                 "expected an operation, such as {:type :invoke, :process 0, :f :read, :value nil}",
             ),
@@ -222,7 +222,7 @@ enum Key {
     Outcome,
     Evidence,
     /// The key that stands beside the value, not in it.
-    Beside,
+    Separate,
 }
 
 impl Operations {
@@ -243,7 +243,7 @@ impl Operations {
         // Whatever was written in an earlier attempt goes.
         events.value();
         let mut seen = Seen(0);
-        cursor.pass();
+        cursor.bump();
         let mut first = true;
         while let Some((at, name)) = cursor.key(first)? {
             first = false;
@@ -258,25 +258,25 @@ impl Operations {
                 b"error" => Key::Error,
                 b"outcome" => Key::Outcome,
                 b"evidence" => Key::Evidence,
-                b"key" if self.keyed == Keyed::Yes => Key::Beside,
+                b"key" if self.keyed == Keyed::Yes => Key::Separate,
                 _ => {
                     self.scratch(cursor)?;
                     let name = utf8(at, &name)?;
                     if self.extra().other.len() >= MAX_OTHER_KEYS {
-                        return wrong(
+                        return syntax_error(
                             at,
                             format!("an operation has more than {MAX_OTHER_KEYS} keys; is this one?"),
                         );
                     }
                     let other = &mut self.fields.extra.get_or_insert_default().other;
                     if other.insert(name.to_string(), ValueRef::new(&self.scratch).to_value()).is_some() {
-                        return twice(at, name);
+                        return duplicate_key(at, name);
                     }
                     continue;
                 }
             };
             if seen.again(key) {
-                return twice(at, utf8(at, &name)?);
+                return duplicate_key(at, utf8(at, &name)?);
             }
             self.field(key, cursor, events)?;
         }
@@ -294,7 +294,7 @@ impl Operations {
     fn field<'a>(&mut self, key: Key, cursor: &mut impl Syntax<'a>, events: &mut Events) -> Parse<()> {
         match key {
             Key::Type => self.fields.event_type = Some(self.event_type(cursor)?),
-            Key::Process => self.fields.who = self.process(cursor)?,
+            Key::Process => self.fields.process = self.process(cursor)?,
             Key::F => self.fields.f = self.name(cursor, events)?,
             Key::Value => {
                 self.fields.value_is_list = matches!(cursor.peek()?, b'[' | b'(');
@@ -314,7 +314,7 @@ impl Operations {
                 Some(node) => {
                     let at = cursor.at();
                     self.fields.node =
-                        Some(events.name(&node).or_else(|error| wrong(at, error.to_string()))?);
+                        Some(events.name(&node).or_else(|error| syntax_error(at, error.to_string()))?);
                 }
                 None => self.other("node"),
             },
@@ -334,7 +334,7 @@ impl Operations {
                 self.extra().evidence =
                     Some(ValueRef::new(&self.scratch).to_value()).filter(|evidence| !evidence.is_nil());
             }
-            Key::Beside => {
+            Key::Separate => {
                 self.scratch(cursor)?;
                 std::mem::swap(&mut self.scratch, &mut self.key);
             }
@@ -372,14 +372,14 @@ impl Operations {
     fn event_type<'a>(&mut self, cursor: &mut impl Syntax<'a>) -> Parse<EventType> {
         let at = cursor.at();
         let Some(word) = cursor.word()? else {
-            return wrong(at, "expected the type: invoke, ok, fail or info");
+            return syntax_error(at, "expected the type: invoke, ok, fail or info");
         };
         match word.strip_prefix(b":").unwrap_or(&word) {
             b"invoke" => Ok(EventType::Invoke),
             b"ok" => Ok(EventType::Ok),
             b"fail" => Ok(EventType::Fail),
             b"info" => Ok(EventType::Info),
-            _ => wrong(
+            _ => syntax_error(
                 at,
                 format!("the type is invoke, ok, fail or info, not `{}`", shortened(utf8(at, &word)?)),
             ),
@@ -387,31 +387,31 @@ impl Operations {
     }
 
     #[inline]
-    fn process<'a>(&mut self, cursor: &mut impl Syntax<'a>) -> Parse<Who> {
+    fn process<'a>(&mut self, cursor: &mut impl Syntax<'a>) -> Parse<ProcessField> {
         let at = cursor.at();
         if let Some(number) = cursor.integer() {
             return match Process::client(number as u64) {
-                Some(process) => Ok(Who::Known(process)),
-                None => wrong(at, not_a_process(&number)),
+                Some(process) => Ok(ProcessField::Known(process)),
+                None => syntax_error(at, not_a_process(&number)),
             };
         }
         self.scratch(cursor)?;
         let value = ValueRef::new(&self.scratch);
         if let Some(process) = value.as_int().and_then(|n| Process::client(u64::try_from(n).ok()?)) {
-            return Ok(Who::Known(process));
+            return Ok(ProcessField::Known(process));
         }
         if value.is_nil() {
-            return Ok(Who::Unsaid);
+            return Ok(ProcessField::Absent);
         }
         match value.as_str() {
-            Some("nemesis" | ":nemesis") => Ok(Who::Known(Process::NEMESIS)),
+            Some("nemesis" | ":nemesis") => Ok(ProcessField::Known(Process::NEMESIS)),
             Some(text) if text.bytes().all(|byte| byte.is_ascii_digit()) && !text.is_empty() => {
                 match text.parse().ok().and_then(Process::client) {
-                    Some(process) => Ok(Who::Known(process)),
-                    None => wrong(at, not_a_process(&value)),
+                    Some(process) => Ok(ProcessField::Known(process)),
+                    None => syntax_error(at, not_a_process(&value)),
                 }
             }
-            _ => wrong(at, not_a_process(&value)),
+            _ => syntax_error(at, not_a_process(&value)),
         }
     }
 
@@ -422,7 +422,7 @@ impl Operations {
             None => match self.text(cursor)? {
                 Some(text) => text.into_bytes().into(),
                 None if ValueRef::new(&self.scratch).is_nil() => return Ok(None),
-                None => return wrong(at, "expected the function that was called, such as :read"),
+                None => return syntax_error(at, "expected the function that was called, such as :read"),
             },
         };
         if let Some((_, name)) = self.recent.iter().find(|(name, _)| **name == *text) {
@@ -435,7 +435,7 @@ impl Operations {
                 }
                 Ok(Some(name))
             }
-            Err(error) => wrong(at, error.to_string()),
+            Err(error) => syntax_error(at, error.to_string()),
         }
     }
 
@@ -448,17 +448,17 @@ impl Operations {
         self.scratch(cursor)?;
         let value = ValueRef::new(&self.scratch);
         match value.view() {
-            View::Int(time) => Ok(Some(events.time(Stamp::whole(time.into())))),
-            View::Float(time) => Ok(Some(events.time(Stamp::float(time)))),
+            View::Int(time) => Ok(Some(events.time(Timestamp::whole(time.into())))),
+            View::Float(time) => Ok(Some(events.time(Timestamp::float(time)))),
             View::Nil => Ok(None),
             View::Str(text) => {
-                let time = Stamp::parse(text.trim()).ok().map(|(stamp, _)| events.time(stamp));
+                let time = Timestamp::parse(text.trim()).ok().map(|(stamp, _)| events.time(stamp));
                 if time.is_none() {
                     events.warn("a `time` that is neither a number nor a date such as 2024-05-31T12:00:00.123Z is ignored");
                 }
                 Ok(time)
             }
-            _ => wrong(at, "expected the time, a number of nanoseconds"),
+            _ => syntax_error(at, "expected the time, a number of nanoseconds"),
         }
     }
 
@@ -477,7 +477,7 @@ impl Operations {
 pub(crate) fn encoded(at: usize, result: Result<(), EncodeError>) -> Parse<()> {
     match result {
         Ok(()) => Ok(()),
-        Err(error) => wrong(at, error.to_string()),
+        Err(error) => syntax_error(at, error.to_string()),
     }
 }
 
@@ -489,6 +489,6 @@ fn not_a_process(value: &dyn std::fmt::Display) -> String {
     )
 }
 
-fn twice<T>(at: usize, name: &str) -> Parse<T> {
-    wrong(at, format!("the key `{}` stands twice in one operation", shortened(name)))
+fn duplicate_key<T>(at: usize, name: &str) -> Parse<T> {
+    syntax_error(at, format!("the key `{}` stands twice in one operation", shortened(name)))
 }

@@ -13,7 +13,7 @@
 use std::collections::HashMap;
 
 use super::FormatError;
-use super::stamp::{Stamp, Unit};
+use super::timestamp::{Timestamp, Unit};
 use crate::event::{EventType, Process};
 use crate::hash::FastHash;
 use crate::history::History;
@@ -22,11 +22,11 @@ use crate::history::History;
 #[derive(Default)]
 pub(super) struct Times {
     /// Whether any event has an earlier time than the event before it.
-    pub(super) go_back: bool,
+    pub(super) decrease: bool,
     /// The first client event without a time.
     pub(super) first_missing: Option<usize>,
     /// Times that an event cannot store (fractions, negative numbers), by position.
-    exact: Vec<(usize, Stamp)>,
+    exact: Vec<(usize, Timestamp)>,
 }
 
 /// The first pass over the client events.
@@ -45,8 +45,8 @@ struct Survey {
 struct Log {
     first: usize,
     last: usize,
-    latest: Stamp,
-    first_answer: Option<Stamp>,
+    latest: Timestamp,
+    first_answer: Option<Timestamp>,
 }
 
 /// Where an event goes among those with the same time. Operations that touch count as concurrent.
@@ -60,26 +60,27 @@ enum Tie {
 
 impl Times {
     /// The time to store in the event at `position`. The exact one is kept for sorting.
-    pub(super) fn record(&mut self, position: usize, stamp: Stamp) -> u64 {
+    pub(super) fn record(&mut self, position: usize, stamp: Timestamp) -> u64 {
         let stored = stamp.nanoseconds(Unit::Nanoseconds).min(i64::MAX as u64);
         // An event that crosses the end of the reader's window is parsed twice.
-        if Stamp::whole(stored.into()) != stamp && self.exact.last().is_none_or(|(last, _)| *last != position)
+        if Timestamp::whole(stored.into()) != stamp
+            && self.exact.last().is_none_or(|(last, _)| *last != position)
         {
             self.exact.push((position, stamp));
         }
         stored
     }
 
-    fn at(&self, history: &History, position: usize) -> Stamp {
+    fn at(&self, history: &History, position: usize) -> Timestamp {
         match self.exact.binary_search_by_key(&position, |(position, _)| *position) {
             Ok(found) => self.exact[found].1,
-            Err(_) => Stamp::whole(history.time_at(position).into()),
+            Err(_) => Timestamp::whole(history.time_at(position).into()),
         }
     }
 
     /// Sorts the history if its layout requires it, and warns wherever times go back.
     pub(super) fn apply(&self, history: &mut History) -> Result<(), FormatError> {
-        if (!self.go_back && self.exact.is_empty()) || history.completions_only() {
+        if (!self.decrease && self.exact.is_empty()) || history.completions_only() {
             return Ok(());
         }
         if self.exact.iter().any(|(_, stamp)| stamp.has_fraction()) {
@@ -115,7 +116,7 @@ impl Times {
 
     fn survey(&self, history: &History) -> Survey {
         let mut survey = Survey::default();
-        let mut previous: Option<(usize, Stamp)> = None;
+        let mut previous: Option<(usize, Timestamp)> = None;
         for position in 0..history.len() {
             let event = history.brief(position);
             // An `info` does not end its operation, so its time orders nothing.
@@ -143,7 +144,7 @@ impl Times {
 
     /// The positions in the order of time.
     fn sorted(&self, history: &History) -> Result<Vec<u32>, FormatError> {
-        let mut keys: Vec<(Stamp, Tie, u32)> = Vec::with_capacity(history.len());
+        let mut keys: Vec<(Timestamp, Tie, u32)> = Vec::with_capacity(history.len());
         let mut last_of: HashMap<Process, usize, FastHash> = HashMap::default();
         for position in 0..history.len() {
             let event = history.brief(position);

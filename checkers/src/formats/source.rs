@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::io::Read;
 
 use super::FormatError;
-use super::encoding::BYTE_ORDER_MARK;
+use super::charset::BYTE_ORDER_MARK;
 use crate::history::Lines;
 
 /// Longest piece of text, an event or a line, that is read: what is longer is refused before more of
@@ -26,7 +26,7 @@ pub(crate) struct Source<R> {
     filled: usize,
     ended: bool,
     /// Up to where lines are counted, which is never beyond what is consumed.
-    counted: Cell<Place>,
+    counted: Cell<TextPosition>,
     /// The number of the line in which the window starts.
     first_line: usize,
     /// Where in the window the events start that are not in `lines` yet.
@@ -36,7 +36,7 @@ pub(crate) struct Source<R> {
 
 /// A place in the window, and where in the text it is.
 #[derive(Clone, Copy, Default)]
-struct Place {
+struct TextPosition {
     at: usize,
     /// Lines that end before it.
     lines: usize,
@@ -86,7 +86,7 @@ impl<R: Read> Source<R> {
         let begins = self.window.is_empty();
         self.forget_consumed();
         if self.filled > MAX_EVENT_BYTES {
-            let (line, _) = self.place(0);
+            let (line, _) = self.position(0);
             return Err(FormatError::TooLong { line });
         }
         if begins {
@@ -103,7 +103,7 @@ impl<R: Read> Source<R> {
                 Ok(read) => self.filled += read,
                 Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
                 Err(source) => {
-                    let (line, _) = self.place(self.filled);
+                    let (line, _) = self.position(self.filled);
                     return Err(FormatError::Io { line, source });
                 }
             }
@@ -115,13 +115,13 @@ impl<R: Read> Source<R> {
     }
 
     /// Line and column, each from 1, of the byte at `offset` in the rest.
-    pub(crate) fn place(&self, offset: usize) -> (usize, usize) {
-        let place = self.here().advanced(&self.window[..(self.at + offset).min(self.filled)]);
-        (place.lines + 1, place.column + 1)
+    pub(crate) fn position(&self, offset: usize) -> (usize, usize) {
+        let position = self.here().advanced(&self.window[..(self.at + offset).min(self.filled)]);
+        (position.lines + 1, position.column + 1)
     }
 
     /// Where the rest begins. What was counted is not counted again.
-    fn here(&self) -> Place {
+    fn here(&self) -> TextPosition {
         let here = self.counted.get().advanced(&self.window[..self.at]);
         self.counted.set(here);
         here
@@ -178,23 +178,23 @@ impl<R: Read> Source<R> {
     fn forget_consumed(&mut self) {
         self.resolve_marks();
         self.first_line = self.here().lines + 1;
-        self.counted.set(Place { at: 0, ..self.here() });
+        self.counted.set(TextPosition { at: 0, ..self.here() });
         self.window.copy_within(self.at..self.filled, 0);
         self.filled -= self.at;
         self.at = 0;
     }
 }
 
-impl Place {
+impl TextPosition {
     /// The place at the end of `window`, which begins where the place's window does.
-    fn advanced(self, window: &[u8]) -> Place {
+    fn advanced(self, window: &[u8]) -> TextPosition {
         let bytes = window.get(self.at..).unwrap_or_default();
         let lines = line_ends(bytes);
         let column = match bytes.iter().rposition(|byte| *byte == b'\n') {
             Some(end) => bytes.len() - end - 1,
             None => self.column + bytes.len(),
         };
-        Place { at: self.at + bytes.len(), lines: self.lines + lines, column }
+        TextPosition { at: self.at + bytes.len(), lines: self.lines + lines, column }
     }
 }
 
@@ -214,12 +214,12 @@ pub(crate) enum Stop {
     /// The window ends in the middle.
     More,
     /// The text is not what it should be.
-    Wrong(Box<Wrong>),
+    Syntax(Box<SyntaxError>),
 }
 
-/// See [`Stop::Wrong`].
+/// See [`Stop::Syntax`].
 #[derive(Debug)]
-pub(crate) struct Wrong {
+pub(crate) struct SyntaxError {
     /// Where in the parsed bytes.
     pub(crate) offset: usize,
     /// What was expected, or what is wrong.
@@ -228,8 +228,8 @@ pub(crate) struct Wrong {
 
 pub(crate) type Parse<T> = Result<T, Stop>;
 
-pub(crate) fn wrong<T>(offset: usize, reason: impl Into<String>) -> Parse<T> {
-    Err(Stop::Wrong(Box::new(Wrong { offset, reason: reason.into() })))
+pub(crate) fn syntax_error<T>(offset: usize, reason: impl Into<String>) -> Parse<T> {
+    Err(Stop::Syntax(Box::new(SyntaxError { offset, reason: reason.into() })))
 }
 
 impl<R: Read> Source<R> {
@@ -237,12 +237,12 @@ impl<R: Read> Source<R> {
     pub(crate) fn error(&self, stop: Stop) -> FormatError {
         match stop {
             Stop::More => {
-                let (line, _) = self.place(0);
+                let (line, _) = self.position(0);
                 FormatError::CutOff { line }
             }
-            Stop::Wrong(wrong) => {
-                let (line, column) = self.place(wrong.offset);
-                FormatError::Syntax { line, column, reason: wrong.reason }
+            Stop::Syntax(error) => {
+                let (line, column) = self.position(error.offset);
+                FormatError::Syntax { line, column, reason: error.reason }
             }
         }
     }

@@ -20,8 +20,8 @@
 //!     Event::new(2, client, EventType::Ok, "read", Value::Int(7)),
 //! ])?;
 //! let checker = registry::linearizable_by_name("register").unwrap();
-//! let judgement = Initial::of(7).check(checker.as_ref(), &history, &Budget::default());
-//! assert_eq!(judgement.verdict, Verdict::Valid);
+//! let result = Initial::of(7).check(checker.as_ref(), &history, &Budget::default());
+//! assert_eq!(result.verdict, Verdict::Valid);
 //! # Ok::<(), checkers::HistoryError>(())
 //! ```
 

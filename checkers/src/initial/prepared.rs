@@ -72,8 +72,8 @@ impl<'a> Prepared<'a> {
             pushed.map_err(unrecordable)?;
         }
         let history = builder.finish().part_from(origins);
-        let refused = |problem| InitialError(format!("the initial state does not fit: {problem}"));
-        checker.understands(&history).map_err(|error| refused(error.problem))?;
+        let rejected = |problem| InitialError(format!("the initial state does not fit: {problem}"));
+        checker.understands(&history).map_err(|error| rejected(error.problem))?;
         let state = Some(state.innermost().clone());
         Ok(Prepared { history: Cow::Owned(history), state, process, lost: reads.lost, ..unchanged })
     }
@@ -88,9 +88,9 @@ impl<'a> Prepared<'a> {
         if !self.lost.is_empty() {
             return CheckResult::invalid(ALGORITHM, self.lost.clone());
         }
-        let judgement = check_guarded(self.checker, &self.history, budget);
+        let result = check_guarded(self.checker, &self.history, budget);
         // The setup had to invent these numbers, so a contradiction may come from the setup.
-        if judgement.verdict == Verdict::Invalid
+        if result.verdict == Verdict::Invalid
             && self.state == Some(State::VersionedKv)
             && self
                 .recorded
@@ -100,11 +100,11 @@ impl<'a> Prepared<'a> {
             let reason = format!(
                 "the initial state does not give the versions and revisions of its keys, and the history uses them; \
                  if the keys were created just before the history: {}",
-                judgement.reason
+                result.reason
             );
-            return CheckResult::unknown(judgement.algorithm, reason);
+            return CheckResult::unknown(result.algorithm, reason);
         }
-        judgement
+        result
     }
 
     /// Where an event stands in the recorded history; `None` for the setup.
@@ -132,16 +132,16 @@ impl<'a> Prepared<'a> {
     }
 
     /// The same judgement about the recorded history.
-    pub fn restore(&self, mut judgement: CheckResult) -> CheckResult {
+    pub fn restore(&self, mut result: CheckResult) -> CheckResult {
         if self.state.is_none() || !self.lost.is_empty() {
-            return judgement;
+            return result;
         }
-        judgement.reason = self.restore_text(&judgement.reason);
-        if judgement.verdict == Verdict::Invalid {
-            judgement.reason.extend(self.note());
+        result.reason = self.restore_text(&result.reason);
+        if result.verdict == Verdict::Invalid {
+            result.reason.extend(self.note());
         }
-        judgement.evidence.iter_mut().for_each(|evidence| self.restore_evidence(evidence));
-        judgement
+        result.evidence.iter_mut().for_each(|evidence| self.restore_evidence(evidence));
+        result
     }
 
     fn restore_evidence(&self, evidence: &mut Evidence) {

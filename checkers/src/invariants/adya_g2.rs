@@ -5,7 +5,7 @@
 //! predicate over the key finds none; if two are acknowledged for a key, both missed the other.
 
 use super::findings::{Findings, shorten, valid_unless};
-use super::shape::{NONE, Numbering, Pace, Undecided, judged, misshapen, only};
+use super::shape::{NONE, Numbering, Pace, Undecided, or_unknown, shape_error, validate_operations};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -32,7 +32,7 @@ impl Checker for AdyaG2 {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a table of guarded rows", &["insert"])
+        validate_operations(self, history, "a table of guarded rows", &["insert"])
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -40,12 +40,12 @@ impl Checker for AdyaG2 {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
 impl AdyaG2 {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         let mut pace = Pace::new(budget);
         let mut numbering = Numbering::of(history);
@@ -54,7 +54,7 @@ impl AdyaG2 {
         for operation in history.operations().filter(|operation| operation.invocation.f == "insert") {
             pace.did(1)?;
             let Some((key, _)) = operation.invocation.value.as_pair() else {
-                return Err(misshapen(history, operation.call, "the value [key, [a, b]]").into());
+                return Err(shape_error(history, operation.call, "the value [key, [a, b]]").into());
             };
             let number = numbering.number(key);
             keys.resize(numbering.len(), Key { attempts: 0, commits: 0, first: NONE });
@@ -85,10 +85,10 @@ impl AdyaG2 {
             ("illegal_count", count(|key| key.commits > 1)),
         ];
         let contested = count(|key| key.attempts > 1 && key.commits > 0);
-        let judgement = findings.conclude(ALGORITHM, || {
+        let result = findings.conclude(ALGORITHM, || {
             let reason = "no key was inserted twice with an acknowledgement; nothing was at stake";
             valid_unless(ALGORITHM, (contested == 0).then(|| reason.to_owned()))
         });
-        Ok(counts.into_iter().fold(judgement, |judgement, (name, n)| judgement.with(name, n)))
+        Ok(counts.into_iter().fold(result, |result, (name, n)| result.with(name, n)))
     }
 }

@@ -15,11 +15,11 @@ const READS: [&str; 4] = ["read", "read-init", "final-read", "dequeue"];
 /// Refuses an answer that is not what `needed` describes.
 #[inline]
 fn shaped(fits: bool, needed: &str, f: &str, answer: ValueRef<'_>) -> Compared {
-    if fits { Ok(()) } else { Err(misshapen(needed, f, answer)) }
+    if fits { Ok(()) } else { Err(shape_error(needed, f, answer)) }
 }
 
 #[cold]
-fn misshapen(needed: &str, f: &str, answer: ValueRef<'_>) -> Mismatch {
+fn shape_error(needed: &str, f: &str, answer: ValueRef<'_>) -> Mismatch {
     Mismatch::new(format!("`{f}` needs {needed} as its answer, not {}", shorten(&answer)))
 }
 

@@ -17,12 +17,12 @@
 //! | `decision-changed` | one participant said both (AC2) |
 //! | `committed-despite-no` | it was committed although a participant had voted no (AC3) |
 //! | `acknowledged-but-aborted` | the client was told that it is committed, and a participant aborted |
-//! | `refused-but-committed` | every client that asked was told that it is aborted, and a participant committed |
+//! | `rejected-but-committed` | every client that asked was told that it is aborted, and a participant committed |
 
 use std::collections::HashMap;
 
 use super::findings::{Findings, shorten, valid_unless};
-use super::shape::{Numbering, Pace, Undecided, field, judged, misshapen, only, word};
+use super::shape::{Numbering, Pace, Undecided, field, or_unknown, shape_error, validate_operations, word};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -41,15 +41,15 @@ pub struct AtomicCommit;
 #[derive(Clone, Default)]
 struct Txn {
     acknowledged: Option<usize>,
-    refused: Option<usize>,
+    rejected: Option<usize>,
     /// A client asked for it that was not refused.
-    maybe: bool,
+    may_have_committed: bool,
     voted_no: Option<(usize, String)>,
     /// The first who committed, and the first who aborted.
     committed: Option<(usize, String)>,
     aborted: Option<(usize, String)>,
     answers: usize,
-    told: bool,
+    changed: bool,
 }
 
 impl Checker for AtomicCommit {
@@ -58,7 +58,7 @@ impl Checker for AtomicCommit {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a commit protocol", &["commit", "vote", "outcome"])
+        validate_operations(self, history, "a commit protocol", &["commit", "vote", "outcome"])
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -66,12 +66,12 @@ impl Checker for AtomicCommit {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
 impl AtomicCommit {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         let mut pace = Pace::new(budget);
         let mut numbering = Numbering::of(history);
@@ -82,7 +82,7 @@ impl AtomicCommit {
         for operation in history.operations() {
             pace.did(1)?;
             let call = operation.call;
-            let fate = operation.status();
+            let status = operation.status();
             let node = operation.completion.and_then(|(_, event)| event.node).or(operation.invocation.node);
             let participant = |value: ValueRef<'_>| match (field(value, "participant"), node) {
                 (Some(name), _) => name.as_str().map_or_else(|| shorten(&name), str::to_owned),
@@ -94,15 +94,15 @@ impl AtomicCommit {
                 "commit" => {
                     let number = numbering.number(field(invoked, "txn").unwrap_or(invoked));
                     txns.resize(numbering.len(), Txn::default());
-                    match fate {
+                    match status {
                         OpStatus::Ok => txns[number].acknowledged = Some(call),
-                        OpStatus::Fail => txns[number].refused = Some(call),
+                        OpStatus::Fail => txns[number].rejected = Some(call),
                         OpStatus::Info => {}
                     }
-                    txns[number].maybe |= fate != OpStatus::Fail;
+                    txns[number].may_have_committed |= status != OpStatus::Fail;
                 }
-                "vote" if fate == OpStatus::Ok => {
-                    let bad = || misshapen(history, call, "{\"txn\": id, \"participant\": p, \"vote\": v}");
+                "vote" if status == OpStatus::Ok => {
+                    let bad = || shape_error(history, call, "{\"txn\": id, \"participant\": p, \"vote\": v}");
                     let number = numbering.number(field(invoked, "txn").ok_or_else(bad)?);
                     txns.resize(numbering.len(), Txn::default());
                     let answered = operation.completion.and_then(|(_, event)| field(event.value, "vote"));
@@ -111,10 +111,10 @@ impl AtomicCommit {
                         txns[number].voted_no = Some((call, participant(invoked)));
                     }
                 }
-                "outcome" if fate == OpStatus::Ok => {
+                "outcome" if status == OpStatus::Ok => {
                     let Some((at, answer)) = operation.completion else { continue };
                     let bad = || {
-                        misshapen(
+                        shape_error(
                             history,
                             at,
                             "{\"txn\": id, \"participant\": p, \"outcome\": o}, or a list of them,",
@@ -141,16 +141,17 @@ impl AtomicCommit {
                         if decided.is_none() {
                             *decided = Some((call, who.clone()));
                         }
-                        let (before, told) = *first.entry((number, who.clone())).or_insert((committed, call));
-                        if before != committed && !txn.told {
-                            txn.told = true;
+                        let (before, earlier) =
+                            *first.entry((number, who.clone())).or_insert((committed, call));
+                        if before != committed && !txn.changed {
+                            txn.changed = true;
                             let name = |committed| if committed { "committed" } else { "aborted" };
-                            findings.add("decision-changed", &[told, call], || {
+                            findings.add("decision-changed", &[earlier, call], || {
                                 format!(
                                     "{who} said that the transaction {} is {} when asked at event {}, and that it is {} when asked at event {}",
                                     shorten(&id),
                                     name(before),
-                                    history.origin(told),
+                                    history.origin(earlier),
                                     name(committed),
                                     history.origin(call)
                                 )
@@ -164,7 +165,7 @@ impl AtomicCommit {
         for (number, txn) in txns.iter().enumerate() {
             let id = || shorten(&numbering.value(number));
             if let (Some((commit, one)), Some((abort, other)), false) =
-                (&txn.committed, &txn.aborted, txn.told)
+                (&txn.committed, &txn.aborted, txn.changed)
             {
                 findings.add("split-decision", &[*commit, *abort], || {
                     format!("the transaction {} is committed by {one} and aborted by {other}", id())
@@ -176,21 +177,23 @@ impl AtomicCommit {
                     format!("the transaction {} is committed although {who} voted no", id())
                 });
             }
-            if let (Some(told), Some((abort, who))) = (txn.acknowledged, &txn.aborted) {
-                findings.add("acknowledged-but-aborted", &[told, *abort], || {
+            if let (Some(earlier), Some((abort, who))) = (txn.acknowledged, &txn.aborted) {
+                findings.add("acknowledged-but-aborted", &[earlier, *abort], || {
                     format!("the client of the transaction {} was told that it is committed, but {who} aborted it", id())
                 });
             }
-            if let (Some(told), Some((commit, who))) = (txn.refused.filter(|_| !txn.maybe), &txn.committed) {
-                findings.add("refused-but-committed", &[told, *commit], || {
+            if let (Some(earlier), Some((commit, who))) =
+                (txn.rejected.filter(|_| !txn.may_have_committed), &txn.committed)
+            {
+                findings.add("refused-but-committed", &[earlier, *commit], || {
                     format!("the client of the transaction {} was told that it is aborted, but {who} committed it", id())
                 });
             }
         }
         let answers: usize = txns.iter().map(|txn| txn.answers).sum();
-        let judgement = findings.conclude(ALGORITHM, || {
+        let result = findings.conclude(ALGORITHM, || {
             valid_unless(ALGORITHM, (answers == 0).then(|| "no participant told a decision".to_owned()))
         });
-        Ok(judgement.with("transaction_count", txns.len()).with("outcome_count", answers))
+        Ok(result.with("transaction_count", txns.len()).with("outcome_count", answers))
     }
 }

@@ -26,7 +26,7 @@
 use std::collections::HashMap;
 
 use super::findings::{Findings, valid_unless};
-use super::shape::{Key, Pace, Undecided, entries, field, judged, misshapen, only};
+use super::shape::{Key, Pace, Undecided, entries, field, or_unknown, shape_error, validate_operations};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::{ValueRef, ValueWriter};
@@ -67,7 +67,7 @@ impl Checker for Bank {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a bank", FUNCTIONS)?;
+        validate_operations(self, history, "a bank", FUNCTIONS)?;
         history.operations().try_for_each(|operation| {
             match (operation.invocation.f.as_str(), operation.status(), operation.ret()) {
                 ("read", OpStatus::Ok, Some(ret)) => take_read(history, operation.call, ret).map(drop),
@@ -86,7 +86,7 @@ impl Checker for Bank {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
@@ -96,13 +96,13 @@ fn transfer(history: &History, call: usize) -> Result<(Key<'_>, Key<'_>, i64), D
     let part = |name| field(value, name);
     match (part("from"), part("to"), part("amount").and_then(|amount| amount.as_int())) {
         (Some(from), Some(to), Some(amount)) => Ok((Key::of(from), Key::of(to), amount)),
-        _ => Err(misshapen(history, call, "a map with `from`, `to` and an integer `amount`")),
+        _ => Err(shape_error(history, call, "a map with `from`, `to` and an integer `amount`")),
     }
 }
 
 fn take_read(history: &History, call: usize, ret: usize) -> Result<Read<'_>, DecodeError> {
     let needed = "a map from accounts to integer balances, or a list of balances, as its answer";
-    let bad = || misshapen(history, ret, needed);
+    let bad = || shape_error(history, ret, needed);
     let mut balances = Vec::new();
     let mut total = 0;
     let mut add = |key, balance: ValueRef<'_>| {
@@ -126,8 +126,8 @@ fn take_read(history: &History, call: usize, ret: usize) -> Result<Read<'_>, Dec
 }
 
 impl Bank {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
-        only(self, history, "a bank", FUNCTIONS)?;
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+        validate_operations(self, history, "a bank", FUNCTIONS)?;
         let mut pace = Pace::new(budget);
         let mut reads = Vec::new();
         // Transfers that did not certainly fail, in the order of their beginnings.
@@ -143,9 +143,9 @@ impl Bank {
                     let complete = read.balances.iter().all(|(_, balance)| balance.is_some());
                     reads.push((ret, operation.call, complete.then_some(read.total)));
                 }
-                ("transfer", fate, _) if fate != OpStatus::Fail => {
+                ("transfer", status, _) if status != OpStatus::Fail => {
                     transfers.push((operation.call, transfer(history, operation.call)?));
-                    acknowledged += usize::from(fate == OpStatus::Ok);
+                    acknowledged += usize::from(status == OpStatus::Ok);
                 }
                 _ => {}
             }
@@ -163,14 +163,14 @@ impl Bank {
         }
         let total = given_total.or_else(|| most_frequent_total(reads.iter().map(|(.., total)| *total)));
         // As on a tape, so that they can be compared.
-        let mut tapes = Vec::new();
+        let mut encoded = Vec::new();
         for account in self.accounts.iter().flatten() {
-            let mut tape = Vec::new();
-            if ValueWriter::new(&mut tape).value(account).is_ok() {
-                tapes.push(tape);
+            let mut bytes = Vec::new();
+            if ValueWriter::new(&mut bytes).value(account).is_ok() {
+                encoded.push(bytes);
             }
         }
-        let given: Vec<Key<'_>> = tapes.iter().map(|tape| Key::of(ValueRef::new(tape))).collect();
+        let given: Vec<Key<'_>> = encoded.iter().map(|bytes| Key::of(ValueRef::new(bytes))).collect();
         let mut accounts: Table<'_, Account> = Table::default();
         match &self.accounts {
             Some(_) => accounts.extend(given.iter().map(|key| (*key, Account::default()))),
@@ -210,20 +210,20 @@ impl Bank {
                 }
             }
             pace.did(read.balances.len())?;
-            self.judge_read(history, read, &accounts, total, &mut findings);
+            self.check_read(history, read, &accounts, total, &mut findings);
         }
-        let judgement = findings.conclude(ALGORITHM, || {
+        let result = findings.conclude(ALGORITHM, || {
             let reason = (reads.len() == usize::from(setup.is_some()))
                 .then_some("no read was answered with ok; nobody looked at the balances");
             valid_unless(ALGORITHM, reason.map(str::to_owned))
         });
         let total = total.and_then(|total| i64::try_from(total).ok());
-        let judgement = judgement.with("read_count", reads.len()).with("transfer_count", acknowledged);
-        Ok(judgement.with("account_count", accounts.len()).with("total", total))
+        let result = result.with("read_count", reads.len()).with("transfer_count", acknowledged);
+        Ok(result.with("account_count", accounts.len()).with("total", total))
     }
 
     /// The first rule that the read breaks.
-    fn judge_read(
+    fn check_read(
         &self,
         history: &History,
         read: &Read<'_>,

@@ -17,7 +17,7 @@
 use std::collections::HashSet;
 
 use super::findings::{Findings, shorten, valid_unless};
-use super::shape::{Undecided, judged, misshapen, only, timed};
+use super::shape::{Undecided, or_unknown, require_invocations, shape_error, validate_operations};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -40,7 +40,7 @@ impl Checker for Causal {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a causal register", &["read-init", "read", "write"])
+        validate_operations(self, history, "a causal register", &["read-init", "read", "write"])
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -48,7 +48,7 @@ impl Checker for Causal {
     }
 
     fn check(&self, history: &History, _: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history))
+        or_unknown(ALGORITHM, self.try_check(history))
     }
 }
 
@@ -58,9 +58,9 @@ fn extra(event: EventRef<'_>, name: &str) -> Value {
 }
 
 impl Causal {
-    fn judge(&self, history: &History) -> Result<CheckResult, Undecided> {
+    fn try_check(&self, history: &History) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
-        timed(history)?;
+        require_invocations(history)?;
         // Answers in their order, and unanswered writes from when they were begun.
         let mut steps: Vec<(usize, usize, bool)> = Vec::new();
         for operation in history.operations() {
@@ -86,7 +86,7 @@ impl Causal {
             let origin = history.origin(at);
             let number = if event.value.is_nil() { history.event(call).value } else { event.value };
             if !answered {
-                let written = number.as_int().ok_or_else(|| misshapen(history, call, "an integer"))?;
+                let written = number.as_int().ok_or_else(|| shape_error(history, call, "an integer"))?;
                 maybe.insert(written);
                 unanswered += 1;
                 continue;
@@ -102,7 +102,7 @@ impl Causal {
             last_position = extra(event, "position");
             before = Some(call);
             if event.f == "write" {
-                let written = number.as_int().ok_or_else(|| misshapen(history, at, "an integer"))?;
+                let written = number.as_int().ok_or_else(|| shape_error(history, at, "an integer"))?;
                 // A client that got no answer may go on with the next number.
                 if !(counter.saturating_add(1)..=counter.saturating_add(1 + unanswered)).contains(&written) {
                     let expected = counter.saturating_add(1);
@@ -139,9 +139,9 @@ impl Causal {
                 });
             }
         }
-        let judgement = findings.conclude(ALGORITHM, || {
+        let result = findings.conclude(ALGORITHM, || {
             valid_unless(ALGORITHM, (reads == 0).then(|| "no read was answered with ok".to_owned()))
         });
-        Ok(judgement.with("read_count", reads).with("last_value", value))
+        Ok(result.with("read_count", reads).with("last_value", value))
     }
 }

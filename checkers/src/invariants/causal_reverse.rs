@@ -20,7 +20,9 @@
 use std::collections::HashSet;
 
 use super::findings::{Findings, shorten, valid_unless};
-use super::shape::{NONE, Numbering, Pace, Undecided, elements, judged, only, timed};
+use super::shape::{
+    NONE, Numbering, Pace, Undecided, elements, or_unknown, require_invocations, validate_operations,
+};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -58,7 +60,7 @@ struct Write {
     ret: u32,
     rank: u32,
     /// The last read in which it was met, by number.
-    met: u32,
+    last_read: u32,
 }
 
 impl Checker for CausalReverse {
@@ -67,7 +69,7 @@ impl Checker for CausalReverse {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a table of comments", &["write", "read"])
+        validate_operations(self, history, "a table of comments", &["write", "read"])
     }
 
     fn state(&self) -> Option<State> {
@@ -79,18 +81,18 @@ impl Checker for CausalReverse {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(self.name, self.judge(history, budget))
+        or_unknown(self.name, self.try_check(history, budget))
     }
 }
 
 impl CausalReverse {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
-        timed(history)?;
+        require_invocations(history)?;
         let mut pace = Pace::new(budget);
         let mut numbering = Numbering::of(history);
         let mut writes: Vec<Write> = Vec::new();
-        let none = Write { call: NONE, failed: NONE, ret: NONE, rank: NONE, met: NONE };
+        let none = Write { call: NONE, failed: NONE, ret: NONE, rank: NONE, last_read: NONE };
         for operation in history.operations().filter(|operation| operation.invocation.f == "write") {
             let call = operation.call as u32;
             let number = numbering.number(operation.invocation.value);
@@ -98,11 +100,11 @@ impl CausalReverse {
             let write = &mut writes[number];
             match (operation.status(), operation.ret()) {
                 (OpStatus::Fail, _) => write.failed = write.failed.min(call),
-                (fate, ret) => {
+                (status, ret) => {
                     // Of several writes of one value the first to begin demands the least, and
                     // the first to be answered is the first that can be demanded.
                     write.call = write.call.min(call);
-                    if let (OpStatus::Ok, Some(ret)) = (fate, ret) {
+                    if let (OpStatus::Ok, Some(ret)) = (status, ret) {
                         write.ret = write.ret.min(ret as u32);
                     }
                 }
@@ -117,12 +119,12 @@ impl CausalReverse {
             writes[*number as usize].rank = rank as u32;
         }
         let mut findings = Findings::new(history);
-        let (mut reads, mut demanding) = (0_usize, 0_usize);
+        let (mut reads, mut constrained_reads) = (0_usize, 0_usize);
         let mut foreign: HashSet<&[u8], FastHash> = HashSet::default();
         for operation in history.operations().filter(|operation| operation.invocation.f == "read") {
             let (OpStatus::Ok, Some(ret)) = (operation.status(), operation.ret()) else { continue };
             let call = operation.call;
-            let turn = reads as u32;
+            let read_index = reads as u32;
             reads += 1;
             let list = elements(history, ret)?;
             pace.did(list.len() + 1)?;
@@ -133,10 +135,10 @@ impl CausalReverse {
                     continue;
                 };
                 let write = &mut writes[number];
-                if write.met == turn {
+                if write.last_read == read_index {
                     continue;
                 }
-                write.met = turn;
+                write.last_read = read_index;
                 if write.call == NONE {
                     let failed = write.failed as usize;
                     findings.add_about("aborted-read", &[failed, call], &[value], || {
@@ -149,17 +151,17 @@ impl CausalReverse {
             }
             // The write that began last demands all that was answered before it began.
             let Some(last) = seen.iter().copied().max_by_key(|number| writes[*number].call) else { continue };
-            let demanded = answers.partition_point(|answer| *answer < writes[last].call);
-            demanding += usize::from(demanded > 0);
-            let have = seen.iter().filter(|number| (writes[**number].rank as usize) < demanded).count();
-            if have == demanded {
+            let required = answers.partition_point(|answer| *answer < writes[last].call);
+            constrained_reads += usize::from(required > 0);
+            let have = seen.iter().filter(|number| (writes[**number].rank as usize) < required).count();
+            if have == required {
                 continue;
             }
-            let missing = demanded - have;
+            let missing = required - have;
             // Looking for the missing one costs as much as there are writes: only for what is told.
-            let told = findings.count("causal-reverse") < super::findings::MAX_TOLD;
-            let absent = |number: &&u32| told && writes[**number as usize].met != turn;
-            let first = answered[..demanded].iter().find(absent).copied().unwrap_or(answered[0]) as usize;
+            let reported = findings.count("causal-reverse") < super::findings::MAX_REPORTED;
+            let absent = |number: &&u32| reported && writes[**number as usize].last_read != read_index;
+            let first = answered[..required].iter().find(absent).copied().unwrap_or(answered[0]) as usize;
             let (earlier, later) = (writes[first], writes[last]);
             let about = [numbering.value(last), numbering.value(first)];
             findings.add_about(
@@ -180,17 +182,17 @@ impl CausalReverse {
                 },
             );
         }
-        let judgement = findings.conclude(self.name, || {
+        let result = findings.conclude(self.name, || {
             let reason = if reads == 0 {
                 Some("no read was answered with ok")
-            } else if demanding == 0 {
+            } else if constrained_reads == 0 {
                 Some("no read saw a write that began after another one had been answered")
             } else {
                 None
             };
             valid_unless(self.name, reason.map(str::to_owned))
         });
-        let judgement = judgement.with("read_count", reads).with("write_count", writes.len());
-        Ok(judgement.with("foreign_count", foreign.len()))
+        let result = result.with("read_count", reads).with("write_count", writes.len());
+        Ok(result.with("foreign_count", foreign.len()))
     }
 }

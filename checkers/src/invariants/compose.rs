@@ -50,11 +50,11 @@ impl Composition {
     }
 
     /// The judgements of all parts, in their order.
-    pub fn judgements(&self, history: &History, budget: &Budget<'_>) -> Vec<(String, CheckResult)> {
-        let judge = |(name, checker): &(String, Box<dyn Checker>)| {
+    pub fn results(&self, history: &History, budget: &Budget<'_>) -> Vec<(String, CheckResult)> {
+        let check_part = |(name, checker): &(String, Box<dyn Checker>)| {
             (name.clone(), check_guarded(checker.as_ref(), history, budget))
         };
-        self.parts.iter().map(judge).collect()
+        self.parts.iter().map(check_part).collect()
     }
 }
 
@@ -78,17 +78,17 @@ impl Checker for Composition {
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         const ALGORITHM: &str = "composition";
-        let all = self.judgements(history, budget);
-        let Some((name, worst)) = all.iter().rev().max_by_key(|(_, judgement)| judgement.verdict) else {
+        let all = self.results(history, budget);
+        let Some((name, worst)) = all.iter().rev().max_by_key(|(_, result)| result.verdict) else {
             return CheckResult::unknown(ALGORITHM, "there is no checker to ask");
         };
         let reason =
             if worst.reason.is_empty() { String::new() } else { format!("{name}: {}", worst.reason) };
-        let mut judgement = match worst.verdict {
+        let mut result = match worst.verdict {
             Verdict::Valid => CheckResult::valid(ALGORITHM),
             Verdict::Unknown => CheckResult::unknown(ALGORITHM, reason),
             Verdict::Invalid => {
-                let evidence = all.iter().flat_map(|(_, judgement)| judgement.evidence.iter().cloned());
+                let evidence = all.iter().flat_map(|(_, result)| result.evidence.iter().cloned());
                 let invalid = CheckResult::invalid(ALGORITHM, evidence.collect());
                 CheckResult { reason, ..invalid }
             }
@@ -101,7 +101,7 @@ impl Checker for Composition {
                 (name, part)
             })
             .collect();
-        judgement.details.insert("checkers".to_owned(), to_value(&parts));
-        judgement
+        result.details.insert("checkers".to_owned(), to_value(&parts));
+        result
     }
 }

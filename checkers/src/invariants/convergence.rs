@@ -16,7 +16,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::findings::{Findings, shorten, valid_unless};
-use super::shape::{Pace, Undecided, answered_as_asked, field, judged, timed};
+use super::shape::{Pace, Undecided, field, or_unknown, require_invocations, validate_answer};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -41,7 +41,7 @@ impl Checker for Convergence {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        history.operations().try_for_each(|operation| answered_as_asked(self, history, &operation))
+        history.operations().try_for_each(|operation| validate_answer(self, history, &operation))
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -49,13 +49,13 @@ impl Checker for Convergence {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
 impl Convergence {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
-        timed(history)?;
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+        require_invocations(history)?;
         let mut pace = Pace::new(budget);
         let has_final =
             self.finals_only || history.operations().any(|operation| operation.invocation.f == "final-read");
@@ -69,7 +69,7 @@ impl Convergence {
             {
                 continue;
             }
-            answered_as_asked(self, history, &operation)?;
+            validate_answer(self, history, &operation)?;
             updates += 1;
             unanswered += usize::from(operation.status() == OpStatus::Info);
             quiet_from = quiet_from.max(operation.ret().unwrap_or(operation.call));
@@ -134,7 +134,7 @@ impl Convergence {
             }
         }
         let silent: Vec<&String> = nodes.iter().filter(|node| !last.contains_key(*node)).collect();
-        let judgement = findings.conclude(ALGORITHM, || {
+        let result = findings.conclude(ALGORITHM, || {
             let reason = if last.len() < 2 {
                 Some("fewer than two nodes were read after the last update".to_owned())
             } else if updates == 0 {
@@ -146,6 +146,6 @@ impl Convergence {
             };
             valid_unless(ALGORITHM, reason)
         });
-        Ok(judgement.with("final_read_count", last.len()).with("update_count", updates))
+        Ok(result.with("final_read_count", last.len()).with("update_count", updates))
     }
 }

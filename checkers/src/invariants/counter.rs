@@ -13,7 +13,7 @@
 use std::collections::HashMap;
 
 use super::findings::{Findings, valid_unless};
-use super::shape::{Pace, Undecided, judged, misshapen, only, timed};
+use super::shape::{Pace, Undecided, or_unknown, require_invocations, shape_error, validate_operations};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -28,7 +28,7 @@ const ALGORITHM: &str = "counter";
 
 /// Judges a counter by bounds.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Counter {
+pub struct CounterBounds {
     /// What it holds before the first operation.
     pub initial: i64,
 }
@@ -46,13 +46,13 @@ impl Sums {
     }
 }
 
-impl Checker for Counter {
+impl Checker for CounterBounds {
     fn name(&self) -> &str {
         "counter"
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a counter", &["add", "increment", "decrement", "read"])
+        validate_operations(self, history, "a counter", &["add", "increment", "decrement", "read"])
     }
 
     fn state(&self) -> Option<State> {
@@ -64,7 +64,7 @@ impl Checker for Counter {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
@@ -77,13 +77,13 @@ fn amount(history: &History, call: usize) -> Result<i64, DecodeError> {
         None => None,
     };
     let n = if event.f == "decrement" { n.and_then(i64::checked_neg) } else { n };
-    n.ok_or_else(|| misshapen(history, call, "an integer"))
+    n.ok_or_else(|| shape_error(history, call, "an integer"))
 }
 
-impl Counter {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+impl CounterBounds {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
-        timed(history)?;
+        require_invocations(history)?;
         let mut pace = Pace::new(budget);
         let read = history.f_number("read");
         let mut certain = Sums::default();
@@ -101,14 +101,14 @@ impl Counter {
             }
             pace.did(1)?;
             let partner = history.partner(position);
-            let fate = |at: Option<usize>| match at.map(|at| history.event(at).event_type) {
+            let status = |at: Option<usize>| match at.map(|at| history.event(at).event_type) {
                 Some(EventType::Ok) => OpStatus::Ok,
                 Some(EventType::Fail) => OpStatus::Fail,
                 _ => OpStatus::Info,
             };
             if Some(event.f_number) == read {
                 match (event.event_type, partner) {
-                    (EventType::Invoke, Some(_)) if fate(partner) == OpStatus::Ok => {
+                    (EventType::Invoke, Some(_)) if status(partner) == OpStatus::Ok => {
                         began.insert(position, certain);
                     }
                     (EventType::Ok, Some(call)) => {
@@ -118,7 +118,7 @@ impl Counter {
                             .value
                             .as_int()
                             .or(untouched)
-                            .ok_or_else(|| misshapen(history, position, "an integer as its answer"))?;
+                            .ok_or_else(|| shape_error(history, position, "an integer as its answer"))?;
                         reads += 1;
                         // After a correct read, the initial value is not the likely cause.
                         let hint = if reads == 1 {
@@ -149,7 +149,7 @@ impl Counter {
                 continue;
             }
             match event.event_type {
-                EventType::Invoke if fate(partner) != OpStatus::Fail => {
+                EventType::Invoke if status(partner) != OpStatus::Fail => {
                     adds += 1;
                     possible.add(amount(history, position)?);
                     last_change = Some(position);
@@ -162,7 +162,7 @@ impl Counter {
                 _ => {}
             }
         }
-        let judgement = findings.conclude(ALGORITHM, || {
+        let result = findings.conclude(ALGORITHM, || {
             let reason = if reads == 0 {
                 Some("no read was answered with ok; nobody looked at the counter")
             } else if adds == 0 {
@@ -172,6 +172,6 @@ impl Counter {
             };
             valid_unless(ALGORITHM, reason.map(str::to_owned))
         });
-        Ok(judgement.with("read_count", reads).with("add_count", adds).with("range", range))
+        Ok(result.with("read_count", reads).with("add_count", adds).with("range", range))
     }
 }

@@ -12,7 +12,7 @@
 //! whose writes all failed an **aborted-read**.
 
 use super::findings::{Findings, shorten, valid_unless};
-use super::shape::{Numbering, Pace, Undecided, judged, only, timed};
+use super::shape::{Numbering, Pace, Undecided, or_unknown, require_invocations, validate_operations};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -40,7 +40,7 @@ impl Checker for Durability {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a durable register", &["write", "read", "final-read"])
+        validate_operations(self, history, "a durable register", &["write", "read", "final-read"])
     }
 
     fn state(&self) -> Option<State> {
@@ -52,14 +52,14 @@ impl Checker for Durability {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
 impl Durability {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
-        timed(history)?;
+        require_invocations(history)?;
         let mut pace = Pace::new(budget);
         let has_final = history.operations().any(|operation| operation.invocation.f == "final-read");
         let mut quiet_from = 0;
@@ -149,11 +149,11 @@ impl Durability {
                 });
             }
         }
-        let judgement = findings.conclude(ALGORITHM, || {
+        let result = findings.conclude(ALGORITHM, || {
             let reason =
                 barrier.is_none().then(|| "no write was acknowledged before the final read".to_owned());
             valid_unless(ALGORITHM, reason)
         });
-        Ok(judgement.with("acknowledged_count", acknowledged).with("final_read_count", reads.len()))
+        Ok(result.with("acknowledged_count", acknowledged).with("final_read_count", reads.len()))
     }
 }

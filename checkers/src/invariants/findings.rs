@@ -11,21 +11,21 @@ use crate::value::Value;
 use crate::verdict::CheckResult;
 
 /// How many findings of one kind are told.
-pub(super) const MAX_TOLD: usize = 16;
+pub(super) const MAX_REPORTED: usize = 16;
 /// How many bytes a value may have on the tape to be quoted in full.
 const MAX_QUOTED: usize = 240;
 
 /// Findings, in the order in which they were made.
 pub(super) struct Findings<'h> {
     history: &'h History,
-    told: Vec<Evidence>,
+    reported: Vec<Evidence>,
     /// Names of problems, the most telling first, each with how often it was found.
     counts: Vec<(&'static str, usize)>,
 }
 
 impl<'h> Findings<'h> {
     pub(super) fn new(history: &'h History) -> Self {
-        Findings { history, told: Vec::new(), counts: Vec::new() }
+        Findings { history, reported: Vec::new(), counts: Vec::new() }
     }
 
     /// Records a problem that the operations invoked at `calls` show.
@@ -49,13 +49,13 @@ impl<'h> Findings<'h> {
             }
         };
         *count += 1;
-        if *count > MAX_TOLD {
+        if *count > MAX_REPORTED {
             return;
         }
         let mut calls = calls.to_vec();
         calls.sort_unstable();
         calls.dedup();
-        self.told.push(Evidence::Finding(Finding {
+        self.reported.push(Evidence::Finding(Finding {
             problem: problem.to_owned(),
             key: None,
             sentence: sentence(),
@@ -67,7 +67,7 @@ impl<'h> Findings<'h> {
 
     /// Adds the findings of `other` behind these.
     pub(super) fn append(&mut self, other: Findings<'h>) {
-        self.told.extend(other.told);
+        self.reported.extend(other.reported);
         self.counts.extend(other.counts);
     }
 
@@ -88,18 +88,18 @@ impl<'h> Findings<'h> {
             Evidence::Finding(finding) => allowed.contains(&finding.problem.as_str()),
             _ => false,
         };
-        let (tolerated, broken): (Vec<_>, Vec<_>) = self.told.into_iter().partition(is_allowed);
-        let judgement = if broken.is_empty() { otherwise() } else { CheckResult::invalid(algorithm, broken) };
+        let (tolerated, broken): (Vec<_>, Vec<_>) = self.reported.into_iter().partition(is_allowed);
+        let result = if broken.is_empty() { otherwise() } else { CheckResult::invalid(algorithm, broken) };
         let errors: BTreeMap<&str, usize> = self.counts.iter().map(|(name, count)| (*name, *count)).collect();
         let total: usize =
             self.counts.iter().filter(|(name, _)| !allowed.contains(name)).map(|(_, count)| count).sum();
-        let judgement = judgement.with("error_count", total);
-        let judgement = if errors.is_empty() { judgement } else { judgement.with("errors", errors) };
+        let result = result.with("error_count", total);
+        let result = if errors.is_empty() { result } else { result.with("errors", errors) };
         if tolerated.is_empty() {
-            return judgement;
+            return result;
         }
         let sentences: Vec<&str> = tolerated.iter().map(Evidence::sentence).collect();
-        judgement.with("tolerated", sentences)
+        result.with("tolerated", sentences)
     }
 
     /// `invalid` if anything was found, or else what `otherwise` says.
@@ -108,7 +108,7 @@ impl<'h> Findings<'h> {
         algorithm: &'static str,
         otherwise: impl FnOnce() -> CheckResult,
     ) -> CheckResult {
-        debug_assert!(self.counts.is_empty() == self.told.is_empty());
+        debug_assert!(self.counts.is_empty() == self.reported.is_empty());
         self.conclude_allowing(algorithm, &[], otherwise)
     }
 }
@@ -126,7 +126,7 @@ pub(super) fn quote(history: &History, call: usize, about: &[ValueRef<'_>]) -> Q
     let invocation = history.get(call);
     let completion = if history.completions_only() { Some(call) } else { history.partner(call) };
     let completion = completion.and_then(|at| Some((at, history.get(at)?)));
-    let fate = match completion.map(|(_, event)| event.event_type) {
+    let status = match completion.map(|(_, event)| event.event_type) {
         Some(EventType::Ok) => OpStatus::Ok,
         Some(EventType::Fail) => OpStatus::Fail,
         _ => OpStatus::Info,
@@ -134,13 +134,13 @@ pub(super) fn quote(history: &History, call: usize, about: &[ValueRef<'_>]) -> Q
     let process = invocation.and_then(|event| event.process.number()).unwrap_or(u32::MAX);
     let f = invocation.map(|event| event.f.to_string()).unwrap_or_default();
     let input = invocation.map(|event| brief(event.value, about)).unwrap_or_default();
-    let output = completion.filter(|_| fate == OpStatus::Ok).map(|(_, event)| brief(event.value, about));
+    let output = completion.filter(|_| status == OpStatus::Ok).map(|(_, event)| brief(event.value, about));
     let shown = output.as_ref().filter(|output| !output.is_nil() || input.is_nil()).unwrap_or(&input);
     let text = match shown {
         Value::Str(text) => format!("process {process}: {f} {text}"),
         other => format!("process {process}: {f} {other}"),
     };
-    let ended = completion.filter(|_| fate != OpStatus::Info);
+    let ended = completion.filter(|_| status != OpStatus::Info);
     QuotedOperation {
         call,
         ret: ended.map(|(at, _)| at),
@@ -148,7 +148,7 @@ pub(super) fn quote(history: &History, call: usize, about: &[ValueRef<'_>]) -> Q
         f,
         input,
         output,
-        fate: fate.as_str().to_owned(),
+        fate: status.as_str().to_owned(),
         call_time: invocation.map_or(0, |event| event.time),
         ret_time: ended.map(|(_, event)| event.time),
         text,

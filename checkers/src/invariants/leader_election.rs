@@ -16,7 +16,9 @@
 use std::collections::HashMap;
 
 use super::findings::{Findings, shorten, valid_unless};
-use super::shape::{Pace, Undecided, field, judged, misshapen, only, timed};
+use super::shape::{
+    Pace, Undecided, field, or_unknown, require_invocations, shape_error, validate_operations,
+};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -41,7 +43,7 @@ impl Checker for LeaderElection {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "an election", &["leader", "status"])
+        validate_operations(self, history, "an election", &["leader", "status"])
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -49,19 +51,19 @@ impl Checker for LeaderElection {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
 /// What a node believes.
-struct Belief<'h> {
+struct NodeView<'h> {
     node: Vec<u8>,
     name: String,
     term: i64,
     leader: Option<ValueRef<'h>>,
 }
 
-fn belief<'h>(value: ValueRef<'h>, asked: Option<&str>) -> Option<Belief<'h>> {
+fn view<'h>(value: ValueRef<'h>, asked: Option<&str>) -> Option<NodeView<'h>> {
     let term = field(value, "term")?.as_int()?;
     let leader = field(value, "leader").filter(|leader| !leader.is_nil());
     let (node, name) = match (field(value, "node").filter(|node| !node.is_nil()), asked) {
@@ -72,21 +74,21 @@ fn belief<'h>(value: ValueRef<'h>, asked: Option<&str>) -> Option<Belief<'h>> {
         (None, Some(asked)) => (asked.as_bytes().to_vec(), asked.to_owned()),
         (None, None) => (Vec::new(), String::new()),
     };
-    Some(Belief { node, name, term, leader })
+    Some(NodeView { node, name, term, leader })
 }
 
 #[derive(Default)]
 struct Node {
     /// The largest term that was told so far, and by which operation.
-    told: Option<(i64, usize)>,
+    highest: Option<(i64, usize)>,
     /// Every new largest term, with the position of the answer and its operation.
     records: Vec<(usize, i64, usize)>,
 }
 
 impl LeaderElection {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
-        timed(history)?;
+        require_invocations(history)?;
         let mut pace = Pace::new(budget);
         let mut findings = Findings::new(history);
         let mut leaders: HashMap<i64, (ValueRef<'_>, usize), FastHash> = HashMap::default();
@@ -100,15 +102,19 @@ impl LeaderElection {
             answers += 1;
             let asked = event.node.or(history.event(call).node).map(|node| node.as_str());
             let bad = || {
-                misshapen(history, position, "{\"term\": t, \"leader\": l, \"node\": n}, or a list of them,")
+                shape_error(
+                    history,
+                    position,
+                    "{\"term\": t, \"leader\": l, \"node\": n}, or a list of them,",
+                )
             };
             let several = event.value.as_list();
-            let beliefs: Vec<ValueRef<'_>> = several.map_or_else(|| vec![event.value], Iterator::collect);
-            for value in beliefs {
+            let views: Vec<ValueRef<'_>> = several.map_or_else(|| vec![event.value], Iterator::collect);
+            for value in views {
                 pace.did(1)?;
-                let belief = belief(value, asked).ok_or_else(bad)?;
-                let (term, shown) = (belief.term, history.origin(position));
-                if let Some(leader) = belief.leader {
+                let view = view(value, asked).ok_or_else(bad)?;
+                let (term, shown) = (view.term, history.origin(position));
+                if let Some(leader) = view.leader {
                     let (other, first) = *leaders.entry(term).or_insert((leader, call));
                     if other != leader {
                         findings.add("two-leaders", &[first, call], || {
@@ -121,35 +127,35 @@ impl LeaderElection {
                         });
                     }
                 }
-                if belief.node.is_empty() {
+                if view.node.is_empty() {
                     continue;
                 }
-                let node = nodes.entry(belief.node).or_default();
+                let node = nodes.entry(view.node).or_default();
                 // The largest term that was told before this question was asked.
                 let before = node.records.partition_point(|(answered, ..)| *answered < call);
-                let told = before.checked_sub(1).map(|at| node.records[at]);
+                let highest = before.checked_sub(1).map(|at| node.records[at]);
                 if let Some((_, larger, other)) =
-                    told.filter(|(_, larger, _)| *larger > term && !self.nodes_forget)
+                    highest.filter(|(_, larger, _)| *larger > term && !self.nodes_forget)
                 {
                     findings.add("term-decreased", &[other, call], || {
                             format!(
                                 "{} tells term {term} at event {shown}, though it had told {larger} before, asked at event {}",
-                                belief.name,
+                                view.name,
                                 history.origin(other)
                             )
                         });
                 }
-                if node.told.is_none_or(|(told, _)| term > told) {
-                    node.told = Some((term, call));
+                if node.highest.is_none_or(|(highest, _)| term > highest) {
+                    node.highest = Some((term, call));
                     node.records.push((position, term, call));
                 }
             }
         }
-        let judgement = findings.conclude(ALGORITHM, || {
+        let result = findings.conclude(ALGORITHM, || {
             let reason = leaders.is_empty().then(|| "no answer names a leader".to_owned());
             valid_unless(ALGORITHM, reason)
         });
-        let judgement = judgement.with("answer_count", answers).with("node_count", nodes.len());
-        Ok(judgement.with("term_count", leaders.len()))
+        let result = result.with("answer_count", answers).with("node_count", nodes.len());
+        Ok(result.with("term_count", leaders.len()))
     }
 }

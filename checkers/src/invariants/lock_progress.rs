@@ -3,7 +3,7 @@
 //! Whoever crashes releases nothing: the lease has to end by itself. A lock is dead if those who ask
 //! are told that somebody holds it, long after the lease of everybody who could was over, and nobody is
 //! given it any more. A system may let a lease go late, after an election for example, so what is
-//! refused within [`PATIENCE`] further leases proves nothing; nor does what was refused for another reason.
+//! refused within [`GRACE_LEASES`] further leases proves nothing; nor does what was refused for another reason.
 //!
 //! | operation | value | answer |
 //! |---|---|---|
@@ -18,7 +18,7 @@
 
 use super::findings::{Findings, valid_unless};
 use super::lock_safety::{FUNCTIONS, lease_ns, ms};
-use super::shape::{Pace, Undecided, field, judged, only, timed};
+use super::shape::{Pace, Undecided, field, or_unknown, require_invocations, validate_operations};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -29,7 +29,7 @@ use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "lock-progress";
 /// For how many leases beyond its own a hold may go on.
-const PATIENCE: u64 = 4;
+const GRACE_LEASES: u64 = 4;
 
 /// Judges whether a lock outlives its holders.
 #[derive(Clone, Copy, Debug, Default)]
@@ -52,7 +52,7 @@ impl Checker for LockProgress {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a lock", FUNCTIONS)
+        validate_operations(self, history, "a lock", FUNCTIONS)
     }
 
     fn needs_the_end(&self) -> bool {
@@ -64,7 +64,7 @@ impl Checker for LockProgress {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
@@ -76,9 +76,9 @@ pub(super) fn is_held(event: &EventRef<'_>) -> bool {
 }
 
 impl LockProgress {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
-        timed(history)?;
+        require_invocations(history)?;
         let mut pace = Pace::new(budget);
         let [acquire, renew] = ["acquire", "renew"].map(|f| history.f_number(f));
         let mut grants = 0_usize;
@@ -86,7 +86,7 @@ impl LockProgress {
         // When the last lease that may be running is over.
         let mut free_at = 0;
         let mut longest = 0;
-        let mut refused: Option<(usize, usize)> = None;
+        let mut rejected: Option<(usize, usize)> = None;
         for (position, event) in history.events().enumerate() {
             pace.did(1)?;
             let f = Some(event.f_number);
@@ -113,7 +113,7 @@ impl LockProgress {
                 if free_at == u64::MAX {
                     free_at = 0;
                 }
-                refused = None;
+                rejected = None;
             }
             let Some(Grant { lease, .. }) = last else { continue };
             if f == renew && event.event_type == EventType::Fail {
@@ -123,12 +123,12 @@ impl LockProgress {
                 // It was given, or may have been; a renewal may have been for longer.
                 let renewed = if f == renew { lease_ns(event.value, invocation.value, None) } else { None };
                 free_at = free_at.max(event.time.saturating_add(renewed.unwrap_or(lease)));
-            } else if invocation.time > free_at.saturating_add(lease.saturating_mul(PATIENCE)) {
-                refused.get_or_insert((call, position));
+            } else if invocation.time > free_at.saturating_add(lease.saturating_mul(GRACE_LEASES)) {
+                rejected.get_or_insert((call, position));
             }
         }
         let mut findings = Findings::new(history);
-        if let (Some(grant), Some((call, answered))) = (last, refused) {
+        if let (Some(grant), Some((call, answered))) = (last, rejected) {
             let [given, shown] = [grant.answered, answered].map(|at| history.origin(at));
             findings.add("deadlock", &[grant.call, call], || {
                 format!(
@@ -136,7 +136,7 @@ impl LockProgress {
                 )
             });
         }
-        let judgement = findings.conclude(ALGORITHM, || {
+        let result = findings.conclude(ALGORITHM, || {
             let reason = match grants {
                 0 => Some("nobody was given the lock"),
                 1 => Some("the lock was given once only, so nobody had it after somebody else"),
@@ -144,6 +144,6 @@ impl LockProgress {
             };
             valid_unless(ALGORITHM, reason.map(str::to_owned))
         });
-        Ok(judgement.with("acquired_count", grants))
+        Ok(result.with("acquired_count", grants))
     }
 }

@@ -38,7 +38,9 @@ mod holds;
 use std::collections::HashMap;
 
 use super::findings::{Findings, valid_unless};
-use super::shape::{Pace, Undecided, field, judged, misshapen, only, timed};
+use super::shape::{
+    Pace, Undecided, field, or_unknown, require_invocations, shape_error, validate_operations,
+};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::{ValueRef, View};
@@ -76,7 +78,7 @@ impl Checker for LockSafety {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a lock", FUNCTIONS)
+        validate_operations(self, history, "a lock", FUNCTIONS)
     }
 
     fn state(&self) -> Option<State> {
@@ -88,7 +90,7 @@ impl Checker for LockSafety {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
@@ -96,10 +98,10 @@ fn token(value: ValueRef<'_>) -> Option<i64> {
     value.as_int().or_else(|| field(value, "token").or_else(|| field(value, "fence"))?.as_int())
 }
 
-/// The lease that an acquire or a renewal was answered with, or else asked for, or else `usual`.
-pub(super) fn lease_ns(answer: ValueRef<'_>, asked: ValueRef<'_>, usual: Option<u64>) -> Option<u64> {
-    let told = ms(field(answer, "lease_ms")).or_else(|| ms(field(asked, "lease_ms")));
-    told.or(usual.map(|lease| lease.saturating_mul(NS_PER_MS)))
+/// The lease that an acquire or a renewal was answered with, or else asked for, or else `default`.
+pub(super) fn lease_ns(answer: ValueRef<'_>, asked: ValueRef<'_>, default: Option<u64>) -> Option<u64> {
+    let stated = ms(field(answer, "lease_ms")).or_else(|| ms(field(asked, "lease_ms")));
+    stated.or(default.map(|lease| lease.saturating_mul(NS_PER_MS)))
 }
 
 /// Milliseconds in nanoseconds; 0 for a negative time.
@@ -118,9 +120,9 @@ fn has_readable_times(value: ValueRef<'_>) -> bool {
 }
 
 impl LockSafety {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
-        timed(history)?;
+        require_invocations(history)?;
         let mut pace = Pace::new(budget);
         let mut findings = Findings::new(history);
         let mut losses = Findings::new(history);
@@ -173,7 +175,7 @@ impl LockSafety {
                 if number.is_none() && no_token && granted.is_empty() {
                     continue;
                 }
-                let number = number.ok_or_else(|| misshapen(history, call, "a token or a map with one"))?;
+                let number = number.ok_or_else(|| shape_error(history, call, "a token or a map with one"))?;
                 used.push((number, call));
                 if let Some((larger, other)) = before.filter(|(larger, _)| *larger > number) {
                     findings.add("stale-token-accepted", &[other, call], || {
@@ -190,7 +192,7 @@ impl LockSafety {
             }
             for (at, value) in [(call, invocation.value), (position, event.value)] {
                 if !has_readable_times(value) {
-                    return Err(misshapen(history, at, "numbers as `lease_ms` and `waited_ms`").into());
+                    return Err(shape_error(history, at, "numbers as `lease_ms` and `waited_ms`").into());
                 }
             }
             if renews {
@@ -232,7 +234,7 @@ impl LockSafety {
                 });
             }
         }
-        let judgement = findings.conclude(ALGORITHM, || {
+        let result = findings.conclude(ALGORITHM, || {
             let reason = if acquired + used.len() == 0 {
                 Some("nobody was given the lock")
             } else if acquired + used.len() == 1 {
@@ -240,8 +242,8 @@ impl LockSafety {
             } else {
                 None
             };
-            valid_unless(ALGORITHM, reason.map(str::to_owned).or_else(|| holds.doubt()))
+            valid_unless(ALGORITHM, reason.map(str::to_owned).or_else(|| holds.unknown_reason()))
         });
-        Ok(holds.describe(judgement).with("use_count", used.len()))
+        Ok(holds.describe(result).with("use_count", used.len()))
     }
 }

@@ -16,7 +16,7 @@ use std::collections::HashMap;
 use super::findings::{Findings, shorten, valid_unless};
 use super::lock_progress::is_held;
 use super::lock_safety::FUNCTIONS;
-use super::shape::{Pace, Undecided, judged, misshapen, only, timed};
+use super::shape::{Pace, Undecided, or_unknown, require_invocations, shape_error, validate_operations};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -28,7 +28,7 @@ use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "lock-waits";
 /// For how long everybody in a circle must have been refused. Whoever waits in turn is served sooner.
-const PATIENCE_NS: u64 = 3_000_000_000;
+const MIN_WAIT_NS: u64 = 3_000_000_000;
 
 /// Judges whether clients that want several locks get on.
 #[derive(Clone, Copy, Debug, Default)]
@@ -59,20 +59,20 @@ impl<'h> Table<'h> {
     }
 
     /// The circle that begins and ends at this client, if everybody in it has waited long enough.
-    fn circle(&self, from: Process, now: u64) -> Option<Vec<Process>> {
-        let mut circle = vec![from];
+    fn cycle(&self, from: Process, now: u64) -> Option<Vec<Process>> {
+        let mut cycle = vec![from];
         loop {
-            let wait = self.waits.get(circle.last()?)?;
-            if now.saturating_sub(wait.since) < PATIENCE_NS {
+            let wait = self.waits.get(cycle.last()?)?;
+            if now.saturating_sub(wait.since) < MIN_WAIT_NS {
                 return None;
             }
             let (holder, _) = self.holders.get(wait.lock.as_bytes())?;
-            match circle.iter().position(|process| process == holder) {
+            match cycle.iter().position(|process| process == holder) {
                 // Whoever waits for what it had itself waits for the end of a lease.
-                Some(0) if circle.len() > 1 => return Some(circle),
+                Some(0) if cycle.len() > 1 => return Some(cycle),
                 // Another circle, at which this one only waits.
                 Some(_) => return None,
-                None => circle.push(*holder),
+                None => cycle.push(*holder),
             }
         }
     }
@@ -84,7 +84,7 @@ impl Checker for LockWaits {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "several locks", FUNCTIONS)
+        validate_operations(self, history, "several locks", FUNCTIONS)
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -92,14 +92,14 @@ impl Checker for LockWaits {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
 impl LockWaits {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
-        timed(history)?;
+        require_invocations(history)?;
         let mut pace = Pace::new(budget);
         let mut findings = Findings::new(history);
         let mut table = Table::default();
@@ -112,7 +112,7 @@ impl LockWaits {
             let Some(call) = history.partner(position) else { continue };
             let invocation = history.event(call);
             let Some((lock, _)) = invocation.value.as_pair() else {
-                return Err(misshapen(history, call, "[lock, …]").into());
+                return Err(shape_error(history, call, "[lock, …]").into());
             };
             let process = event.process;
             match (event.f.as_str(), event.event_type) {
@@ -128,21 +128,21 @@ impl LockWaits {
                     if wait.is_none() {
                         table.waits.insert(process, Wait { lock, since: invocation.time, call });
                     }
-                    let Some(circle) = table.circle(process, event.time) else { continue };
+                    let Some(cycle) = table.cycle(process, event.time) else { continue };
                     let mut calls = Vec::new();
-                    let mut told = Vec::new();
-                    for process in &circle {
+                    let mut steps = Vec::new();
+                    for process in &cycle {
                         let wait = &table.waits[process];
                         let (holder, held) = table.holders[wait.lock.as_bytes()];
                         calls.extend([wait.call, held]);
-                        told.push(format!(
+                        steps.push(format!(
                             "process {process} waits for {}, which process {holder} has",
                             shorten(&wait.lock)
                         ));
                     }
-                    findings.add("deadlock", &calls, || told.join("; "));
+                    findings.add("deadlock", &calls, || steps.join("; "));
                     // Told once: it goes on.
-                    circle.into_iter().for_each(|process| table.forget(process));
+                    cycle.into_iter().for_each(|process| table.forget(process));
                 }
                 ("release", _) | ("renew", EventType::Fail) if table.has(process, lock) => {
                     table.holders.remove(lock.as_bytes());
@@ -150,22 +150,22 @@ impl LockWaits {
                 _ => {}
             }
         }
-        let judgement = findings.conclude(ALGORITHM, || {
+        let result = findings.conclude(ALGORITHM, || {
             let reason = (most_at_once < 2).then(|| "nobody had two locks at once".to_owned());
             valid_unless(ALGORITHM, reason)
         });
-        Ok(judgement.with("most_locks_at_once", most_at_once))
+        Ok(result.with("most_locks_at_once", most_at_once))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::jsonl::{self, TornTail};
+    use crate::jsonl::{self, TruncatedTail};
     use crate::verdict::Verdict;
 
     /// Two clients; each takes the first lock named, and then asks for the second one every second.
-    fn judged(one: [&str; 2], two: [&str; 2]) -> CheckResult {
+    fn check_orders(one: [&str; 2], two: [&str; 2]) -> CheckResult {
         let mut lines = String::new();
         let mut time = 0_u64;
         let mut ask = |process: usize, lock: &str, held: bool| {
@@ -184,15 +184,15 @@ mod tests {
             ask(0, one[1], !taken);
             ask(1, if taken { two[0] } else { two[1] }, true);
         }
-        let history = jsonl::read(lines.as_bytes(), TornTail::Refuse).unwrap().history;
+        let history = jsonl::read(lines.as_bytes(), TruncatedTail::Refuse).unwrap().history;
         LockWaits.check(&history, &Budget::default())
     }
 
     #[test]
     fn two_who_want_what_the_other_has_wait_for_ever_and_in_one_order_they_do_not() {
-        let judgement = judged(["a", "b"], ["b", "a"]);
-        assert_eq!(judgement.verdict, Verdict::Invalid, "{judgement:?}");
-        assert!(judgement.reason.contains("waits for \"b\", which process 1 has"), "{}", judgement.reason);
-        assert_eq!(judged(["a", "b"], ["a", "b"]).verdict, Verdict::Valid);
+        let result = check_orders(["a", "b"], ["b", "a"]);
+        assert_eq!(result.verdict, Verdict::Invalid, "{result:?}");
+        assert!(result.reason.contains("waits for \"b\", which process 1 has"), "{}", result.reason);
+        assert_eq!(check_orders(["a", "b"], ["a", "b"]).verdict, Verdict::Valid);
     }
 }

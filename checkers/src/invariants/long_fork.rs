@@ -22,7 +22,7 @@
 use std::collections::HashMap;
 
 use super::findings::{Findings, shorten, valid_unless};
-use super::shape::{NONE, Numbering, Pace, Undecided, answered_as_asked, judged, refuse, word};
+use super::shape::{NONE, Numbering, Pace, Undecided, decode_error, or_unknown, validate_answer, word};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -55,7 +55,7 @@ impl Checker for LongFork {
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         let mut operations = history.operations().filter(|operation| operation.status() != OpStatus::Fail);
         operations.try_for_each(|operation| {
-            parse(history, &operation).and_then(|_| answered_as_asked(self, history, &operation))
+            parse(history, &operation).and_then(|_| validate_answer(self, history, &operation))
         })
     }
 
@@ -68,7 +68,7 @@ impl Checker for LongFork {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
@@ -81,7 +81,7 @@ fn parse<'h>(history: &'h History, operation: &Operation<'h>) -> Result<Txn<'h>,
         let shown = shorten(&event.value);
         let problem =
             format!("long-fork knows one write [[\"w\", k, v]] or reads [[\"r\", k, v], …], not {shown}");
-        refuse(history, position, problem)
+        decode_error(history, position, problem)
     };
     let mut reads = Vec::new();
     let items = event.value.as_list().ok_or_else(bad)?;
@@ -116,34 +116,34 @@ struct Read {
 }
 
 impl LongFork {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         let mut pace = Pace::new(budget);
         let mut numbering = Numbering::of(history);
         let mut keys: Vec<Key<'_>> = Vec::new();
         let none = Key { write: None, writes: 0, failed: None, seen: None, ambiguous: false };
         let mut reads = Vec::new();
         for operation in history.operations() {
-            let fate = operation.status();
+            let status = operation.status();
             let txn = match parse(history, &operation) {
                 Ok(txn) => txn,
-                Err(_) if fate == OpStatus::Fail => continue,
+                Err(_) if status == OpStatus::Fail => continue,
                 Err(error) => return Err(error.into()),
             };
-            answered_as_asked(self, history, &operation)?;
+            validate_answer(self, history, &operation)?;
             match txn {
                 Txn::Write(key, value) => {
                     pace.did(1)?;
                     let number = numbering.number(key);
                     keys.resize(numbering.len(), none);
                     let key = &mut keys[number];
-                    if fate == OpStatus::Fail {
+                    if status == OpStatus::Fail {
                         key.failed = key.failed.or(Some((operation.call, value)));
                     } else {
                         key.write = key.write.or(Some((operation.call, value)));
                         key.writes += 1;
                     }
                 }
-                Txn::Read(txn) if fate == OpStatus::Ok => {
+                Txn::Read(txn) if status == OpStatus::Ok => {
                     pace.did(txn.len())?;
                     reads.push((operation.call, txn));
                 }
@@ -154,15 +154,15 @@ impl LongFork {
         // Reads by the keys that they ask for.
         let mut groups: HashMap<Vec<u32>, Vec<Read>, FastHash> = HashMap::default();
         let mut order: Vec<Vec<u32>> = Vec::new();
-        let mut strange = Findings::new(history);
+        let mut bad_values = Findings::new(history);
         let (mut early, mut late) = (0_usize, 0_usize);
         for (call, txn) in &reads {
-            let mut asks: Vec<u32> = Vec::with_capacity(txn.len());
+            let mut group_keys: Vec<u32> = Vec::with_capacity(txn.len());
             let mut sees = Vec::new();
             for (key, value) in txn {
                 let number = numbering.number(*key);
                 keys.resize(numbering.len(), none);
-                asks.push(number as u32);
+                group_keys.push(number as u32);
                 if value.is_nil() {
                     continue;
                 }
@@ -177,42 +177,42 @@ impl LongFork {
                 match (known.write, known.failed) {
                     (Some((_, written)), _) if written == *value || known.writes > 1 => {}
                     (_, Some((failed, written))) if written == *value => {
-                        strange.add("aborted-read", &[failed, *call], || {
+                        bad_values.add("aborted-read", &[failed, *call], || {
                             format!("{}, whose write failed", what())
                         });
                     }
-                    _ if any_write => strange.add("unwritten-value", &[*call], || {
+                    _ if any_write => bad_values.add("unwritten-value", &[*call], || {
                         format!("{}, which no client wrote{HINT}", what())
                     }),
                     _ => {}
                 }
             }
-            asks.sort_unstable();
-            asks.dedup();
+            group_keys.sort_unstable();
+            group_keys.dedup();
             sees.sort_unstable();
             sees.dedup();
-            if let Some(size) = self.group_size.filter(|size| *size != asks.len()) {
-                let problem = format!("this read has {} keys, but a group has {size}", asks.len());
-                return Err(refuse(history, *call, problem).into());
+            if let Some(size) = self.group_size.filter(|size| *size != group_keys.len()) {
+                let problem = format!("this read has {} keys, but a group has {size}", group_keys.len());
+                return Err(decode_error(history, *call, problem).into());
             }
             early += usize::from(sees.is_empty());
-            late += usize::from(sees.len() == asks.len());
-            let group = groups.entry(asks).or_insert_with_key(|asks| {
-                order.push(asks.clone());
+            late += usize::from(sees.len() == group_keys.len());
+            let group = groups.entry(group_keys).or_insert_with_key(|group_keys| {
+                order.push(group_keys.clone());
                 Vec::new()
             });
             group.push(Read { call: *call, sees });
         }
         let mut findings = Findings::new(history);
         let (mut compared, mut ambiguous) = (0_usize, NONE);
-        for asks in &order {
-            let Some(mut group) = groups.remove(asks) else { continue };
+        for group_keys in &order {
+            let Some(mut group) = groups.remove(group_keys) else { continue };
             let unclear = |key: &&u32| keys[**key as usize].ambiguous || keys[**key as usize].writes > 1;
-            if let Some(key) = asks.iter().find(unclear) {
+            if let Some(key) = group_keys.iter().find(unclear) {
                 ambiguous = ambiguous.min(*key);
                 continue;
             }
-            compared += usize::from(group.len() > 1 && asks.len() > 1);
+            compared += usize::from(group.len() > 1 && group_keys.len() > 1);
             pace.did(group.len())?;
             group.sort_by_key(|read| read.sees.len());
             for pair in group.windows(2) {
@@ -240,15 +240,15 @@ impl LongFork {
             let key = shorten(&numbering.value(ambiguous as usize));
             format!("the key {key} has more than one value over time, and this check needs keys that are written once")
         });
-        findings.append(strange);
-        let judgement = findings.conclude(ALGORITHM, || {
+        findings.append(bad_values);
+        let result = findings.conclude(ALGORITHM, || {
             let nothing = || {
                 let reason = "no two answered reads looked at the same two or more keys";
                 (compared == 0).then(|| reason.to_owned())
             };
             valid_unless(ALGORITHM, unclear.or_else(nothing))
         });
-        let judgement = judgement.with("read_count", reads.len()).with("early_read_count", early);
-        Ok(judgement.with("late_read_count", late).with("group_count", order.len()).with("fork_count", forks))
+        let result = result.with("read_count", reads.len()).with("early_read_count", early);
+        Ok(result.with("late_read_count", late).with("group_count", order.len()).with("fork_count", forks))
     }
 }

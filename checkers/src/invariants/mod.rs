@@ -4,15 +4,15 @@
 //! Nothing here searches: a verdict follows from counting, sorting and comparing. Where no read was
 //! answered, or nothing was at stake, the judgement is `unknown`. The names are those under which
 //! [`registry`](crate::registry) has the checkers; any of them with `per-key-` before it judges each key of values
-//! `[key, value]` apart (see [`PerKey`]), and [`Composition`] puts several together.
+//! `[key, value]` apart (see [`PerKeyChecker`]), and [`Composition`] puts several together.
 //!
 //! | workload | checker | source |
 //! |---|---|---|
-//! | adds to a set, a final read | [`Set`] `set` | Jepsen, `checker/set` |
+//! | adds to a set, a final read | [`FinalSet`] `set` | Jepsen, `checker/set` |
 //! | adds and reads of a growing set | [`SetFull`] `set-full`, `set-full-per-element`, `set-full-linearizable` | Jepsen, `checker/set-full` |
 //! | enqueues and dequeues in any order | [`Queue`] `queue` | Jepsen, `checker/queue` |
 //! | the same, drained at the end | [`TotalQueue`] `total-queue` | Jepsen, `checker/total-queue` |
-//! | increments, decrements, reads | [`Counter`] `counter` | Jepsen, `checker/counter` |
+//! | increments, decrements, reads | [`CounterBounds`] `counter` | Jepsen, `checker/counter` |
 //! | a source of ids | [`UniqueIds`] `unique-ids` | Jepsen, `checker/unique-ids` |
 //! | transfers between accounts, reads of all | [`Bank`] `bank` | Jepsen, `tests/bank` |
 //! | single inserts, reads of groups of keys | [`LongFork`] `long-fork` | Jepsen, `tests/long-fork`; Sovran et al., SOSP 2011 |
@@ -29,7 +29,7 @@
 //! | updates, final reads of every replica | [`Convergence`] `convergence` | Shapiro et al. 2011 |
 //! | writes, final reads | [`Durability`] `durability` | Jepsen's final reads, for registers |
 //! | commits, votes, outcomes | [`AtomicCommit`] `atomic-commit` | Bernstein, Hadzilacos, Goodman 1987, §7.3 |
-//! | writes, watchers of them | [`Watch`] `watch` | etcd's watch guarantees; Jepsen's etcd `watch` |
+//! | writes, watchers of them | [`WatchDelivery`] `watch` | etcd's watch guarantees; Jepsen's etcd `watch` |
 
 mod adya_g2;
 mod answers;
@@ -65,7 +65,7 @@ pub use causal::Causal;
 pub use causal_reverse::CausalReverse;
 pub use compose::Composition;
 pub use convergence::Convergence;
-pub use counter::Counter;
+pub use counter::CounterBounds;
 pub use durability::Durability;
 pub(crate) use findings::shorten;
 pub use kafka::{Kafka, Subscription};
@@ -75,10 +75,13 @@ pub use lock_safety::LockSafety;
 pub use lock_waits::LockWaits;
 pub use long_fork::LongFork;
 pub use monotonic::Monotonic;
-pub use per_key::PerKey;
+pub use per_key::PerKeyChecker;
 pub use queue::{Queue, TotalQueue};
 pub use sequential_writes::SequentialWrites;
-pub use set::Set;
-pub use set_full::{SetFull, SetPromise};
+pub use set::FinalSet;
+pub use set_full::{SetFull, SetGuarantee};
 pub use unique_ids::UniqueIds;
-pub use watch::Watch;
+pub use watch::WatchDelivery;
+
+#[doc(hidden)]
+pub use crate::compat::formats_and_invariants::invariants::*;

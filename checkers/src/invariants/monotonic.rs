@@ -21,7 +21,10 @@ use std::cmp::Ordering;
 use std::collections::HashMap;
 
 use super::findings::{Findings, shorten, valid_unless};
-use super::shape::{NONE, Numbering, Pace, Undecided, elements, field, judged, misshapen, only, timed};
+use super::shape::{
+    NONE, Numbering, Pace, Undecided, elements, field, or_unknown, require_invocations, shape_error,
+    validate_operations,
+};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -52,7 +55,7 @@ impl Checker for Monotonic {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a table of rising values", &["add", "read"])
+        validate_operations(self, history, "a table of rising values", &["add", "read"])
     }
 
     fn state(&self) -> Option<State> {
@@ -64,7 +67,7 @@ impl Checker for Monotonic {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
@@ -112,40 +115,40 @@ struct Added {
     /// The first add that failed, and the first that did not.
     failed: u32,
     attempt: u32,
-    met: u32,
+    last_read: u32,
 }
 
 impl Monotonic {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
-        timed(history)?;
+        require_invocations(history)?;
         let mut pace = Pace::new(budget);
         let mut numbering = Numbering::of(history);
         let mut rows: Vec<Added> = Vec::new();
-        let none = Added { call: NONE, answered: NONE, failed: NONE, attempt: NONE, met: NONE };
+        let none = Added { call: NONE, answered: NONE, failed: NONE, attempt: NONE, last_read: NONE };
         // The first add that did not fail and that says nothing of its row.
-        let mut untold = usize::MAX;
+        let mut first_unknown_add = usize::MAX;
         let mut reads = Vec::new();
         for operation in history.operations() {
             pace.did(1)?;
-            let fate = operation.status();
+            let status = operation.status();
             if operation.invocation.f == "read" {
-                if let (OpStatus::Ok, Some(ret)) = (fate, operation.ret()) {
+                if let (OpStatus::Ok, Some(ret)) = (status, operation.ret()) {
                     reads.push((operation.call, ret));
                 }
                 continue;
             }
             let call = operation.call;
-            let told = operation.completion.filter(|(_, completion)| !completion.value.is_nil());
+            let answer = operation.completion.filter(|(_, completion)| !completion.value.is_nil());
             let (at, shown) =
-                told.map_or((call, operation.invocation.value), |(at, event)| (at, event.value));
-            let value = match (row(shown), fate) {
+                answer.map_or((call, operation.invocation.value), |(at, event)| (at, event.value));
+            let value = match (row(shown), status) {
                 (Some(row), _) => row.value,
                 (None, OpStatus::Ok) => {
-                    return Err(misshapen(history, at, "a row with an integer `val`").into());
+                    return Err(shape_error(history, at, "a row with an integer `val`").into());
                 }
                 (None, OpStatus::Info) => {
-                    untold = untold.min(call);
+                    first_unknown_add = first_unknown_add.min(call);
                     continue;
                 }
                 (None, OpStatus::Fail) => continue,
@@ -154,11 +157,11 @@ impl Monotonic {
             rows.resize(numbering.len(), none);
             let row = &mut rows[number];
             let call = call as u32;
-            match (fate, operation.ret()) {
+            match (status, operation.ret()) {
                 (OpStatus::Fail, _) => row.failed = row.failed.min(call),
-                (fate, ret) => {
+                (status, ret) => {
                     row.attempt = row.attempt.min(call);
-                    let answered = ret.filter(|_| fate == OpStatus::Ok).map_or(NONE, |ret| ret as u32);
+                    let answered = ret.filter(|_| status == OpStatus::Ok).map_or(NONE, |ret| ret as u32);
                     if answered < row.answered {
                         (row.call, row.answered) = (call, answered);
                     }
@@ -174,7 +177,7 @@ impl Monotonic {
         reads.retain(|(_, ret)| *ret > last_call);
         let mut findings = Findings::new(history);
         let mut length = 0;
-        for (turn, (call, ret)) in reads.iter().enumerate() {
+        for (read_index, (call, ret)) in reads.iter().enumerate() {
             let read = history.origin(*call);
             let calls = [*call];
             let mut before: Option<Row<'_>> = None;
@@ -182,22 +185,25 @@ impl Monotonic {
             for item in elements(history, *ret)? {
                 pace.did(1)?;
                 length += 1;
-                let bad = || misshapen(history, *ret, "rows, each an integer or a map with an integer `val`");
+                let bad =
+                    || shape_error(history, *ret, "rows, each an integer or a map with an integer `val`");
                 let this = row(item).ok_or_else(bad)?;
                 let number = numbering.number(this.value);
                 rows.resize(numbering.len(), none);
                 let known = &mut rows[number];
                 let value = || shorten(&this.value);
-                if known.met == turn as u32 {
+                if known.last_read == read_index as u32 {
                     findings.add_about("duplicated", &calls, &[this.value], || {
                         format!("the read at event {read} has the value {} twice", value())
                     });
-                } else if (known.failed as usize) < *ret && (known.attempt as usize).min(untold) > *ret {
+                } else if (known.failed as usize) < *ret
+                    && (known.attempt as usize).min(first_unknown_add) > *ret
+                {
                     findings.add_about("revived", &[known.failed as usize, *call], &[this.value], || {
                         format!("the read at event {read} has the value {}, whose add failed", value())
                     });
                 }
-                known.met = turn as u32;
+                known.last_read = read_index as u32;
                 if let Some((stamp, previous)) = this.stamp.zip(before.and_then(|before| before.stamp)) {
                     match compare(previous, stamp) {
                         None => return Err(bad().into()),
@@ -230,7 +236,7 @@ impl Monotonic {
         }
         let mut unproved = 0;
         for (number, row) in
-            rows.iter().enumerate().filter(|(_, row)| row.answered != NONE && row.met == NONE)
+            rows.iter().enumerate().filter(|(_, row)| row.answered != NONE && row.last_read == NONE)
         {
             if row.answered > last_call as u32 {
                 unproved += 1;
@@ -246,7 +252,7 @@ impl Monotonic {
                 )
             });
         }
-        let judgement = findings.conclude(ALGORITHM, || {
+        let result = findings.conclude(ALGORITHM, || {
             let reason = if unproved > 0 {
                 Some(format!(
                     "the last read began before {unproved} adds were answered; nobody looked for their rows"
@@ -258,7 +264,7 @@ impl Monotonic {
             };
             valid_unless(ALGORITHM, reason)
         });
-        Ok(judgement
+        Ok(result
             .with("row_count", length)
             .with("added_count", rows.iter().filter(|row| row.answered != NONE).count()))
     }

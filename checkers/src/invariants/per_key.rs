@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::answers::without_key;
 use super::findings::shorten;
-use super::shape::{Numbering, Pace, Undecided, judged, refuse};
+use super::shape::{Numbering, Pace, Undecided, decode_error, or_unknown};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker, check_guarded};
 use crate::encoding::ValueRef;
@@ -18,7 +18,7 @@ use crate::verdict::{CheckResult, Verdict};
 
 const ALGORITHM: &str = "per-key";
 /// How many keys of one verdict are named, and how many pieces of evidence are told.
-const MAX_TOLD: usize = 16;
+const MAX_REPORTED: usize = 16;
 
 /// Judges the operations on each key apart; every value is `[key, value]`, as in Jepsen's
 /// `independent`. The worst verdict wins, and evidence names its key.
@@ -32,15 +32,15 @@ const MAX_TOLD: usize = 16;
 ///
 /// Other than in Jepsen, client operations without a key do not go to every key, which costs as
 /// many copies as there are keys; they are refused. The nemesis' events are left out.
-pub struct PerKey {
+pub struct PerKeyChecker {
     name: String,
     inner: Box<dyn Checker>,
 }
 
-impl PerKey {
+impl PerKeyChecker {
     /// This checker, for each key.
     pub fn new(inner: Box<dyn Checker>) -> Self {
-        PerKey { name: format!("per-key-{}", inner.name()), inner }
+        PerKeyChecker { name: format!("per-key-{}", inner.name()), inner }
     }
 }
 
@@ -68,7 +68,7 @@ fn split<'h>(history: &'h History, budget: &Budget<'_>) -> Result<Split<'h>, Und
             let problem = format!(
                 "`{f}` needs the value [key, value], not {shown}; with one object, take the checker without `per-key-`"
             );
-            return Err(refuse(history, operation.call, problem).into());
+            return Err(decode_error(history, operation.call, problem).into());
         };
         let number = keys.number(key) as u32;
         owners.push((operation.call as u32, number));
@@ -113,7 +113,7 @@ impl Split<'_> {
 }
 
 /// What came of one key.
-type OfKey = Result<(Verdict, Option<Box<CheckResult>>), Box<DecodeError>>;
+type KeyResult = Result<(Verdict, Option<Box<CheckResult>>), Box<DecodeError>>;
 
 /// The history of the key with this number, its values without the key.
 fn part(history: &History, split: &Split<'_>, number: usize) -> Result<History, DecodeError> {
@@ -135,12 +135,12 @@ fn part(history: &History, split: &Split<'_>, number: usize) -> Result<History, 
             builder.push(EventHead { time, process, event_type, f, node, extra })
         });
         // A part of a history is one: this would be a mistake of ours, and is told as such.
-        pushed.map_err(|error| refuse(history, position, error.to_string()))?;
+        pushed.map_err(|error| decode_error(history, position, error.to_string()))?;
     }
     Ok(builder.finish().part_from(positions.iter().map(|at| history.origin(*at as usize) as u32).collect()))
 }
 
-impl Checker for PerKey {
+impl Checker for PerKeyChecker {
     fn name(&self) -> &str {
         &self.name
     }
@@ -165,78 +165,83 @@ impl Checker for PerKey {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
-impl PerKey {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+impl PerKeyChecker {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         let split = split(history, budget)?;
         let count = split.keys.len();
         let mut evidence = Vec::new();
-        let mut told: [Vec<Value>; 2] = [Vec::new(), Vec::new()];
+        let mut listed: [Vec<Value>; 2] = [Vec::new(), Vec::new()];
         let mut counts = [0_usize; 3];
-        let mut first_doubt = None;
-        let mut refused: Option<DecodeError> = None;
-        for (number, judged) in self.judge_all(history, &split, budget) {
-            let (verdict, kept) = match judged {
-                Ok(judged) => judged,
+        let mut first_unknown = None;
+        let mut rejected: Option<DecodeError> = None;
+        for (number, outcome) in self.check_keys(history, &split, budget) {
+            let (verdict, kept) = match outcome {
+                Ok(outcome) => outcome,
                 Err(error) => {
-                    let first = refused.take().filter(|first| first.position <= error.position);
-                    refused = Some(first.unwrap_or(*error));
+                    let first = rejected.take().filter(|first| first.position <= error.position);
+                    rejected = Some(first.unwrap_or(*error));
                     continue;
                 }
             };
             counts[verdict as usize] += 1;
-            let is_told = match verdict {
+            let is_listed = match verdict {
                 Verdict::Valid => continue,
-                Verdict::Unknown => first_doubt.is_none() || told[0].len() < MAX_TOLD,
-                Verdict::Invalid => evidence.len() < MAX_TOLD || told[1].len() < MAX_TOLD,
+                Verdict::Unknown => first_unknown.is_none() || listed[0].len() < MAX_REPORTED,
+                Verdict::Invalid => evidence.len() < MAX_REPORTED || listed[1].len() < MAX_REPORTED,
             };
-            if !is_told {
+            if !is_listed {
                 continue;
             }
             let key = split.keys.value(number).to_value();
             // What was not kept is found again: a check is deterministic.
-            let judgement = match kept {
+            let result = match kept {
                 Some(kept) => *kept,
-                None => self.judge_one(history, &split, number, &split.share(number, budget))?,
+                None => self.check_key(history, &split, number, &split.share(number, budget))?,
             };
             let named = if verdict == Verdict::Unknown {
-                first_doubt.get_or_insert_with(|| format!("key {key}: {}", judgement.reason));
-                &mut told[0]
+                first_unknown.get_or_insert_with(|| format!("key {key}: {}", result.reason));
+                &mut listed[0]
             } else {
-                let left = MAX_TOLD.saturating_sub(evidence.len());
-                evidence.extend(judgement.evidence.into_iter().take(left));
-                &mut told[1]
+                let left = MAX_REPORTED.saturating_sub(evidence.len());
+                evidence.extend(result.evidence.into_iter().take(left));
+                &mut listed[1]
             };
-            if named.len() < MAX_TOLD {
+            if named.len() < MAX_REPORTED {
                 named.push(key);
             }
         }
-        if let Some(error) = refused {
+        if let Some(error) = rejected {
             return Err(error.into());
         }
         let [valid, unknown, invalid] = counts;
-        let judgement = if invalid > 0 {
+        let result = if invalid > 0 {
             CheckResult::invalid(ALGORITHM, evidence)
-        } else if let Some(doubt) = first_doubt {
-            CheckResult::unknown(ALGORITHM, format!("{unknown} of {count} keys cannot be judged; {doubt}"))
+        } else if let Some(reason) = first_unknown {
+            CheckResult::unknown(ALGORITHM, format!("{unknown} of {count} keys cannot be judged; {reason}"))
         } else if count == 0 {
             CheckResult::unknown(ALGORITHM, "there is no operation on any key")
         } else {
             CheckResult::valid(ALGORITHM)
         };
-        let judgement = judgement.with("checker", self.inner.name()).with("key_count", count);
-        let judgement = judgement.with("valid_count", valid).with("unknown_count", unknown);
-        let judgement = judgement.with("invalid_count", invalid);
-        let [unknown, failures] = told;
-        Ok(judgement.with("unknown_keys", unknown).with("failures", failures))
+        let result = result.with("checker", self.inner.name()).with("key_count", count);
+        let result = result.with("valid_count", valid).with("unknown_count", unknown);
+        let result = result.with("invalid_count", invalid);
+        let [unknown, failures] = listed;
+        Ok(result.with("unknown_keys", unknown).with("failures", failures))
     }
 
     /// The verdicts by key and the first judgements that are not plainly valid, or why the checker
     /// refuses the key.
-    fn judge_all(&self, history: &History, split: &Split<'_>, budget: &Budget<'_>) -> Vec<(usize, OfKey)> {
+    fn check_keys(
+        &self,
+        history: &History,
+        split: &Split<'_>,
+        budget: &Budget<'_>,
+    ) -> Vec<(usize, KeyResult)> {
         let count = split.keys.len();
         let threads = budget.threads.clamp(1, count.max(1));
         let (next, kept) = (AtomicUsize::new(0), AtomicUsize::new(0));
@@ -248,15 +253,15 @@ impl PerKey {
                 if number >= count {
                     break;
                 }
-                let judged = self.judge_one(history, split, number, &split.share(number, budget));
-                let judged = judged.map(|judgement| {
-                    let verdict = judgement.verdict;
+                let outcome = self.check_key(history, split, number, &split.share(number, budget));
+                let outcome = outcome.map(|result| {
+                    let verdict = result.verdict;
                     // A million keys need not keep a million pieces of evidence.
                     let keep =
-                        verdict != Verdict::Valid && kept.fetch_add(1, Ordering::Relaxed) < 4 * MAX_TOLD;
-                    (verdict, keep.then(|| Box::new(judgement)))
+                        verdict != Verdict::Valid && kept.fetch_add(1, Ordering::Relaxed) < 4 * MAX_REPORTED;
+                    (verdict, keep.then(|| Box::new(result)))
                 });
-                own.push((number, judged.map_err(Box::new)));
+                own.push((number, outcome.map_err(Box::new)));
             }
             if let Ok(mut done) = done.lock() {
                 done.append(&mut own);
@@ -274,7 +279,7 @@ impl PerKey {
         done
     }
 
-    fn judge_one(
+    fn check_key(
         &self,
         history: &History,
         split: &Split<'_>,
@@ -286,14 +291,14 @@ impl PerKey {
         }
         let part = part(history, split, number)?;
         self.inner.understands(&part)?;
-        let mut judgement = check_guarded(self.inner.as_ref(), &part, budget);
+        let mut result = check_guarded(self.inner.as_ref(), &part, budget);
         let key = split.keys.value(number).to_value();
         let positions = &split.events[split.starts[number]..split.starts[number + 1]];
-        let evidence = std::mem::take(&mut judgement.evidence);
-        judgement.evidence = evidence
+        let evidence = std::mem::take(&mut result.evidence);
+        result.evidence = evidence
             .into_iter()
             .map(|evidence| evidence.lifted(&key, |at| positions.get(at).map_or(at, |at| *at as usize)))
             .collect();
-        Ok(judgement)
+        Ok(result)
     }
 }

@@ -20,8 +20,10 @@
 //! unanswered dequeues cannot have taken is lost, and otherwise the judgement is `unknown`.
 //! [`TotalQueue::redelivers`] says that the system gives unacknowledged elements back.
 
-use super::findings::{Findings, MAX_TOLD, shorten, valid_unless};
-use super::shape::{NONE, Numbering, Pace, Undecided, elements, judged, only, timed};
+use super::findings::{Findings, MAX_REPORTED, shorten, valid_unless};
+use super::shape::{
+    NONE, Numbering, Pace, Undecided, elements, or_unknown, require_invocations, validate_operations,
+};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::{Items, ValueRef};
@@ -67,7 +69,7 @@ struct Survey<'h> {
     numbering: Numbering<'h>,
     all: Vec<Element>,
     /// The answered dequeue or drain that was invoked last.
-    last_look: u32,
+    last_dequeue: u32,
     dequeued: usize,
     /// Unanswered dequeues and drains.
     open_dequeues: usize,
@@ -96,7 +98,7 @@ fn survey<'h>(
     let mut survey = Survey {
         numbering: Numbering::of(history),
         all: Vec::new(),
-        last_look: NONE,
+        last_dequeue: NONE,
         dequeued: 0,
         open_dequeues: 0,
         open_drains: 0,
@@ -112,10 +114,10 @@ fn survey<'h>(
             let element = &mut survey.all[number];
             match operation.status() {
                 OpStatus::Fail => element.failed = element.failed.min(call),
-                fate => {
+                status => {
                     element.attempts += 1;
                     element.attempt = element.attempt.min(call);
-                    if let (OpStatus::Ok, Some(ret)) = (fate, operation.ret()) {
+                    if let (OpStatus::Ok, Some(ret)) = (status, operation.ret()) {
                         element.acks += 1;
                         if (ret as u32) < element.answered {
                             (element.acked, element.answered) = (call, ret as u32);
@@ -128,7 +130,7 @@ fn survey<'h>(
         match (operation.status(), operation.ret()) {
             (OpStatus::Ok, Some(ret)) => {
                 if !tells_empty || f == "drain" || history.event(ret).value.is_nil() {
-                    survey.last_look = call;
+                    survey.last_dequeue = call;
                 }
                 outs.push((ret, operation.call, f == "drain"));
             }
@@ -238,7 +240,7 @@ impl Checker for Queue {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a queue", FUNCTIONS)
+        validate_operations(self, history, "a queue", FUNCTIONS)
     }
 
     fn state(&self) -> Option<State> {
@@ -251,18 +253,18 @@ impl Checker for Queue {
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         const ALGORITHM: &str = "queue";
-        let judge = || {
+        let try_check = || {
             self.understands(history)?;
-            timed(history)?;
+            require_invocations(history)?;
             let mut findings = Findings::new(history);
             let survey = survey(history, &mut findings, true, false, budget)?;
-            let judgement = findings.conclude(ALGORITHM, || {
+            let result = findings.conclude(ALGORITHM, || {
                 let reason = (survey.dequeued == 0).then(|| "nothing was dequeued".to_owned());
                 valid_unless(ALGORITHM, reason)
             });
-            Ok(survey.counts().into_iter().fold(judgement, |judgement, (name, n)| judgement.with(name, n)))
+            Ok(survey.counts().into_iter().fold(result, |result, (name, n)| result.with(name, n)))
         };
-        judged(ALGORITHM, judge())
+        or_unknown(ALGORITHM, try_check())
     }
 }
 
@@ -272,7 +274,7 @@ impl Checker for TotalQueue {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a queue", FUNCTIONS)
+        validate_operations(self, history, "a queue", FUNCTIONS)
     }
 
     fn state(&self) -> Option<State> {
@@ -284,7 +286,7 @@ impl Checker for TotalQueue {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(TOTAL, self.judge(history, budget))
+        or_unknown(TOTAL, self.try_check(history, budget))
     }
 }
 
@@ -294,7 +296,7 @@ const MAX_QUOTED: usize = 32;
 
 /// Of an element that came out, if not as often as it went in: all that it came out of, and one
 /// enqueue more than these, unless they are too many to be read.
-fn one_more_in_than_out(history: &History, value: ValueRef<'_>, element: &Element) -> Vec<usize> {
+fn deficit_evidence(history: &History, value: ValueRef<'_>, element: &Element) -> Vec<usize> {
     let mut enqueues = vec![element.acked as usize];
     let mut outs = Vec::new();
     if element.out as usize > MAX_QUOTED / 2 {
@@ -321,20 +323,20 @@ fn one_more_in_than_out(history: &History, value: ValueRef<'_>, element: &Elemen
 }
 
 impl TotalQueue {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
-        timed(history)?;
+        require_invocations(history)?;
         let mut findings = Findings::new(history);
         let survey = survey(history, &mut findings, false, self.tells_empty, budget)?;
         // Elements that nobody dequeued, in the order in which they were met.
         let mut missing = Vec::new();
-        let mut never_looked = 0;
+        let mut unobserved = 0;
         for (number, element) in survey.all.iter().enumerate() {
             if element.acks == 0 || element.out >= element.acks {
                 continue;
             }
-            if survey.last_look == NONE || element.answered > survey.last_look {
-                never_looked += 1;
+            if survey.last_dequeue == NONE || element.answered > survey.last_dequeue {
+                unobserved += 1;
             } else {
                 missing.push((number, (element.acks - element.out) as usize));
             }
@@ -347,19 +349,19 @@ impl TotalQueue {
             for (number, _) in &missing {
                 let element = &survey.all[*number];
                 let value = survey.numbering.value(*number);
-                let look = survey.last_look as usize;
-                let mut calls = vec![element.acked as usize, look];
-                if element.out > 0 && findings.count("lost") < MAX_TOLD {
-                    calls.extend(one_more_in_than_out(history, value, element));
+                let last_dequeue = survey.last_dequeue as usize;
+                let mut calls = vec![element.acked as usize, last_dequeue];
+                if element.out > 0 && findings.count("lost") < MAX_REPORTED {
+                    calls.extend(deficit_evidence(history, value, element));
                 }
                 findings.add_about("lost", &calls, &[value], || {
                     let shown = shorten(&value);
                     let added = history.origin(element.answered as usize);
-                    let look = history.origin(look);
+                    let last_dequeue = history.origin(last_dequeue);
                     let mut sentence = if element.out == 0 && self.tells_empty {
-                        format!("{shown} was enqueued, answered at event {added}, and never came out, though the queue was found empty by the dequeue at event {look}")
+                        format!("{shown} was enqueued, answered at event {added}, and never came out, though the queue was found empty by the dequeue at event {last_dequeue}")
                     } else if element.out == 0 {
-                        format!("{shown} was enqueued, answered at event {added}, and no dequeue or drain had it, the last of them begun at event {look}")
+                        format!("{shown} was enqueued, answered at event {added}, and no dequeue or drain had it, the last of them begun at event {last_dequeue}")
                     } else {
                         format!("{shown} was enqueued {} times, but came out {} times only", element.acks, element.out)
                     };
@@ -374,23 +376,23 @@ impl TotalQueue {
         }
         let lost = if lost_for_certain { missing_count - may_have_taken } else { 0 };
         let unexpected = findings.count("unexpected");
-        let judgement = findings.conclude(TOTAL, || {
+        let result = findings.conclude(TOTAL, || {
             let reason = if survey.dequeued == 0 && missing_count == 0 {
                 Some("nothing was dequeued".to_owned())
             } else if missing_count > 0 && drains > 0 {
                 Some(format!("{missing_count} elements never came out, but a drain without an answer may have had them"))
             } else if missing_count > 0 {
                 Some(format!("{missing_count} elements never came out, but {may_have_taken} dequeues without an answer may have had them"))
-            } else if never_looked > 0 && self.tells_empty {
-                Some(format!("{never_looked} elements never came out, and nobody found the queue empty after they were enqueued"))
-            } else if never_looked > 0 {
-                Some(format!("{never_looked} elements were enqueued after the last dequeue or drain began; nobody looked for them"))
+            } else if unobserved > 0 && self.tells_empty {
+                Some(format!("{unobserved} elements never came out, and nobody found the queue empty after they were enqueued"))
+            } else if unobserved > 0 {
+                Some(format!("{unobserved} elements were enqueued after the last dequeue or drain began; nobody looked for them"))
             } else {
                 None
             };
             valid_unless(TOTAL, reason)
         });
-        let judgement = judgement.with("lost_count", lost).with("unexpected_count", unexpected);
-        Ok(survey.counts().into_iter().fold(judgement, |judgement, (name, n)| judgement.with(name, n)))
+        let result = result.with("lost_count", lost).with("unexpected_count", unexpected);
+        Ok(survey.counts().into_iter().fold(result, |result, (name, n)| result.with(name, n)))
     }
 }

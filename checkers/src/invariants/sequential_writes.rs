@@ -6,7 +6,7 @@
 //! later were written earlier and must be there too: a nil behind a row is **out-of-order**.
 
 use super::findings::{Findings, shorten, valid_unless};
-use super::shape::{Pace, Undecided, judged, misshapen, only};
+use super::shape::{Pace, Undecided, or_unknown, shape_error, validate_operations};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -26,7 +26,7 @@ impl Checker for SequentialWrites {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a table of rows in sequence", &["write", "read"])
+        validate_operations(self, history, "a table of rows in sequence", &["write", "read"])
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -34,19 +34,19 @@ impl Checker for SequentialWrites {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
 impl SequentialWrites {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         let mut pace = Pace::new(budget);
         let mut findings = Findings::new(history);
         let (mut none, mut some, mut all) = (0_usize, 0_usize, 0_usize);
         for operation in history.operations().filter(|operation| operation.invocation.f == "read") {
             let (OpStatus::Ok, Some(ret)) = (operation.status(), operation.ret()) else { continue };
-            let bad = || misshapen(history, ret, "the answer [key, rows, the last written first]");
+            let bad = || shape_error(history, ret, "the answer [key, rows, the last written first]");
             let (key, rows) = operation
                 .completion
                 .and_then(|(_, event)| event.value.as_pair())
@@ -75,7 +75,7 @@ impl SequentialWrites {
             }
         }
         let bad = findings.count("out-of-order");
-        let judgement = findings.conclude(ALGORITHM, || {
+        let result = findings.conclude(ALGORITHM, || {
             let reason = if none + some + all == 0 {
                 Some("no read was answered with ok")
             } else if some + all == 0 {
@@ -85,7 +85,7 @@ impl SequentialWrites {
             };
             valid_unless(ALGORITHM, reason.map(str::to_owned))
         });
-        let judgement = judgement.with("none_count", none).with("some_count", some);
-        Ok(judgement.with("all_count", all).with("bad_count", bad))
+        let result = result.with("none_count", none).with("some_count", some);
+        Ok(result.with("all_count", all).with("bad_count", bad))
     }
 }

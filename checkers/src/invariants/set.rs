@@ -17,7 +17,9 @@
 //! `unknown` unless something else is wrong.
 
 use super::findings::{Findings, shorten, valid_unless};
-use super::shape::{NONE, Numbering, Pace, Undecided, elements, judged, only, timed};
+use super::shape::{
+    NONE, Numbering, Pace, Undecided, elements, or_unknown, require_invocations, validate_operations,
+};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -30,7 +32,7 @@ const ALGORITHM: &str = "set";
 
 /// Judges a set by its final read.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Set;
+pub struct FinalSet;
 
 #[derive(Clone)]
 struct Element {
@@ -43,18 +45,18 @@ struct Element {
     /// A final read with it, by invocation.
     seen: u32,
     /// The last final read in which it was met, by number.
-    met: u32,
+    last_read: u32,
     /// It was told as unexpected.
-    accused: bool,
+    reported: bool,
 }
 
-impl Checker for Set {
+impl Checker for FinalSet {
     fn name(&self) -> &str {
         "set"
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a set", &["add", "read"])
+        validate_operations(self, history, "a set", &["add", "read"])
     }
 
     fn state(&self) -> Option<State> {
@@ -70,14 +72,14 @@ impl Checker for Set {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
-impl Set {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+impl FinalSet {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
-        timed(history)?;
+        require_invocations(history)?;
         let mut pace = Pace::new(budget);
         let mut numbering = Numbering::of(history);
         let mut all: Vec<Element> = Vec::new();
@@ -87,8 +89,8 @@ impl Set {
             added: NONE,
             answered: NONE,
             seen: NONE,
-            met: NONE,
-            accused: false,
+            last_read: NONE,
+            reported: false,
         };
         let mut reads = Vec::new();
         for operation in history.operations() {
@@ -125,23 +127,23 @@ impl Set {
         reads.retain(|(_, ret)| *ret > last_call);
         let mut findings = Findings::new(history);
         let at = |position: u32| history.origin(position as usize);
-        for (turn, (call, ret)) in reads.iter().enumerate() {
+        for (read_index, (call, ret)) in reads.iter().enumerate() {
             for value in elements(history, *ret)? {
                 pace.did(1)?;
                 let number = numbering.number(value);
                 all.resize(numbering.len(), none.clone());
                 let element = &mut all[number];
-                if element.met == turn as u32 {
+                if element.last_read == read_index as u32 {
                     findings.add_about("duplicated", &[*call], &[value], || {
                         let read = history.origin(*call);
                         format!("the final read at event {read} has {} twice", shorten(&value))
                     });
                     continue;
                 }
-                element.met = turn as u32;
+                element.last_read = read_index as u32;
                 element.seen = element.seen.min(*call as u32);
-                if (*ret as u32) < element.attempt && !element.accused {
-                    element.accused = true;
+                if (*ret as u32) < element.attempt && !element.reported {
+                    element.reported = true;
                     let shown = shorten(&value);
                     let read = history.origin(*call);
                     let (calls, why) = match (element.failed, element.attempt) {
@@ -194,7 +196,7 @@ impl Set {
             ("duplicated_count", findings.count("duplicated")),
             ("recovered_count", recovered),
         ];
-        let judgement = findings.conclude(ALGORITHM, || {
+        let result = findings.conclude(ALGORITHM, || {
             let reason = if unproved > 0 {
                 Some(format!("the final read began before {unproved} adds were answered; nobody looked for their elements"))
             } else if ok == 0 {
@@ -204,6 +206,6 @@ impl Set {
             };
             valid_unless(ALGORITHM, reason)
         });
-        Ok(counts.into_iter().fold(judgement, |judgement, (name, n)| judgement.with(name, n)))
+        Ok(counts.into_iter().fold(result, |result, (name, n)| result.with(name, n)))
     }
 }

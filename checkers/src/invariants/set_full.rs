@@ -19,7 +19,7 @@
 //! A history in which an *answered* add was never read shows nothing of that element, so it is
 //! `unknown` unless something else was broken.
 //!
-//! What is promised decides what a violation is ([`SetPromise`]). A store that keeps each element by
+//! What is promised decides what a violation is ([`SetGuarantee`]). A store that keeps each element by
 //! itself, and reads them one after the other, may still promise that none is stale. If adds and reads
 //! are to have one order, reads that no order of adds explains are violations as well (see `order.rs`):
 //! all together are exactly linearizability.
@@ -30,7 +30,7 @@
 
 use std::collections::HashMap;
 
-use super::shape::answered_as_asked;
+use super::shape::validate_answer;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -45,20 +45,20 @@ use crate::verdict::CheckResult;
 
 mod order;
 
-use order::Disorder;
+use order::OrderViolation;
 
 /// Which algorithm answers.
 const ALGORITHM: &str = "set-full";
 /// How many elements of one fate are named, and have evidence.
-const MAX_TOLD: usize = 16;
+const MAX_REPORTED: usize = 16;
 /// How many elements of a read pass between two questions whether to stop.
-const ASK_EVERY: usize = 1 << 20;
+const POLL_INTERVAL: usize = 1 << 20;
 /// No operation.
 const NONE: u32 = u32::MAX;
 
 /// What a system says of its sets. Each promise contains the one before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum SetPromise {
+pub enum SetGuarantee {
     /// No acknowledged element is lost; reads may be behind.
     #[default]
     Durable,
@@ -73,7 +73,7 @@ pub enum SetPromise {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SetFull {
     /// What it is held to.
-    pub promise: SetPromise,
+    pub promise: SetGuarantee,
 }
 
 /// What is known of one element. Positions are event positions, or [`NONE`].
@@ -97,8 +97,8 @@ struct Element {
     last_absent: u32,
     last_absent_time: u64,
     /// The last read in which it was met, by number, and one that has it twice.
-    met_in: u32,
-    doubled_in: u32,
+    last_read: u32,
+    duplicated_in: u32,
 }
 
 impl Element {
@@ -116,8 +116,8 @@ impl Element {
             last_present_ret: 0,
             last_absent: NONE,
             last_absent_time: 0,
-            met_in: NONE,
-            doubled_in: NONE,
+            last_read: NONE,
+            duplicated_in: NONE,
         }
     }
 
@@ -208,9 +208,9 @@ impl Elements {
 impl Checker for SetFull {
     fn name(&self) -> &str {
         match self.promise {
-            SetPromise::Durable => "set-full",
-            SetPromise::PerElement => "set-full-per-element",
-            SetPromise::Linearizable => "set-full-linearizable",
+            SetGuarantee::Durable => "set-full",
+            SetGuarantee::PerElement => "set-full-per-element",
+            SetGuarantee::Linearizable => "set-full-linearizable",
         }
     }
 
@@ -219,9 +219,7 @@ impl Checker for SetFull {
             operation.status() != OpStatus::Fail && !matches!(operation.invocation.f.as_str(), "add" | "read")
         };
         match history.operations().find(foreign) {
-            None => {
-                history.operations().try_for_each(|operation| answered_as_asked(self, history, &operation))
-            }
+            None => history.operations().try_for_each(|operation| validate_answer(self, history, &operation)),
             Some(operation) => Err(DecodeError {
                 position: history.origin(operation.call),
                 problem: format!(
@@ -245,8 +243,8 @@ impl Checker for SetFull {
             let reason = "the history has no invocations, so it does not say what came before what";
             return CheckResult::unknown(ALGORITHM, reason);
         }
-        match survey(history, self.promise == SetPromise::Linearizable, budget) {
-            Ok(survey) => self.judge(history, &survey),
+        match survey(history, self.promise == SetGuarantee::Linearizable, budget) {
+            Ok(survey) => self.conclude(history, &survey),
             Err(reason) => CheckResult::unknown(ALGORITHM, reason),
         }
     }
@@ -258,7 +256,7 @@ struct Survey {
     reads: usize,
     /// Two reads, or a read and an add, that cannot be put in order; not looked for unless the set
     /// is to be linearizable.
-    disorder: Option<Disorder>,
+    order_violation: Option<OrderViolation>,
 }
 
 /// An answered read.
@@ -274,13 +272,13 @@ fn survey(history: &History, linearizable: bool, budget: &Budget<'_>) -> Result<
     for operation in history.operations() {
         match (operation.invocation.f.as_str(), operation.status()) {
             (_, OpStatus::Fail) | ("read", _) => {}
-            ("add", fate) => {
-                answered_as_asked(&SetFull::default(), history, &operation)
+            ("add", status) => {
+                validate_answer(&SetFull::default(), history, &operation)
                     .map_err(|error| error.to_string())?;
                 let index = elements.index(operation.invocation.value);
                 let element = &mut elements.all[index];
                 element.attempt = element.attempt.min(operation.call as u32);
-                if let (OpStatus::Ok, Some((ret, completion))) = (fate, operation.completion) {
+                if let (OpStatus::Ok, Some((ret, completion))) = (status, operation.completion) {
                     if (ret as u32) < element.answered {
                         (element.added, element.answered) = (operation.call as u32, ret as u32);
                     }
@@ -296,15 +294,15 @@ fn survey(history: &History, linearizable: bool, budget: &Budget<'_>) -> Result<
         }
     }
     let mut reads: Vec<Read> = Vec::new();
-    let mut looked_at = 0;
+    let mut scanned = 0;
     for operation in
         history.operations().filter(|op| op.invocation.f == "read" && op.status() == OpStatus::Ok)
     {
         let size = take_read(history, &operation, reads.len() as u32, &mut elements)?;
         reads.push(Read { call: operation.call as u32, size });
-        looked_at += size as usize + 1;
-        if looked_at >= ASK_EVERY {
-            looked_at = 0;
+        scanned += size as usize + 1;
+        if scanned >= POLL_INTERVAL {
+            scanned = 0;
             if let Some(reason) = budget.stop.and_then(|stop| stop()) {
                 return Err(format!("{reason} after {} reads", reads.len()));
             }
@@ -312,8 +310,9 @@ fn survey(history: &History, linearizable: bool, budget: &Budget<'_>) -> Result<
     }
     find_last_absences(history, &reads, &mut elements);
     let count = reads.len();
-    let disorder = if linearizable { order::find(history, reads, &mut elements, budget)? } else { None };
-    Ok(Survey { elements: elements.all, reads: count, disorder })
+    let order_violation =
+        if linearizable { order::find(history, reads, &mut elements, budget)? } else { None };
+    Ok(Survey { elements: elements.all, reads: count, order_violation })
 }
 
 /// How many different elements the read has.
@@ -336,11 +335,11 @@ fn take_read(
     for value in list {
         let index = elements.index(value);
         let element = &mut elements.all[index];
-        if element.met_in == number {
-            element.doubled_in = call;
+        if element.last_read == number {
+            element.duplicated_in = call;
             continue;
         }
-        element.met_in = number;
+        element.last_read = number;
         size += 1;
         element.know(ret, completion.time);
         if (ret as u32) < element.first_present_ret {
@@ -356,20 +355,20 @@ fn take_read(
 /// For each element the read without it that was invoked last. From the last read back only those are
 /// asked about that all later reads have, so that it costs no more than the reads are long.
 fn find_last_absences(history: &History, reads: &[Read], elements: &mut Elements) {
-    let mut asked: Vec<u32> = (0..elements.all.len() as u32).collect();
+    let mut pending: Vec<u32> = (0..elements.all.len() as u32).collect();
     // Numbered beyond those by which reads were taken.
-    for (turn, read) in (reads.len() as u32..).zip(reads.iter().rev()) {
-        if asked.is_empty() {
+    for (read_index, read) in (reads.len() as u32..).zip(reads.iter().rev()) {
+        if pending.is_empty() {
             break;
         }
         for value in order::list(history, read.call) {
             let at = elements.index(value);
-            elements.all[at].met_in = turn;
+            elements.all[at].last_read = read_index;
         }
         let time = history.event(read.call as usize).time;
-        asked.retain(|at| {
+        pending.retain(|at| {
             let element = &mut elements.all[*at as usize];
-            let has = element.met_in == turn;
+            let has = element.last_read == read_index;
             if !has {
                 (element.last_absent, element.last_absent_time) = (read.call, time);
             }
@@ -379,14 +378,14 @@ fn find_last_absences(history: &History, reads: &[Read], elements: &mut Elements
 }
 
 impl SetFull {
-    fn judge(&self, history: &History, survey: &Survey) -> CheckResult {
-        let Survey { elements, reads, disorder } = survey;
+    fn conclude(&self, history: &History, survey: &Survey) -> CheckResult {
+        let Survey { elements, reads, order_violation } = survey;
         let of = |belongs: fn(&Element) -> bool| -> Vec<&Element> {
             elements.iter().filter(|element| belongs(element)).collect()
         };
         let lost = of(Element::lost);
         let stale = of(Element::stale);
-        let doubled = of(|element| element.doubled_in != NONE);
+        let duplicated = of(|element| element.duplicated_in != NONE);
         let unexpected = of(Element::unexpected);
         let stable = of(|element| element.seen() && !element.lost() && element.attempt != NONE);
         let attempted = elements.iter().filter(|element| element.attempt != NONE).count();
@@ -394,19 +393,20 @@ impl SetFull {
         let never_read = of(|element| element.attempt != NONE && !element.seen() && !element.lost());
 
         let mut evidence = Vec::new();
-        let mut accuse = |accused: &[&Element], problem: Problem| {
-            let told = accused.iter().take(MAX_TOLD);
-            evidence.extend(told.map(|element| Evidence::SetElement(problem.evidence(history, element))));
+        let mut report = |affected: &[&Element], problem: Problem| {
+            let reported = affected.iter().take(MAX_REPORTED);
+            evidence.extend(reported.map(|element| Evidence::SetElement(problem.evidence(history, element))));
         };
-        accuse(&lost, Problem::Lost);
-        accuse(&unexpected, Problem::NeverAdded);
-        accuse(&doubled, Problem::Duplicated);
-        if self.promise > SetPromise::Durable {
-            accuse(&stale, Problem::Stale);
+        report(&lost, Problem::Lost);
+        report(&unexpected, Problem::NeverAdded);
+        report(&duplicated, Problem::Duplicated);
+        if self.promise > SetGuarantee::Durable {
+            report(&stale, Problem::Stale);
         }
-        evidence
-            .extend(disorder.as_ref().map(|found| Evidence::SetElement(found.evidence(history, elements))));
-        let judgement = if !evidence.is_empty() {
+        evidence.extend(
+            order_violation.as_ref().map(|found| Evidence::SetElement(found.evidence(history, elements))),
+        );
+        let result = if !evidence.is_empty() {
             CheckResult::invalid(ALGORITHM, evidence)
         } else if *reads == 0 {
             CheckResult::unknown(ALGORITHM, "no read was answered with ok; nobody looked at the set")
@@ -436,22 +436,22 @@ impl SetFull {
             ("lost_count", lost.len()),
             ("stale_count", stale.len()),
             ("never_read_count", never_read.len()),
-            ("duplicated_count", doubled.len()),
+            ("duplicated_count", duplicated.len()),
             ("unexpected_count", unexpected.len()),
         ];
-        let judgement = counts.into_iter().fold(judgement, |judgement, (name, n)| judgement.with(name, n));
+        let result = counts.into_iter().fold(result, |result, (name, n)| result.with(name, n));
         let named = [
             ("lost", &lost),
             ("stale", &stale),
             ("never_read", &never_read),
-            ("duplicated", &doubled),
+            ("duplicated", &duplicated),
             ("unexpected", &unexpected),
         ];
-        let judgement = named.into_iter().fold(judgement, |judgement, (name, which)| {
-            let values: Vec<&Value> = which.iter().take(MAX_TOLD).map(|element| &element.value).collect();
-            judgement.with(name, values)
+        let result = named.into_iter().fold(result, |result, (name, which)| {
+            let values: Vec<&Value> = which.iter().take(MAX_REPORTED).map(|element| &element.value).collect();
+            result.with(name, values)
         });
-        judgement.with("stable_latency", Latency::of(&mut stable_ns))
+        result.with("stable_latency", Latency::of(&mut stable_ns))
     }
 }
 
@@ -505,8 +505,8 @@ impl Problem {
             ),
             Problem::Duplicated => (
                 "duplicated",
-                format!("the read at event {} has {value} twice", at(element.doubled_in)),
-                vec![add, element.doubled_in],
+                format!("the read at event {} has {value} twice", at(element.duplicated_in)),
+                vec![add, element.duplicated_in],
             ),
             Problem::NeverAdded if element.attempt == NONE => (
                 "never-added",

@@ -29,28 +29,28 @@ impl From<DecodeError> for Undecided {
 }
 
 /// The judgement, or `unknown` with the reason why there is none.
-pub(super) fn judged(algorithm: &'static str, result: Result<CheckResult, Undecided>) -> CheckResult {
+pub(super) fn or_unknown(algorithm: &'static str, result: Result<CheckResult, Undecided>) -> CheckResult {
     match result {
-        Ok(judgement) => judgement,
+        Ok(result) => result,
         Err(Undecided::Shape(error)) => CheckResult::unknown(algorithm, error.to_string()),
         Err(Undecided::Stopped(reason)) => CheckResult::unknown(algorithm, reason),
     }
 }
 
 /// An error about the event at `position`.
-pub(super) fn refuse(history: &History, position: usize, problem: impl Into<String>) -> DecodeError {
+pub(super) fn decode_error(history: &History, position: usize, problem: impl Into<String>) -> DecodeError {
     DecodeError { position: history.origin(position), problem: problem.into() }
 }
 
 /// An error about the value of the event at `position`: what was needed in its place.
-pub(super) fn misshapen(history: &History, position: usize, needed: &str) -> DecodeError {
+pub(super) fn shape_error(history: &History, position: usize, needed: &str) -> DecodeError {
     let event = history.event(position);
     let shown = shorten(&event.value);
-    refuse(history, position, format!("`{}` needs {needed}, not {shown}", event.f))
+    decode_error(history, position, format!("`{}` needs {needed}, not {shown}", event.f))
 }
 
 /// Whether every operation that may have happened is one of `functions`, and every `ok` fits its request.
-pub(super) fn only(
+pub(super) fn validate_operations(
     checker: &impl Checker,
     history: &History,
     object: &str,
@@ -76,7 +76,7 @@ pub(super) fn only(
                 "{object} has no `{f}`, only {}; choose the checker that this history is for",
                 names.join(", ")
             );
-            return Err(refuse(history, call, problem));
+            return Err(decode_error(history, call, problem));
         };
         if let Some((ret, answer)) = answer
             && ret != call
@@ -91,7 +91,7 @@ pub(super) fn only(
 
 /// Whether the operation's `ok`, if it has one, fits its request.
 #[inline]
-pub(super) fn answered_as_asked(
+pub(super) fn validate_answer(
     checker: &impl Checker,
     history: &History,
     operation: &Operation<'_>,
@@ -105,7 +105,7 @@ pub(super) fn answered_as_asked(
 }
 
 /// Whether the history says when operations began, which an excerpt without invocations does not.
-pub(super) fn timed(history: &History) -> Result<(), Undecided> {
+pub(super) fn require_invocations(history: &History) -> Result<(), Undecided> {
     if history.completions_only() {
         let reason = "the history has no invocations, so it does not say what came before what";
         return Err(Undecided::Stopped(reason.to_owned()));
@@ -202,7 +202,7 @@ impl<'h> Numbering<'h> {
 /// The elements of an answer that is a list; Jepsen's sets are read as lists.
 pub(super) fn elements<'h>(history: &'h History, position: usize) -> Result<Items<'h>, DecodeError> {
     let value = history.event(position).value;
-    value.as_list().ok_or_else(|| misshapen(history, position, "a list of elements as its answer"))
+    value.as_list().ok_or_else(|| shape_error(history, position, "a list of elements as its answer"))
 }
 
 /// Entries of a map, or of a list of pairs.

@@ -4,7 +4,7 @@
 //! kind. Two answers with one id are **duplicated**.
 
 use super::findings::{Findings, shorten, valid_unless};
-use super::shape::{Numbering, Pace, Undecided, judged, misshapen, only};
+use super::shape::{Numbering, Pace, Undecided, or_unknown, shape_error, validate_operations};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -25,7 +25,7 @@ impl Checker for UniqueIds {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a source of ids", &["generate"])
+        validate_operations(self, history, "a source of ids", &["generate"])
     }
 
     fn state(&self) -> Option<State> {
@@ -37,12 +37,12 @@ impl Checker for UniqueIds {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
 impl UniqueIds {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         let mut pace = Pace::new(budget);
         let mut numbering = Numbering::of(history);
@@ -57,7 +57,7 @@ impl UniqueIds {
                 continue;
             };
             if completion.value.is_nil() {
-                return Err(misshapen(history, ret, "an id as its answer").into());
+                return Err(shape_error(history, ret, "an id as its answer").into());
             }
             acknowledged += 1;
             let number = numbering.number(completion.value);
@@ -76,10 +76,10 @@ impl UniqueIds {
             });
         }
         let duplicated = findings.count("duplicated");
-        let judgement = findings.conclude(ALGORITHM, || {
+        let result = findings.conclude(ALGORITHM, || {
             valid_unless(ALGORITHM, (acknowledged == 0).then(|| "no id was given out".to_owned()))
         });
-        let judgement = judgement.with("attempted_count", attempted).with("acknowledged_count", acknowledged);
-        Ok(judgement.with("duplicated_count", duplicated))
+        let result = result.with("attempted_count", attempted).with("acknowledged_count", acknowledged);
+        Ok(result.with("duplicated_count", duplicated))
     }
 }

@@ -27,7 +27,9 @@
 use std::collections::HashMap;
 
 use super::findings::{Findings, shorten, valid_unless};
-use super::shape::{Pace, Undecided, field, judged, misshapen, only, timed};
+use super::shape::{
+    Pace, Undecided, field, or_unknown, require_invocations, shape_error, validate_operations,
+};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -41,7 +43,7 @@ const ALGORITHM: &str = "watch";
 
 /// Judges what watchers are told.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Watch {
+pub struct WatchDelivery {
     /// Whoever watches after the last write has been answered goes on until it has heard of it. If one has not,
     /// nobody knows what else it was not told.
     pub to_the_end: bool,
@@ -56,13 +58,13 @@ struct Answer<'h> {
     events: Vec<(i64, ValueRef<'h>)>,
 }
 
-impl Checker for Watch {
+impl Checker for WatchDelivery {
     fn name(&self) -> &str {
         "watch"
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a watched store", &["write", "watch"])
+        validate_operations(self, history, "a watched store", &["write", "watch"])
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -70,7 +72,7 @@ impl Checker for Watch {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
@@ -81,7 +83,7 @@ pub(super) fn revision(value: ValueRef<'_>) -> Option<i64> {
 
 fn answer(history: &History, call: usize, ret: usize) -> Result<Answer<'_>, DecodeError> {
     let value = history.event(ret).value;
-    let bad = || misshapen(history, ret, "events [[revision, value], …] as its answer");
+    let bad = || shape_error(history, ret, "events [[revision, value], …] as its answer");
     let list = field(value, "events").unwrap_or(value).as_list().ok_or_else(bad)?;
     let events: Option<Vec<_>> =
         list.map(|event| event.as_pair().and_then(|(r, v)| Some((r.as_int()?, v)))).collect();
@@ -104,7 +106,7 @@ struct Known<'h> {
 
 impl<'h> Known<'h> {
     /// Somebody says that a revision exists; two must not disagree on its value. Returns the first such operation.
-    fn tell(
+    fn record(
         &mut self,
         history: &History,
         revision: i64,
@@ -112,19 +114,19 @@ impl<'h> Known<'h> {
         call: usize,
         findings: &mut Findings<'_>,
     ) -> usize {
-        let (other, teller) = *self.by_revision.entry(revision).or_insert((value, call));
+        let (other, source) = *self.by_revision.entry(revision).or_insert((value, call));
         if other != value {
-            findings.add("disagreement", &[teller, call], || {
+            findings.add("disagreement", &[source, call], || {
                 format!(
                     "revision {revision} is {} by the operation at event {} and {} by the one at event {}",
                     shorten(&other),
-                    history.origin(teller),
+                    history.origin(source),
                     shorten(&value),
                     history.origin(call)
                 )
             });
         }
-        teller
+        source
     }
 
     /// The first revision in `from..to`, and who told of it.
@@ -135,10 +137,10 @@ impl<'h> Known<'h> {
     }
 }
 
-impl Watch {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+impl WatchDelivery {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
-        timed(history)?;
+        require_invocations(history)?;
         let mut pace = Pace::new(budget);
         let mut findings = Findings::new(history);
         let mut answers = Vec::new();
@@ -149,22 +151,22 @@ impl Watch {
         // The last revision that was answered, and where.
         let mut last_write: Option<(i64, usize)> = None;
         for operation in history.operations() {
-            let fate = operation.status();
+            let status = operation.status();
             let invoked = operation.invocation.value;
             match (operation.invocation.f.as_str(), operation.completion) {
-                ("write", Some((at, completion))) if fate == OpStatus::Ok => {
+                ("write", Some((at, completion))) if status == OpStatus::Ok => {
                     writes += 1;
                     failed.insert(invoked.as_bytes(), None);
-                    let bad = || misshapen(history, at, "the revision as its answer");
+                    let bad = || shape_error(history, at, "the revision as its answer");
                     let revision = revision(completion.value).ok_or_else(bad)?;
-                    known.tell(history, revision, invoked, operation.call, &mut findings);
+                    known.record(history, revision, invoked, operation.call, &mut findings);
                     last_write = last_write.max(Some((revision, at)));
                 }
                 ("write", _) => {
                     let write = failed.entry(invoked.as_bytes()).or_insert(Some(operation.call));
-                    *write = write.filter(|_| fate == OpStatus::Fail);
+                    *write = write.filter(|_| status == OpStatus::Fail);
                 }
-                ("watch", Some((at, _))) if fate == OpStatus::Ok => {
+                ("watch", Some((at, _))) if status == OpStatus::Ok => {
                     let answer = answer(history, operation.call, at)?;
                     pace.did(answer.events.len() + 1)?;
                     answers.push((at, answer));
@@ -174,7 +176,7 @@ impl Watch {
         }
         for (ret, answer) in &answers {
             for (revision, value) in &answer.events {
-                let source = known.tell(history, *revision, *value, answer.call, &mut findings);
+                let source = known.record(history, *revision, *value, answer.call, &mut findings);
                 // Watches come in the order of their invocations, so a later source is a write.
                 if source > *ret {
                     findings.add("future-read", &[answer.call, source], || {
@@ -193,7 +195,7 @@ impl Watch {
             pace.did(answer.events.len() + 1)?;
             let before = seen.get(&answer.process).copied();
             let start = answer.from.or(before.map(|(last, _)| last.saturating_add(1)));
-            self.judge_answer(history, answer, start, before, &known, &failed, &mut findings);
+            self.check_answer(history, answer, start, before, &known, &failed, &mut findings);
             let last = answer.events.iter().map(|(revision, _)| *revision).chain(answer.to).max();
             let further =
                 |last: &i64| answer.from.is_some() || before.is_none_or(|(before, _)| *last > before);
@@ -201,35 +203,36 @@ impl Watch {
                 seen.insert(answer.process, (last, answer.call));
             }
         }
-        let told: usize = answers.iter().map(|(_, answer)| answer.events.len()).sum();
-        let deaf = last_write.filter(|_| self.to_the_end).and_then(|(last, at)| {
+        let received: usize = answers.iter().map(|(_, answer)| answer.events.len()).sum();
+        let lagging = last_write.filter(|_| self.to_the_end).and_then(|(last, at)| {
             let late = answers.iter().filter(|(_, answer)| answer.call > at);
             let mut late = late.map(|(_, answer)| answer.process);
-            let heard = |process: &Process| seen.get(process).is_some_and(|(heard, _)| *heard >= last);
+            let caught_up =
+                |process: &Process| seen.get(process).is_some_and(|(caught_up, _)| *caught_up >= last);
             match late.next() {
                 None => Some("nobody watched after the last write".to_owned()),
                 Some(first) => {
-                    let deaf = std::iter::once(first).chain(late).find(|process| !heard(process))?;
-                    Some(format!("process {deaf} was never told of revision {last}, the last one"))
+                    let lagging = std::iter::once(first).chain(late).find(|process| !caught_up(process))?;
+                    Some(format!("process {lagging} was never told of revision {last}, the last one"))
                 }
             }
         });
-        let judgement = findings.conclude(ALGORITHM, || {
+        let result = findings.conclude(ALGORITHM, || {
             let reason = if answers.is_empty() {
                 Some("no watch was answered".to_owned())
-            } else if told == 0 {
+            } else if received == 0 {
                 Some("no watcher was told any event".to_owned())
             } else {
-                deaf
+                lagging
             };
             valid_unless(ALGORITHM, reason)
         });
-        let judgement = judgement.with("watch_count", answers.len()).with("event_count", told);
-        Ok(judgement.with("write_count", writes).with("revision_count", known.revisions.len()))
+        let result = result.with("watch_count", answers.len()).with("event_count", received);
+        Ok(result.with("write_count", writes).with("revision_count", known.revisions.len()))
     }
 
     #[allow(clippy::too_many_arguments)]
-    fn judge_answer(
+    fn check_answer(
         &self,
         history: &History,
         answer: &Answer<'_>,
@@ -242,7 +245,7 @@ impl Watch {
         let call = answer.call;
         let shown = history.origin(call);
         // The operation that says where this one goes on, if it does not say so itself.
-        let went_on_from = before.map(|(_, call)| call).filter(|_| answer.from.is_none());
+        let resumed_from = before.map(|(_, call)| call).filter(|_| answer.from.is_none());
         let mut last: Option<i64> = None;
         for (revision, value) in &answer.events {
             let revision = *revision;
@@ -259,7 +262,7 @@ impl Watch {
                     format!("the watch at event {shown} is told of revision {revision} behind {last}")
                 }),
                 None if start.is_some_and(|start| revision < start) => {
-                    let calls: Vec<usize> = went_on_from.into_iter().chain([call]).collect();
+                    let calls: Vec<usize> = resumed_from.into_iter().chain([call]).collect();
                     let start = start.unwrap_or_default();
                     findings.add("replayed", &calls, || {
                         format!("the watch at event {shown}, which goes on from revision {start}, is told of revision {revision} again")
@@ -270,19 +273,19 @@ impl Watch {
             last = last.max(Some(revision));
         }
         // What is missing is asked apart from the order in which the others came.
-        let mut told: Vec<i64> = answer.events.iter().map(|(revision, _)| *revision).collect();
-        told.retain(|revision| start.is_none_or(|start| *revision >= start));
-        told.sort_unstable();
-        told.dedup();
+        let mut received: Vec<i64> = answer.events.iter().map(|(revision, _)| *revision).collect();
+        received.retain(|revision| start.is_none_or(|start| *revision >= start));
+        received.sort_unstable();
+        received.dedup();
         let mut next = start;
         let mut last: Option<i64> = None;
-        for revision in told {
-            if let Some((missing, teller)) = next.and_then(|next| known.first_in(next, revision)) {
+        for revision in received {
+            if let Some((missing, source)) = next.and_then(|next| known.first_in(next, revision)) {
                 let problem = if last.is_none() { "gap-after-resume" } else { "gap" };
-                let calls = [Some(teller), went_on_from.filter(|_| last.is_none()), Some(call)];
+                let calls = [Some(source), resumed_from.filter(|_| last.is_none()), Some(call)];
                 let calls: Vec<usize> = calls.into_iter().flatten().collect();
                 findings.add(problem, &calls, || {
-                    let told = match (last, before) {
+                    let received = match (last, before) {
                         (Some(last), _) => format!("told of the revisions {last} and {revision}"),
                         (None, Some((before, _))) => {
                             format!("told of revision {revision} first, after its watcher had come to {before}")
@@ -290,17 +293,17 @@ impl Watch {
                         (None, None) => format!("told of revision {revision} first"),
                     };
                     format!(
-                        "the watch at event {shown} is {told}, but not of {missing} before it, known from the operation at event {}",
-                        history.origin(teller)
+                        "the watch at event {shown} is {received}, but not of {missing} before it, known from the operation at event {}",
+                        history.origin(source)
                     )
                 });
             }
             last = Some(revision);
             next = Some(revision.saturating_add(1));
         }
-        let promised = answer.to.zip(next).and_then(|(to, next)| known.first_in(next, to.saturating_add(1)));
-        if let Some((missing, teller)) = promised {
-            let calls = [Some(teller), went_on_from.filter(|_| last.is_none()), Some(call)];
+        let claimed = answer.to.zip(next).and_then(|(to, next)| known.first_in(next, to.saturating_add(1)));
+        if let Some((missing, source)) = claimed {
+            let calls = [Some(source), resumed_from.filter(|_| last.is_none()), Some(call)];
             let calls: Vec<usize> = calls.into_iter().flatten().collect();
             findings.add("gap", &calls, || {
                 format!("the watch at event {shown} says that nothing is to come up to revision {}, but was not told of {missing}", answer.to.unwrap_or_default())

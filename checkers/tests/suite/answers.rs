@@ -16,15 +16,15 @@ pub fn serial(operations: &str, key: Option<&str>) -> History {
     script(&lines.collect::<Vec<_>>().join("\n"))
 }
 
-fn assert_refused(checker: Box<dyn Checker>, history: &History) {
+fn assert_rejected(checker: Box<dyn Checker>, history: &History) {
     let (request, answer) = (history.event(0).to_event(), history.event(1).to_event());
     let case = format!("{}: {} {} answered with {}", checker.name(), request.f, request.value, answer.value);
     let error = checker.understands(history).expect_err(&case);
     assert_eq!(error.position, 1, "{case}: {error}");
-    let judgement = checker.check(history, &Budget::default());
+    let result = checker.check(history, &Budget::default());
     assert!(
-        judgement.verdict == Verdict::Unknown && judgement.reason.contains(&error.problem),
-        "{case}: {judgement:?}"
+        result.verdict == Verdict::Unknown && result.reason.contains(&error.problem),
+        "{case}: {result:?}"
     );
     answers::compare(&[checker], &request.f, &request.value, &answer.value).expect_err(&case);
 }
@@ -50,8 +50,8 @@ fn a_transaction_is_answered_step_by_step() {
             ("closed-predicate", "w", Holds::Registers),
         ] {
             let history = serial(&format!("txn {request} {answer}").replace('W', write), None);
-            assert_refused(registry::checker_by_name(name).unwrap(), &history);
-            assert_refused(registry::isolation_by_name("read-committed", holds).unwrap(), &history);
+            assert_rejected(registry::checker_by_name(name).unwrap(), &history);
+            assert_rejected(registry::isolation_by_name("read-committed", holds).unwrap(), &history);
         }
     }
 }
@@ -64,7 +64,7 @@ fn a_transaction_without_an_ok_may_have_done_what_was_requested() {
            1 invoke txn [["r","a",null]]
            1 ok txn [["r","a",2]]"#,
     );
-    assert_eq!(crate::invariants::judge("rw-register", &history).verdict, Verdict::Invalid);
+    assert_eq!(crate::invariants::run_checker("rw-register", &history).verdict, Verdict::Invalid);
 }
 
 #[test]
@@ -90,8 +90,8 @@ fn every_checker_compares_answer_and_request() {
         ("unique-ids", "generate null null"),
     ] {
         for name in names.split(' ') {
-            assert_refused(registry::checker_by_name(name).unwrap(), &serial(operation, None));
-            assert_refused(
+            assert_rejected(registry::checker_by_name(name).unwrap(), &serial(operation, None));
+            assert_rejected(
                 registry::checker_by_name(&format!("per-key-{name}")).unwrap(),
                 &serial(operation, Some("k")),
             );
@@ -115,8 +115,8 @@ fn every_model_with_arguments_compares_answer_and_request() {
         ("log", "append 1 [2,0]"),
     ] {
         for name in names.split(' ') {
-            assert_refused(registry::linearizable_by_name(name).unwrap(), &serial(operation, None));
-            assert_refused(
+            assert_rejected(registry::linearizable_by_name(name).unwrap(), &serial(operation, None));
+            assert_rejected(
                 registry::sequential_by_name(name, Scope::Whole).unwrap(),
                 &serial(operation, None),
             );

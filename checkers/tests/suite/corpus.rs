@@ -17,7 +17,7 @@ fn registers_are_judged_as_everybody_judges_them() {
         return;
     };
     let index = std::fs::read_to_string(corpus.join("INDEX.tsv")).unwrap();
-    let mut judged = 0;
+    let mut checked = 0;
     let mut wrong = Vec::new();
     for row in index.lines() {
         let columns: Vec<&str> = row.split('\t').collect();
@@ -34,15 +34,15 @@ fn registers_are_judged_as_everybody_judges_them() {
                 continue;
             }
         };
-        let judgement = Linearizability::new(CasRegister::default()).check(&history, &Budget::default());
-        judged += 1;
+        let result = Linearizability::new(CasRegister::default()).check(&history, &Budget::default());
+        checked += 1;
         let nothing = NOTHING_OBSERVED.iter().any(|name| columns[0].ends_with(name));
         let expected = if nothing { "unknown" } else { columns[3] };
-        if judgement.verdict.as_str() != expected {
-            let (verdict, reason) = (judgement.verdict, judgement.reason);
+        if result.verdict.as_str() != expected {
+            let (verdict, reason) = (result.verdict, result.reason);
             wrong.push(format!("{}: {verdict} instead of {expected}: {reason}", columns[0]));
         }
     }
-    assert!(judged > 100, "the index names only {judged} histories of registers");
-    assert!(wrong.is_empty(), "{} of {judged}:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(checked > 100, "the index names only {checked} histories of registers");
+    assert!(wrong.is_empty(), "{} of {checked}:\n{}", wrong.len(), wrong.join("\n"));
 }

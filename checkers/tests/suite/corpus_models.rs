@@ -17,7 +17,7 @@ fn stores_and_mutexes_are_judged_as_everybody_judges_them() {
         return;
     };
     let index = std::fs::read_to_string(corpus.join("INDEX.tsv")).unwrap();
-    let mut judged = 0;
+    let mut checked = 0;
     for row in index.lines() {
         let columns: Vec<&str> = row.split('\t').collect();
         let path = corpus.join(columns[0]);
@@ -27,21 +27,21 @@ fn stores_and_mutexes_are_judged_as_everybody_judges_them() {
             _ => continue,
         };
         let history = formats::read(format, BufReader::new(File::open(path).unwrap())).unwrap();
-        let judgement = linearizable_by_name(model).unwrap().check(&history, &Budget::default());
-        assert_eq!(judgement.verdict.as_str(), columns[3], "{}: {}", columns[0], judgement.reason);
-        println!("{}: {} steps; {}", columns[0], judgement.details["steps"], judgement.reason);
-        judged += 1;
+        let result = linearizable_by_name(model).unwrap().check(&history, &Budget::default());
+        assert_eq!(result.verdict.as_str(), columns[3], "{}: {}", columns[0], result.reason);
+        println!("{}: {} steps; {}", columns[0], result.details["steps"], result.reason);
+        checked += 1;
     }
-    assert!(judged >= 6, "the index names only {judged}");
+    assert!(checked >= 6, "the index names only {checked}");
 }
 
 #[test]
 fn a_store_with_many_clients_is_judged_in_few_steps() {
     let check = |spoiled| {
         let history = simulate_kv(1_712, 50, 10, spoiled);
-        let judgement = linearizable_by_name("kv").unwrap().check(&history, &Budget::default());
-        println!("{}: {} steps; {}", judgement.verdict, judgement.details["steps"], judgement.reason);
-        judgement
+        let result = linearizable_by_name("kv").unwrap().check(&history, &Budget::default());
+        println!("{}: {} steps; {}", result.verdict, result.details["steps"], result.reason);
+        result
     };
     assert_eq!(check(false).verdict, Verdict::Valid);
     assert_eq!(check(true).verdict, Verdict::Invalid);

@@ -85,9 +85,9 @@ fn an_unwritten_value_is_found_among_many_unanswered_writes() {
         let history = history(&format!("{}\n61 :invoke {read}\n61 :ok {answer}", text.join("\n")));
         let budget = Budget { max_steps: 1_000, ..Budget::default() };
         for checker in [linearizable_by_name(model), sequential_by_name(model, Scope::Whole)] {
-            let judgement = checker.unwrap().check(&history, &budget);
-            assert_eq!(judgement.verdict, Verdict::Invalid, "{model}: {}", judgement.reason);
-            assert_eq!(judgement.evidence[0].positions(), [history.len() - 2], "{model}");
+            let result = checker.unwrap().check(&history, &budget);
+            assert_eq!(result.verdict, Verdict::Invalid, "{model}: {}", result.reason);
+            assert_eq!(result.evidence[0].positions(), [history.len() - 2], "{model}");
         }
         let value = never_written(&history, &*linearizable_by_name(model).unwrap(), history.len() - 2, None);
         assert_eq!(value, (model != "kv").then_some(Value::Int(99)), "{model}");

@@ -14,16 +14,16 @@ fn initial(json: &str) -> Initial {
     Initial::of(serde_json::from_str::<Value>(json).unwrap())
 }
 
-fn judged(checker: &dyn Checker, history: &History, json: &str) -> CheckResult {
+fn check_from(checker: &dyn Checker, history: &History, json: &str) -> CheckResult {
     initial(json).check(checker, history, &Budget::default())
 }
 
 /// The history is valid from the right state and invalid from the wrong one, with evidence about recorded events.
 fn assert_depends(checker: &dyn Checker, history: &History, right: &str, wrong: &str) {
     let case = format!("{} of {:?}", checker.name(), checker.state());
-    let valid = judged(checker, history, right);
+    let valid = check_from(checker, history, right);
     assert_eq!(valid.verdict, Verdict::Valid, "{case} from {right}: {}", valid.reason);
-    let invalid = judged(checker, history, wrong);
+    let invalid = check_from(checker, history, wrong);
     assert_eq!(invalid.verdict, Verdict::Invalid, "{case} from {wrong}: {}", invalid.reason);
     let text = serde_json::to_string(&invalid).unwrap();
     assert!(!text.contains("4294967295") && !text.contains("1000000"), "{case}: {text}");
@@ -135,12 +135,12 @@ fn no_order_puts_an_operation_before_the_initial_state() {
         {
             let checker = registry::isolation_by_name(level.name(), holds).unwrap();
             assert_depends(checker.as_ref(), &serial(operations, None), right, wrong);
-            assert_eq!(judged(checker.as_ref(), &finds_nothing, right).verdict, Verdict::Invalid);
+            assert_eq!(check_from(checker.as_ref(), &finds_nothing, right).verdict, Verdict::Invalid);
         }
     }
     let sequential = registry::sequential_by_name("register", Scope::Whole).unwrap();
     for operations in ["read null null", "write 1 1; read null 0", "write 1 1; write 1 1; read null 0"] {
-        assert_eq!(judged(sequential.as_ref(), &serial(operations, None), "0").verdict, Verdict::Invalid);
+        assert_eq!(check_from(sequential.as_ref(), &serial(operations, None), "0").verdict, Verdict::Invalid);
     }
     let lagging = script("0 invoke write 1\n0 ok write 1\n1 invoke read\n1 ok read 0");
     assert_depends(sequential.as_ref(), &lagging, "0", "2");
@@ -159,8 +159,8 @@ fn a_state_that_does_not_settle_the_question_gives_no_verdict() {
     ] {
         let checker =
             registry::linearizable_by_name(name).or_else(|| registry::checker_by_name(name)).unwrap();
-        let judgement = judged(checker.as_ref(), &serial(operations, None), state);
-        assert!(judgement.verdict == Verdict::Unknown && judgement.reason.contains(reason), "{judgement:?}");
+        let result = check_from(checker.as_ref(), &serial(operations, None), state);
+        assert!(result.verdict == Verdict::Unknown && result.reason.contains(reason), "{result:?}");
     }
 }
 
@@ -168,11 +168,10 @@ fn a_state_that_does_not_settle_the_question_gives_no_verdict() {
 fn a_value_without_a_source_names_the_option() {
     for [name, right, _, operations] in OF_CHECKERS {
         let checker = registry::checker_by_name(name).unwrap();
-        let judgement = checker.check(&serial(operations, None), &Budget::default());
-        if judgement.verdict == Verdict::Invalid {
-            let names_it =
-                judgement.evidence.iter().any(|evidence| evidence.sentence().contains("--initial"));
-            assert!(names_it, "{name} without {right}: {}", judgement.reason);
+        let result = checker.check(&serial(operations, None), &Budget::default());
+        if result.verdict == Verdict::Invalid {
+            let names_it = result.evidence.iter().any(|evidence| evidence.sentence().contains("--initial"));
+            assert!(names_it, "{name} without {right}: {}", result.reason);
         }
     }
 }

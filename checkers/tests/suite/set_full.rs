@@ -4,14 +4,14 @@ use std::collections::HashSet;
 
 use checkers::{
     Budget, CheckResult, Checker, Event, EventType, Evidence, History, OpStatus, Process, SetFull,
-    SetPromise, Value, Verdict,
+    SetGuarantee, Value, Verdict,
 };
 
 use crate::simulate::Random;
 use crate::text::{history, lines};
 
-fn judge(text: &str, linearizable: bool) -> CheckResult {
-    let promise = if linearizable { SetPromise::Linearizable } else { SetPromise::Durable };
+fn run_checker(text: &str, linearizable: bool) -> CheckResult {
+    let promise = if linearizable { SetGuarantee::Linearizable } else { SetGuarantee::Durable };
     SetFull { promise }.check(&history(text), &Budget::default())
 }
 
@@ -144,10 +144,10 @@ fn verdicts_are_a_persons() {
     ];
     for (name, eventual, linear, problem, text) in cases {
         for (linearizable, expected) in [(false, *eventual), (true, *linear)] {
-            let judgement = judge(text, linearizable);
-            assert_eq!(judgement.verdict, expected, "{name}: {}", judgement.reason);
+            let result = run_checker(text, linearizable);
+            assert_eq!(result.verdict, expected, "{name}: {}", result.reason);
             if expected == Verdict::Invalid {
-                let Evidence::SetElement(evidence) = &judgement.evidence[0] else { panic!("{name}") };
+                let Evidence::SetElement(evidence) = &result.evidence[0] else { panic!("{name}") };
                 assert_eq!(evidence.problem, *problem, "{name}");
             }
         }
@@ -162,37 +162,37 @@ fn what_nobody_looked_for_is_counted() {
     }
     text += "\n1 :invoke :read nil\n1 :fail :read nil";
     for linearizable in [false, true] {
-        let judgement = judge(&text, linearizable);
-        assert_eq!(judgement.verdict, Verdict::Unknown);
-        assert_eq!(judgement.reason, "499 acknowledged elements were never looked for after they were added");
+        let result = run_checker(&text, linearizable);
+        assert_eq!(result.verdict, Verdict::Unknown);
+        assert_eq!(result.reason, "499 acknowledged elements were never looked for after they were added");
     }
 }
 
 #[test]
 fn reads_that_no_order_explains_are_named() {
-    let judgement = judge(
+    let result = run_checker(
         "0 :invoke :add 0\n1 :invoke :add 1\n2 :invoke :read nil\n3 :invoke :read nil\n2 :ok :read [0]\n3 :ok :read [1]",
         true,
     );
     assert_eq!(
-        judgement.reason,
+        result.reason,
         "no order of the adds explains two reads: the one begun at event 2 has 0 without 1, \
          the one begun at event 3 has 1 without 0"
     );
-    assert_eq!(judgement.evidence[0].positions(), [0, 1, 2, 3]);
+    assert_eq!(result.evidence[0].positions(), [0, 1, 2, 3]);
 }
 
 #[test]
 fn evidence_quotes_reads_without_their_lists() {
-    let judgement = judge(
+    let result = run_checker(
         "0 :invoke :add 1\n0 :ok :add 1\n0 :invoke :add 2\n0 :ok :add 2\n0 :invoke :read nil\n0 :ok :read [1 2]\n1 :invoke :read nil\n1 :ok :read [2]",
         false,
     );
     assert_eq!(
-        judgement.reason,
+        result.reason,
         "1 was known to be in the set at event 1, but the last read, begun at event 6, lacks it"
     );
-    let Evidence::SetElement(evidence) = &judgement.evidence[0] else { panic!() };
+    let Evidence::SetElement(evidence) = &result.evidence[0] else { panic!() };
     let texts: Vec<&str> = evidence.operations.iter().map(|quoted| quoted.text.as_str()).collect();
     assert_eq!(
         texts,
@@ -201,7 +201,7 @@ fn evidence_quotes_reads_without_their_lists() {
 }
 
 /// The definitions, literally, over all pairs of elements and reads.
-fn by_definition(history: &History, promise: SetPromise) -> Verdict {
+fn by_definition(history: &History, promise: SetGuarantee) -> Verdict {
     struct Read {
         call: usize,
         ret: usize,
@@ -237,11 +237,11 @@ fn by_definition(history: &History, promise: SetPromise) -> Verdict {
         let missing: Vec<&Read> =
             reads.iter().filter(|r| !r.list.contains(&x) && known.is_some_and(|at| at < r.call)).collect();
         let lost = missing.iter().any(|absent| present.iter().all(|read| read.ret < absent.call));
-        invalid |= lost || promise == SetPromise::PerElement && !missing.is_empty();
+        invalid |= lost || promise == SetGuarantee::PerElement && !missing.is_empty();
         stable |= !lost && !present.is_empty() && mine().next().is_some();
         unproved |= mine().any(|op| op.status() == OpStatus::Ok) && present.is_empty();
     }
-    invalid |= promise == SetPromise::Linearizable && !some_order_explains(history);
+    invalid |= promise == SetGuarantee::Linearizable && !some_order_explains(history);
     match (invalid, stable && !unproved) {
         (true, _) => Verdict::Invalid,
         (false, true) => Verdict::Valid,
@@ -346,10 +346,10 @@ fn small_sets_agree_with_the_definitions() {
             alive[at] += if kind == EventType::Info { 10 } else { 0 };
         }
         let history = History::new(events).unwrap();
-        for promise in [SetPromise::Durable, SetPromise::PerElement, SetPromise::Linearizable] {
-            let judgement = SetFull { promise }.check(&history, &Budget::default());
+        for promise in [SetGuarantee::Durable, SetGuarantee::PerElement, SetGuarantee::Linearizable] {
+            let result = SetFull { promise }.check(&history, &Budget::default());
             let expected = by_definition(&history, promise);
-            assert_eq!(judgement.verdict, expected, "{}\n{}", judgement.reason, lines(&history));
+            assert_eq!(result.verdict, expected, "{}\n{}", result.reason, lines(&history));
             tally[expected as usize] += 1;
         }
     }
@@ -407,27 +407,21 @@ fn sets_are_linearizable_when_some_order_explains_them() {
     let mut problems = HashSet::new();
     for seed in 0..60_000 {
         let history = crowded(&mut Random(seed));
-        let judgement = SetFull { promise: SetPromise::Linearizable }.check(&history, &Budget::default());
+        let result = SetFull { promise: SetGuarantee::Linearizable }.check(&history, &Budget::default());
         // Nothing invalid but what no order explains, and the other way round.
         let explained = some_order_explains(&history);
+        assert_eq!(result.verdict != Verdict::Invalid, explained, "{}\n{}", result.reason, lines(&history));
         assert_eq!(
-            judgement.verdict != Verdict::Invalid,
-            explained,
-            "{}\n{}",
-            judgement.reason,
-            lines(&history)
-        );
-        assert_eq!(
-            judgement.verdict,
-            by_definition(&history, SetPromise::Linearizable),
+            result.verdict,
+            by_definition(&history, SetGuarantee::Linearizable),
             "{}",
             lines(&history)
         );
-        tally[judgement.verdict as usize] += 1;
-        for evidence in &judgement.evidence {
+        tally[result.verdict as usize] += 1;
+        for evidence in &result.evidence {
             let Evidence::SetElement(evidence) = evidence else { panic!() };
             problems.insert(evidence.problem.clone());
-            if judgement.evidence.len() == 1 {
+            if result.evidence.len() == 1 {
                 problems.insert(format!("only {}", evidence.problem));
             }
         }
@@ -463,8 +457,8 @@ fn many_elements_and_growing_reads_take_no_time() {
     }
     let begin = std::time::Instant::now();
     let history = History::new(events).unwrap();
-    let judgement = SetFull { promise: SetPromise::Linearizable }.check(&history, &Budget::default());
-    assert_eq!(judgement.verdict, Verdict::Valid, "{}", judgement.reason);
-    assert_eq!(judgement.details["stable_count"], 50_000);
+    let result = SetFull { promise: SetGuarantee::Linearizable }.check(&history, &Budget::default());
+    assert_eq!(result.verdict, Verdict::Valid, "{}", result.reason);
+    assert_eq!(result.details["stable_count"], 50_000);
     assert!(begin.elapsed().as_secs() < 10, "{:?}", begin.elapsed());
 }

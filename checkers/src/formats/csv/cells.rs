@@ -9,12 +9,12 @@ pub(super) const OPEN_QUOTE: &str = "this quote is not closed";
 const MAX_COLUMNS: usize = 16_384;
 
 /// Column and reason.
-pub(super) type Wrong = (usize, String);
+pub(super) type RowError = (usize, String);
 
 /// Where a cell begins, and what is in it.
 pub(super) type Cell<'a> = (usize, Cow<'a, str>);
 
-pub(super) fn cells(line: &[u8], separator: char) -> Result<Vec<Cell<'_>>, Wrong> {
+pub(super) fn cells(line: &[u8], separator: char) -> Result<Vec<Cell<'_>>, RowError> {
     let text = std::str::from_utf8(line).map_err(|error| {
         (error.valid_up_to(), "this is not UTF-8 text; save the file as UTF-8".to_owned())
     })?;
@@ -49,7 +49,7 @@ pub(super) fn cells(line: &[u8], separator: char) -> Result<Vec<Cell<'_>>, Wrong
     }
 }
 
-fn quoted(text: &str, start: usize) -> Result<(String, usize), Wrong> {
+fn quoted(text: &str, start: usize) -> Result<(String, usize), RowError> {
     let mut cell = String::new();
     let mut at = start + 1;
     loop {

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use super::Row;
 use crate::event::Process;
-use crate::formats::events::Who;
+use crate::formats::events::ProcessField;
 use crate::hash::FastHash;
 
 /// Who is in the middle of an operation, walking through time.
@@ -13,27 +13,27 @@ pub(super) struct Processes {
     busy: HashMap<Process, usize, FastHash>,
     named: HashSet<Process, FastHash>,
     /// The next one that is made up, counted down.
-    made_up: u32,
+    next_synthetic: u32,
 }
 
 impl Processes {
     pub(super) fn of(rows: &[Row]) -> Self {
-        let named = |row: &Row| match row.who {
-            Who::Known(process) => Some(process),
-            Who::Unsaid => None,
+        let named = |row: &Row| match row.process {
+            ProcessField::Known(process) => Some(process),
+            ProcessField::Absent => None,
         };
         Processes {
             busy: HashMap::default(),
             named: rows.iter().filter_map(named).collect(),
-            made_up: Process::MAX_CLIENT / 2,
+            next_synthetic: Process::MAX_CLIENT / 2,
         }
     }
 
     /// The row begins, or ends. A process that is at an operation without an end, or at one that begins or
     /// ends at this very time, is not asked to wait: the row is a process of its own, of which nothing
     /// is claimed but its times.
-    pub(super) fn place(&mut self, rows: &mut [Row], at: usize, ends: bool) {
-        let Who::Known(mut process) = rows[at].who else { return };
+    pub(super) fn assign(&mut self, rows: &mut [Row], at: usize, ends: bool) {
+        let ProcessField::Known(mut process) = rows[at].process else { return };
         if ends {
             self.busy.remove(&process);
             return;
@@ -42,10 +42,10 @@ impl Processes {
         let start = rows[at].start;
         if before.is_some_and(|before| before.end.is_none_or(|end| end == start) || before.start == start) {
             let fresh = |number: u32| Process::client(number.into()).filter(|new| !self.named.contains(new));
-            let found = (0..self.made_up).rev().find_map(fresh);
+            let found = (0..self.next_synthetic).rev().find_map(fresh);
             process = found.unwrap_or(process);
-            self.made_up = process.number().unwrap_or(0);
-            rows[at].who = Who::Known(process);
+            self.next_synthetic = process.number().unwrap_or(0);
+            rows[at].process = ProcessField::Known(process);
         }
         self.busy.insert(process, at);
     }

@@ -182,12 +182,12 @@ fn the_quirks_of_other_peoples_histories() {
 
 #[test]
 fn nobody_is_guessed() {
-    let told = history(
+    let unambiguous = history(
         "{:type :invoke :f :read :value nil} {:type :invoke :f :write :value 1} {:type :invoke :f :write :value 2}
          {:type :ok :f :write :value 2} {:type :ok :f :read :value 2} {:type :invoke :f :write :value 3}
          {:type :fail :f :write :value 3} {:type :ok :f :write :value 1}",
     );
-    let partners: Vec<_> = (0..8).map(|at| told.partner(at).unwrap()).collect();
+    let partners: Vec<_> = (0..8).map(|at| unambiguous.partner(at).unwrap()).collect();
     assert_eq!(partners, [4, 7, 3, 2, 0, 6, 5, 1]);
 
     let reads = "{:type :invoke :f :read} {:type :invoke :f :read} {:type :ok :f :read :value 1}";
@@ -253,7 +253,7 @@ fn a_window_that_ends_anywhere_changes_nothing() {
                 Ok(Step::Event(_)) => read += 1,
                 Ok(_) => panic!("{cut}"),
                 Err(Stop::More) => break,
-                Err(Stop::Wrong(wrong)) => panic!("{cut}: {wrong:?}"),
+                Err(Stop::Syntax(error)) => panic!("{cut}: {error:?}"),
             }
         }
         assert!(read <= expected);

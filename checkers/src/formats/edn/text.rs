@@ -11,7 +11,7 @@ use crate::encoding::ValueWriter;
 use crate::formats::json::bytes;
 use crate::formats::json::text::{unicode_escape, utf8};
 use crate::formats::operation::{Syntax, encoded};
-use crate::formats::source::{Parse, Stop, shortened, wrong};
+use crate::formats::source::{Parse, Stop, shortened, syntax_error};
 
 /// Deepest nesting that is read; no operation comes near it.
 pub(crate) const MAX_DEPTH: usize = 128;
@@ -72,7 +72,7 @@ impl<'a> Syntax<'a> for Cursor<'a> {
         }
     }
 
-    fn pass(&mut self) {
+    fn bump(&mut self) {
         self.at += 1;
     }
 
@@ -89,12 +89,12 @@ impl<'a> Syntax<'a> for Cursor<'a> {
         }
     }
 
-    fn another(&mut self, _: bool, end: u8) -> Parse<bool> {
-        let another = self.peek()? != end;
-        if !another {
+    fn has_next(&mut self, _: bool, end: u8) -> Parse<bool> {
+        let has_next = self.peek()? != end;
+        if !has_next {
             self.at += 1;
         }
-        Ok(another)
+        Ok(has_next)
     }
 
     #[inline]
@@ -108,7 +108,7 @@ impl<'a> Syntax<'a> for Cursor<'a> {
             }
             b':' => self.keyword_bytes()?.into(),
             b'"' => bytes(self.string()?),
-            _ => return self.wrong("expected a key of the operation, such as :type, or `}`"),
+            _ => return self.syntax_error("expected a key of the operation, such as :type, or `}`"),
         };
         self.skip_at(1)?;
         Ok(Some((at, key)))
@@ -136,7 +136,7 @@ impl<'a> Syntax<'a> for Cursor<'a> {
 
 impl<'a> Cursor<'a> {
     /// Goes on at `offset`.
-    pub(crate) fn pass_to(&mut self, offset: usize) {
+    pub(crate) fn seek(&mut self, offset: usize) {
         self.at = offset;
     }
 
@@ -145,8 +145,8 @@ impl<'a> Cursor<'a> {
         self.skip_at(0)
     }
 
-    fn wrong<T>(&self, reason: impl Into<String>) -> Parse<T> {
-        wrong(self.at, reason)
+    fn syntax_error<T>(&self, reason: impl Into<String>) -> Parse<T> {
+        syntax_error(self.at, reason)
     }
 
     /// Passes white space, comments and discarded forms. Where only those are left it stops at the end.
@@ -185,7 +185,7 @@ impl<'a> Cursor<'a> {
                 Some(_) if discards > 0 => self.discard(&mut discards, depth)?,
                 Some(_) => return Ok(()),
                 None if self.ended && discards > 0 => {
-                    return self.wrong("`#_` discards what follows, and nothing does");
+                    return self.syntax_error("`#_` discards what follows, and nothing does");
                 }
                 None if self.ended => return Ok(()),
                 None => return Err(Stop::More),
@@ -206,7 +206,7 @@ impl<'a> Cursor<'a> {
             match self.bytes.get(self.at + 1) {
                 None => {
                     return if self.ended {
-                        self.wrong("`#` at the end of the file")
+                        self.syntax_error("`#` at the end of the file")
                     } else {
                         Err(Stop::More)
                     };
@@ -216,7 +216,7 @@ impl<'a> Cursor<'a> {
                     self.token()?;
                     self.skip_at(depth)?;
                 }
-                Some(_) => return self.wrong("`#` begins a tag, a set or `#_`; this is none of them"),
+                Some(_) => return self.syntax_error("`#` begins a tag, a set or `#_`; this is none of them"),
             }
         }
         Ok(())
@@ -303,7 +303,7 @@ impl<'a> Cursor<'a> {
             }
             self.skip_at(depth)?;
             if self.peek()? == b'}' {
-                return self.wrong("a map ends behind a key without a value");
+                return self.syntax_error("a map ends behind a key without a value");
             }
             self.any_value(writer, depth)?;
             entries += 1;
@@ -314,8 +314,9 @@ impl<'a> Cursor<'a> {
 
     fn deeper(&self, depth: usize) -> Parse<usize> {
         if depth >= MAX_DEPTH {
-            return self
-                .wrong(format!("more than {MAX_DEPTH} brackets are open; no operation nests so deep"));
+            return self.syntax_error(format!(
+                "more than {MAX_DEPTH} brackets are open; no operation nests so deep"
+            ));
         }
         Ok(depth + 1)
     }
@@ -338,7 +339,7 @@ impl<'a> Cursor<'a> {
                     "Inf" => writer.float(f64::INFINITY),
                     "-Inf" => writer.float(f64::NEG_INFINITY),
                     "NaN" => writer.float(f64::NAN),
-                    _ => return wrong(at, "`##` begins ##Inf, ##-Inf or ##NaN; this is none of them"),
+                    _ => return syntax_error(at, "`##` begins ##Inf, ##-Inf or ##NaN; this is none of them"),
                 }
                 Ok(())
             }
@@ -346,11 +347,11 @@ impl<'a> Cursor<'a> {
                 self.at += 1;
                 let namespace = self.keyword()?;
                 if namespace.len() > MAX_NAMESPACE {
-                    return wrong(at, format!("a namespace of more than {MAX_NAMESPACE} bytes"));
+                    return syntax_error(at, format!("a namespace of more than {MAX_NAMESPACE} bytes"));
                 }
                 self.skip_at(depth)?;
                 if self.peek()? != b'{' {
-                    return self.wrong("`#:` and a namespace stand before a map; this is none");
+                    return self.syntax_error("`#:` and a namespace stand before a map; this is none");
                 }
                 self.map(writer, namespace, depth)
             }
@@ -361,7 +362,7 @@ impl<'a> Cursor<'a> {
                 let deeper = self.deeper(depth)?;
                 match self.peek()? {
                     b'#' => self.dispatched(writer, deeper),
-                    b']' | b')' | b'}' => self.wrong("a tag stands before a value; here is none"),
+                    b']' | b')' | b'}' => self.syntax_error("a tag stands before a value; here is none"),
                     _ => self.any_value(writer, deeper),
                 }
             }
@@ -383,7 +384,7 @@ impl<'a> Cursor<'a> {
                 Some(byte) => match CLASS[usize::from(*byte)] {
                     0 | COMMENT => at += 1,
                     CONTROL => {
-                        return wrong(
+                        return syntax_error(
                             at,
                             format!("a byte {byte:#04x}, which no text has; is this a text file?"),
                         );
@@ -411,7 +412,7 @@ impl<'a> Cursor<'a> {
         let name = self.token_bytes()?;
         match name {
             [b':', name @ ..] if !name.is_empty() => Ok(name),
-            [] | [b':'] => wrong(at, "a colon without a name: a keyword is written `:name`"),
+            [] | [b':'] => syntax_error(at, "a colon without a name: a keyword is written `:name`"),
             _ => Ok(name),
         }
     }
@@ -424,7 +425,7 @@ impl<'a> Cursor<'a> {
             "true" => writer.bool(true),
             "false" => writer.bool(false),
             "" => {
-                return wrong(
+                return syntax_error(
                     at,
                     format!(
                         "`{}` closes a bracket that is not open here; expected a value",
@@ -433,7 +434,10 @@ impl<'a> Cursor<'a> {
                 );
             }
             text if matches!(byte, b'\'' | b'`' | b'~' | b'@' | b'^') => {
-                return wrong(at, format!("`{}` is Clojure and not EDN; expected a value", shortened(text)));
+                return syntax_error(
+                    at,
+                    format!("`{}` is Clojure and not EDN; expected a value", shortened(text)),
+                );
             }
             text => return encoded(at, writer.str(text)),
         }
@@ -480,7 +484,7 @@ impl<'a> Cursor<'a> {
                     at += length;
                     continue;
                 }
-                _ => return wrong(at, "expected \\n, \\t, \\r, \\b, \\f, \\\", \\\\ or \\u and four digits behind a backslash"),
+                _ => return syntax_error(at, "expected \\n, \\t, \\r, \\b, \\f, \\\", \\\\ or \\u and four digits behind a backslash"),
             });
             at += 2;
         }
@@ -512,7 +516,7 @@ impl<'a> Cursor<'a> {
             None => named,
         };
         if named.chars().count() != 1 {
-            return wrong(at, format!("`\\{}` is not a character", shortened(text)));
+            return syntax_error(at, format!("`\\{}` is not a character", shortened(text)));
         }
         encoded(at, writer.str(named))
     }
@@ -558,7 +562,7 @@ impl<'a> Cursor<'a> {
             Ok(Number::Int(n)) => writer.int(n),
             Ok(Number::Float(x)) => writer.float(x),
             Ok(Number::Ratio(text)) => return encoded(at, writer.str(&text)),
-            Err(reason) => return wrong(at, reason),
+            Err(reason) => return syntax_error(at, reason),
         }
         Ok(())
     }

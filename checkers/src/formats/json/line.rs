@@ -37,12 +37,12 @@ pub(super) const LAYOUT_BYTES: u64 = 128;
 
 /// Whether `bytes` start with the fields that the recorder writes first, spelled as it spells them.
 pub(super) fn has_recorder_layout(bytes: &[u8]) -> bool {
-    let mut line = Cursor::new(bytes, false, Dialect::Ours);
-    line.passes(b"{\"index\":")
+    let mut line = Cursor::new(bytes, false, Dialect::Recorder);
+    line.eat(b"{\"index\":")
         && line.short_integer().is_some()
-        && line.passes(b",\"time\":")
+        && line.eat(b",\"time\":")
         && line.short_integer().is_some()
-        && line.passes(b",\"process\":")
+        && line.eat(b",\"process\":")
 }
 
 /// Reads the line with which `bytes` begins, with its line end: its value is written, and its head
@@ -54,39 +54,39 @@ pub(crate) fn read(
     builder: &mut HistoryBuilder,
     names: &mut RecentNames,
 ) -> Option<(EventHead, usize)> {
-    let mut line = Cursor::new(bytes, false, Dialect::Ours);
-    if !line.passes(b"{\"index\":") || line.short_integer()? != index || !line.passes(b",\"time\":") {
+    let mut line = Cursor::new(bytes, false, Dialect::Recorder);
+    if !line.eat(b"{\"index\":") || line.short_integer()? != index || !line.eat(b",\"time\":") {
         return None;
     }
     let time = line.short_integer()?;
-    if !line.passes(b",\"process\":") {
+    if !line.eat(b",\"process\":") {
         return None;
     }
     let process = match line.short_integer() {
         Some(number) => Process::client(number)?,
-        None if line.passes(b"\"nemesis\"") => Process::NEMESIS,
+        None if line.eat(b"\"nemesis\"") => Process::NEMESIS,
         None => return None,
     };
-    if !line.passes(b",\"type\":\"") {
+    if !line.eat(b",\"type\":\"") {
         return None;
     }
     let event_type = match line.peek().ok()? {
-        b'o' if line.passes(b"ok\"") => EventType::Ok,
-        b'f' if line.passes(b"fail\"") => EventType::Fail,
-        b'i' if line.passes(b"invoke\"") => EventType::Invoke,
-        b'i' if line.passes(b"info\"") => EventType::Info,
+        b'o' if line.eat(b"ok\"") => EventType::Ok,
+        b'f' if line.eat(b"fail\"") => EventType::Fail,
+        b'i' if line.eat(b"invoke\"") => EventType::Invoke,
+        b'i' if line.eat(b"info\"") => EventType::Info,
         _ => return None,
     };
-    if !line.passes(b",\"f\":") || line.peek().ok()? != b'"' {
+    if !line.eat(b",\"f\":") || line.peek().ok()? != b'"' {
         return None;
     }
     let f = names.id(line.plain_string()?, builder)?;
-    if !line.passes(b",\"value\":") {
+    if !line.eat(b",\"value\":") {
         return None;
     }
     // Nesting that serde_json, which counts otherwise, takes for too deep is left to it.
     line.value(&mut builder.value(), 2).ok()?;
-    let node = if line.passes(b",\"node\":") {
+    let node = if line.eat(b",\"node\":") {
         if line.peek().ok()? != b'"' {
             return None;
         }
@@ -94,7 +94,7 @@ pub(crate) fn read(
     } else {
         None
     };
-    if !line.passes(b"}\n") {
+    if !line.eat(b"}\n") {
         return None;
     }
     Some((EventHead { time, process, event_type, f, node, extra: None }, line.at))

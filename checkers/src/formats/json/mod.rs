@@ -53,7 +53,7 @@ pub(super) fn read_lines(mut input: impl BufRead) -> Result<History, FormatError
     let mut head = Vec::new();
     let read = input.by_ref().take(line::LAYOUT_BYTES).read_to_end(&mut head);
     read.map_err(|source| FormatError::Io { line: 1, source })?;
-    let head = head.strip_prefix(super::encoding::BYTE_ORDER_MARK).unwrap_or(&head);
+    let head = head.strip_prefix(super::charset::BYTE_ORDER_MARK).unwrap_or(&head);
     let start = head.trim_ascii_start();
     if matches!(start, [] | [b'{' | b'[', ..]) && !line::has_recorder_layout(start) {
         return read_stream::<JsonLines>(head.chain(input), Keyed::No);
@@ -82,7 +82,7 @@ impl<'a> Syntax<'a> for JsonOperations<'a> {
         self.0.peek()
     }
 
-    fn pass(&mut self) {
+    fn bump(&mut self) {
         self.0.at += 1;
     }
 
@@ -95,12 +95,12 @@ impl<'a> Syntax<'a> for JsonOperations<'a> {
         (open == b'[').then_some(b']')
     }
 
-    fn another(&mut self, first: bool, end: u8) -> Parse<bool> {
-        self.0.another(first, end)
+    fn has_next(&mut self, first: bool, end: u8) -> Parse<bool> {
+        self.0.has_next(first, end)
     }
 
     fn key(&mut self, first: bool) -> Parse<Option<(usize, Cow<'a, [u8]>)>> {
-        if !self.0.another(first, b'}')? {
+        if !self.0.has_next(first, b'}')? {
             return Ok(None);
         }
         let at = self.0.at;

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use crate::encoding::ValueWriter;
 use crate::formats::operation::encoded;
-use crate::formats::source::{Parse, Stop, shortened, too_large, wrong};
+use crate::formats::source::{Parse, Stop, shortened, syntax_error, too_large};
 
 /// Deepest nesting that is read, as in serde_json.
 pub(crate) const MAX_DEPTH: usize = 128;
@@ -13,7 +13,7 @@ pub(crate) const MAX_DEPTH: usize = 128;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dialect {
     /// Our own lines: whatever is not plain is left to serde_json, which reads it exactly as before.
-    Ours,
+    Recorder,
     /// What was EDN before it was JSON: a key of a map that is written as an integer was one.
     FromEdn,
     /// JSON lines of other programs: keys of maps stay text, as in the recorder's lines.
@@ -35,8 +35,8 @@ impl<'a> Cursor<'a> {
         Cursor { bytes, at: 0, ended, dialect }
     }
 
-    pub(crate) fn wrong<T>(&self, reason: impl Into<String>) -> Parse<T> {
-        wrong(self.at, reason)
+    pub(crate) fn syntax_error<T>(&self, reason: impl Into<String>) -> Parse<T> {
+        syntax_error(self.at, reason)
     }
 
     /// The byte at which the cursor stands.
@@ -59,7 +59,7 @@ impl<'a> Cursor<'a> {
         loop {
             match self.bytes.get(self.at) {
                 Some(b' ' | b'\r' | b'\t') => self.at += 1,
-                Some(b'\n') if self.dialect != Dialect::Ours => self.at += 1,
+                Some(b'\n') if self.dialect != Dialect::Recorder => self.at += 1,
                 _ => return,
             }
         }
@@ -68,12 +68,12 @@ impl<'a> Cursor<'a> {
     /// Whether `text` stands here; it is passed then.
     #[cfg(feature = "jsonl")]
     #[inline]
-    pub(crate) fn passes(&mut self, text: &[u8]) -> bool {
-        let stands = self.bytes.get(self.at..).is_some_and(|rest| rest.starts_with(text));
-        if stands {
+    pub(crate) fn eat(&mut self, text: &[u8]) -> bool {
+        let found = self.bytes.get(self.at..).is_some_and(|rest| rest.starts_with(text));
+        if found {
             self.at += text.len();
         }
-        stands
+        found
     }
 
     /// Passes `byte`, which must stand here, after white space.
@@ -81,7 +81,7 @@ impl<'a> Cursor<'a> {
     pub(crate) fn expect(&mut self, byte: u8, what: &str) -> Parse<()> {
         self.skip();
         if self.peek()? != byte {
-            return self.wrong(format!("expected `{}`{what}", char::from(byte)));
+            return self.syntax_error(format!("expected `{}`{what}", char::from(byte)));
         }
         self.at += 1;
         Ok(())
@@ -90,7 +90,7 @@ impl<'a> Cursor<'a> {
     /// Whether another element follows in a list or object that `end` closes; passes the comma or the
     /// end. `first` is whether none was read yet.
     #[inline]
-    pub(crate) fn another(&mut self, first: bool, end: u8) -> Parse<bool> {
+    pub(crate) fn has_next(&mut self, first: bool, end: u8) -> Parse<bool> {
         self.skip();
         let byte = self.peek()?;
         if byte == end {
@@ -99,7 +99,7 @@ impl<'a> Cursor<'a> {
         }
         if !first {
             if byte != b',' {
-                return self.wrong(format!("expected `,` or `{}`", char::from(end)));
+                return self.syntax_error(format!("expected `,` or `{}`", char::from(end)));
             }
             self.at += 1;
             self.skip();
@@ -134,7 +134,7 @@ impl<'a> Cursor<'a> {
                     writer.bool(false);
                     Ok(())
                 }
-                _ => wrong(
+                _ => syntax_error(
                     at,
                     "expected a value: null, true, false, a number, a string in \"\", a list or an object",
                 ),
@@ -158,7 +158,7 @@ impl<'a> Cursor<'a> {
         self.at += 1;
         let list = writer.begin();
         let mut elements = 0;
-        while self.another(elements == 0, b']')? {
+        while self.has_next(elements == 0, b']')? {
             self.value(writer, depth)?;
             elements += 1;
         }
@@ -171,7 +171,7 @@ impl<'a> Cursor<'a> {
         self.at += 1;
         let map = writer.begin();
         let mut entries = 0;
-        while self.another(entries == 0, b'}')? {
+        while self.has_next(entries == 0, b'}')? {
             let key_at = self.at;
             let key = self.key()?;
             match self.dialect {
@@ -192,7 +192,7 @@ impl<'a> Cursor<'a> {
     #[inline]
     pub(crate) fn key(&mut self) -> Parse<Cow<'a, str>> {
         if self.peek()? != b'"' {
-            return self.wrong("expected a key in quotes");
+            return self.syntax_error("expected a key in quotes");
         }
         let key = self.string()?;
         self.expect(b':', " behind the key")?;
@@ -201,8 +201,9 @@ impl<'a> Cursor<'a> {
 
     fn deeper(&self, depth: usize) -> Parse<usize> {
         if depth >= MAX_DEPTH {
-            return self
-                .wrong(format!("more than {MAX_DEPTH} brackets are open; no operation nests so deep"));
+            return self.syntax_error(format!(
+                "more than {MAX_DEPTH} brackets are open; no operation nests so deep"
+            ));
         }
         Ok(depth + 1)
     }
@@ -236,14 +237,14 @@ impl<'a> Cursor<'a> {
                     self.at = at + 1;
                     return Ok(text.into());
                 }
-                b'\\' if self.dialect != Dialect::Ours => return self.string_with_escapes(start),
+                b'\\' if self.dialect != Dialect::Recorder => return self.string_with_escapes(start),
                 b'\\' | 0..=31 => break,
                 _ => at += 1,
             }
         }
         match self.bytes.get(at) {
             None => Err(Stop::More),
-            Some(byte) => wrong(at, format!("a byte {byte:#04x} in a string; is a quote missing?")),
+            Some(byte) => syntax_error(at, format!("a byte {byte:#04x} in a string; is a quote missing?")),
         }
     }
 
@@ -263,7 +264,9 @@ impl<'a> Cursor<'a> {
                     return Ok(text.into());
                 }
                 b'\\' => {}
-                byte => return wrong(at, format!("a byte {byte:#04x} in a string; is a quote missing?")),
+                byte => {
+                    return syntax_error(at, format!("a byte {byte:#04x} in a string; is a quote missing?"));
+                }
             }
             let Some(escaped) = self.bytes.get(at + 1) else { return Err(Stop::More) };
             text.push(match escaped {
@@ -280,7 +283,7 @@ impl<'a> Cursor<'a> {
                     continue;
                 }
                 _ => {
-                    return wrong(
+                    return syntax_error(
                         at,
                         "expected \\n, \\t, \\r, \\b, \\f, \\\", \\\\, \\/ or \\u and four digits behind a backslash",
                     );
@@ -338,13 +341,13 @@ impl<'a> Cursor<'a> {
         if is_number(unsigned) {
             if unsigned.bytes().all(|byte| byte.is_ascii_digit()) {
                 let Ok(n) = text.parse() else {
-                    return wrong(start, too_large(text));
+                    return syntax_error(start, too_large(text));
                 };
                 self.at += length;
                 writer.int(n);
                 return Ok(());
             }
-            if self.dialect != Dialect::Ours {
+            if self.dialect != Dialect::Recorder {
                 match text.parse::<f64>() {
                     Ok(x) if x.is_finite() => {
                         self.at += length;
@@ -352,7 +355,7 @@ impl<'a> Cursor<'a> {
                         return Ok(());
                     }
                     Ok(_) => {
-                        return wrong(
+                        return syntax_error(
                             start,
                             format!(
                                 "the number {} is too large for a float; write it as text",
@@ -364,7 +367,7 @@ impl<'a> Cursor<'a> {
                 }
             }
         }
-        wrong(start, format!("`{}` is not a number", shortened(text)))
+        syntax_error(start, format!("`{}` is not a number", shortened(text)))
     }
 }
 
@@ -399,7 +402,9 @@ fn written_as_integer(text: &str) -> bool {
 pub(crate) fn utf8(at: usize, bytes: &[u8]) -> Parse<&str> {
     match std::str::from_utf8(bytes) {
         Ok(text) => Ok(text),
-        Err(error) => wrong(at + error.valid_up_to(), "this is not UTF-8 text; save the file as UTF-8"),
+        Err(error) => {
+            syntax_error(at + error.valid_up_to(), "this is not UTF-8 text; save the file as UTF-8")
+        }
     }
 }
 
@@ -413,7 +418,7 @@ pub(crate) fn unicode_escape(bytes: &[u8], ended: bool, at: usize) -> Parse<(cha
             std::str::from_utf8(digits).ok().filter(|digits| digits.bytes().all(|b| b.is_ascii_hexdigit()));
         Ok(digits.and_then(|digits| u32::from_str_radix(digits, 16).ok()))
     };
-    let Some(first) = digits(at)? else { return wrong(at, "expected four digits behind \\u") };
+    let Some(first) = digits(at)? else { return syntax_error(at, "expected four digits behind \\u") };
     if let Some(character) = char::from_u32(first) {
         return Ok((character, 6));
     }
@@ -425,6 +430,6 @@ pub(crate) fn unicode_escape(bytes: &[u8], ended: bool, at: usize) -> Parse<(cha
         .and_then(|second| char::decode_utf16([first as u16, u16::try_from(second).ok()?]).next()?.ok());
     match pair {
         Some(character) if first < 0xdc00 => Ok((character, 12)),
-        _ => wrong(at, "half a character: \\ud800 to \\udfff mean something only in pairs"),
+        _ => syntax_error(at, "half a character: \\ud800 to \\udfff mean something only in pairs"),
     }
 }

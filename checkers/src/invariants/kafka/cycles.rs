@@ -8,7 +8,7 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use super::super::findings::{Findings, MAX_TOLD, shorten};
+use super::super::findings::{Findings, MAX_REPORTED, shorten};
 use super::super::shape::NONE;
 use super::log::Operations;
 use crate::event::Process;
@@ -105,21 +105,21 @@ impl Graph {
     }
 
     /// A shortest circle through `start`, which lies on one.
-    fn circle(&self, start: u32, component: &[u32]) -> Vec<u32> {
+    fn cycle(&self, start: u32, component: &[u32]) -> Vec<u32> {
         let mut came_from: HashMap<u32, u32, FastHash> = HashMap::default();
         let mut queue = VecDeque::from([start]);
         while let Some(node) = queue.pop_front() {
             for target in self.from(node) {
                 if *target == start {
-                    let mut circle = vec![node];
+                    let mut cycle = vec![node];
                     let mut at = node;
                     while at != start {
                         let Some(before) = came_from.get(&at) else { break };
                         at = *before;
-                        circle.push(at);
+                        cycle.push(at);
                     }
-                    circle.reverse();
-                    return circle;
+                    cycle.reverse();
+                    return cycle;
                 }
                 if component[*target as usize] == component[start as usize] && !came_from.contains_key(target)
                 {
@@ -139,7 +139,7 @@ pub(super) fn find(history: &History, operations: &Operations<'_>, findings: &mu
     // By edge, a message that it stands for.
     let mut because: HashMap<(u32, u32), u32, FastHash> = HashMap::default();
     for (reader, operation) in operations.all.iter().enumerate() {
-        if operation.fate != OpStatus::Ok {
+        if operation.status != OpStatus::Ok {
             continue;
         }
         for poll in &operations.polls[operation.polls.clone()] {
@@ -153,7 +153,7 @@ pub(super) fn find(history: &History, operations: &Operations<'_>, findings: &mu
             }
         }
     }
-    let mut told = vec![false; count];
+    let mut reported = vec![false; count];
     let mut edges = reads;
     let mut nodes = count;
     for problem in ["G1c", "G1c-process", "G1c-realtime"] {
@@ -166,18 +166,18 @@ pub(super) fn find(history: &History, operations: &Operations<'_>, findings: &mu
         let (component, large) = graph.components();
         for members in large {
             // A circle that needs less was told already.
-            if members.iter().any(|node| (*node as usize) < count && told[*node as usize]) {
+            if members.iter().any(|node| (*node as usize) < count && reported[*node as usize]) {
                 continue;
             }
             for node in members.iter().filter(|node| (**node as usize) < count) {
-                told[*node as usize] = true;
+                reported[*node as usize] = true;
             }
-            let short = findings.count(problem) < MAX_TOLD;
-            let circle = if short { graph.circle(members[0], &component) } else { Vec::new() };
-            let circle: Vec<u32> = circle.into_iter().filter(|node| (*node as usize) < count).collect();
+            let short = findings.count(problem) < MAX_REPORTED;
+            let cycle = if short { graph.cycle(members[0], &component) } else { Vec::new() };
+            let cycle: Vec<u32> = cycle.into_iter().filter(|node| (*node as usize) < count).collect();
             let calls: Vec<usize> =
-                circle.iter().map(|node| operations.all[*node as usize].call as usize).collect();
-            findings.add(problem, &calls, || sentence(history, operations, &circle, &because));
+                cycle.iter().map(|node| operations.all[*node as usize].call as usize).collect();
+            findings.add(problem, &calls, || sentence(history, operations, &cycle, &because));
         }
     }
 }
@@ -187,10 +187,10 @@ fn of_processes(operations: &Operations<'_>) -> Vec<(u32, u32)> {
     let mut last: HashMap<Process, u32, FastHash> = HashMap::default();
     let mut edges = Vec::new();
     for (node, operation) in operations.all.iter().enumerate() {
-        if operation.chosen.is_none() && operation.fate != OpStatus::Fail {
+        if operation.chosen.is_none() && operation.status != OpStatus::Fail {
             let before = last.insert(operation.process, node as u32);
             // What was never answered may happen later than what its process did next.
-            let before = before.filter(|before| operations.all[*before as usize].fate == OpStatus::Ok);
+            let before = before.filter(|before| operations.all[*before as usize].status == OpStatus::Ok);
             edges.extend(before.map(|before| (before, node as u32)));
         }
     }
@@ -223,15 +223,15 @@ fn real_time(operations: &Operations<'_>, edges: &mut Vec<(u32, u32)>) -> usize 
 fn sentence(
     history: &History,
     operations: &Operations<'_>,
-    circle: &[u32],
+    cycle: &[u32],
     because: &HashMap<(u32, u32), u32, FastHash>,
 ) -> String {
     let at = |node: u32| history.origin(operations.all[node as usize].call as usize);
-    let steps: Vec<String> = circle
+    let steps: Vec<String> = cycle
         .iter()
         .enumerate()
         .map(|(index, node)| {
-            let next = circle[(index + 1) % circle.len()];
+            let next = cycle[(index + 1) % cycle.len()];
             let (one, other) = (at(*node), at(next));
             match because.get(&(*node, next)) {
                 Some(message) => {

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-use super::super::findings::{Findings, MAX_TOLD, shorten};
-use super::super::shape::{Key, NONE, Pace, Undecided, entries, misshapen, word};
+use super::super::findings::{Findings, MAX_REPORTED, shorten};
+use super::super::shape::{Key, NONE, Pace, Undecided, entries, shape_error, word};
 use crate::checker::Budget;
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::Process;
@@ -30,7 +30,7 @@ pub(super) struct LogOperation {
     /// Position of an `ok`, or [`NONE`].
     pub ret: u32,
     pub process: Process,
-    pub fate: OpStatus,
+    pub status: OpStatus,
     pub sends: Range<usize>,
     /// What it polled, whatever became of it.
     pub polls: Range<usize>,
@@ -39,7 +39,7 @@ pub(super) struct LogOperation {
     /// The keys that it chose, of an `assign` or `subscribe` that did not fail.
     pub chosen: Option<Vec<u32>>,
     /// It polls, and nobody knows what it was told.
-    pub swallowed: bool,
+    pub unknown_poll: bool,
 }
 
 /// A message that was sent or polled.
@@ -78,7 +78,7 @@ impl<'h> Operations<'h> {
             let before = all.polls.len();
             match operation.invocation.f.as_str() {
                 "send" | "poll" | "txn" => all.transaction(history, &operation)?,
-                "assign" | "subscribe" => all.choice(history, &operation)?,
+                "assign" | "subscribe" => all.assignment(history, &operation)?,
                 _ => {}
             }
             pace.did(1 + all.polls.len() - before)?;
@@ -106,12 +106,12 @@ impl<'h> Operations<'h> {
         number
     }
 
-    fn choice(&mut self, history: &'h History, operation: &Operation<'h>) -> Result<(), DecodeError> {
+    fn assignment(&mut self, history: &'h History, operation: &Operation<'h>) -> Result<(), DecodeError> {
         if operation.status() == OpStatus::Fail {
             return Ok(());
         }
         let keys = operation.invocation.value.as_list();
-        let keys = keys.ok_or_else(|| misshapen(history, operation.call, "a list of keys"))?;
+        let keys = keys.ok_or_else(|| shape_error(history, operation.call, "a list of keys"))?;
         let mut chosen: Vec<u32> = keys.map(|key| self.key(key)).collect();
         // Who starts again from the beginning goes on from nowhere.
         let rewinds = operation.invocation.extra.is_some_and(|extra| {
@@ -126,29 +126,29 @@ impl<'h> Operations<'h> {
             call: operation.call as u32,
             ret: NONE,
             process: operation.process(),
-            fate: operation.status(),
+            status: operation.status(),
             sends: sends..sends,
             polls: polls..polls,
             rebalanced: Vec::new(),
             chosen: Some(chosen),
-            swallowed: false,
+            unknown_poll: false,
         });
         Ok(())
     }
 
     fn transaction(&mut self, history: &'h History, operation: &Operation<'h>) -> Result<(), DecodeError> {
-        let fate = operation.status();
+        let status = operation.status();
         let number = self.all.len() as u32;
         let invoked = operation.invocation.value;
         // An answer repeats the parts with results; one without parts says nothing new.
         let answered = operation.completion.filter(|(_, event)| event.value.as_list().is_some());
         // Without an `ok`, parts that were not requested say nothing either.
         let answered = answered.filter(|(_, event)| {
-            fate == OpStatus::Ok || answers::kafka(event.f, invoked, event.value).is_ok()
+            status == OpStatus::Ok || answers::kafka(event.f, invoked, event.value).is_ok()
         });
         let (position, value) = answered.map_or((operation.call, invoked), |(at, event)| (at, event.value));
         let bad = || {
-            misshapen(
+            shape_error(
                 history,
                 position,
                 "a list of [\"send\", key, message] and [\"poll\", {key: [[offset, message], …]}]",
@@ -156,7 +156,7 @@ impl<'h> Operations<'h> {
         };
         let (first_send, first_poll) = (self.sends.len(), self.polls.len());
         let mut asked = invoked.as_list();
-        let mut swallowed = false;
+        let mut unknown_poll = false;
         for part in value.as_list().ok_or_else(bad)? {
             let asked = asked.as_mut().and_then(Iterator::next);
             let mut items = part.as_list().ok_or_else(bad)?;
@@ -171,24 +171,26 @@ impl<'h> Operations<'h> {
                     let key = self.key(key);
                     let message = self.message(key, value);
                     let known = &mut self.messages[message as usize];
-                    if fate == OpStatus::Fail {
+                    if status == OpStatus::Fail {
                         known.failed = known.failed.or(Some(number));
                     } else {
                         known.writer = known.writer.or(Some(number));
                     }
                     self.sends.push(Part { key, message, offset });
                 }
-                (Some("poll"), None, _) => swallowed |= fate == OpStatus::Info,
-                (Some("poll"), Some(told), _) if told.is_nil() => swallowed |= fate == OpStatus::Info,
-                (Some("poll"), Some(told), _) => {
-                    for (key, told) in entries(told).ok_or_else(bad)? {
+                (Some("poll"), None, _) => unknown_poll |= status == OpStatus::Info,
+                (Some("poll"), Some(polled), _) if polled.is_nil() => {
+                    unknown_poll |= status == OpStatus::Info
+                }
+                (Some("poll"), Some(polled), _) => {
+                    for (key, polled) in entries(polled).ok_or_else(bad)? {
                         let key = self.key(key);
-                        for pair in told.as_list().ok_or_else(bad)? {
+                        for pair in polled.as_list().ok_or_else(bad)? {
                             let (offset, value) = pair.as_pair().ok_or_else(bad)?;
                             let message = self.message(key, value);
                             let known = &mut self.messages[message as usize];
                             known.polled = true;
-                            known.polled_ok = known.polled_ok.or((fate == OpStatus::Ok).then_some(number));
+                            known.polled_ok = known.polled_ok.or((status == OpStatus::Ok).then_some(number));
                             self.polls.push(Part { key, message, offset: offset.as_int() });
                         }
                     }
@@ -199,14 +201,14 @@ impl<'h> Operations<'h> {
         let rebalanced = self.rebalanced(operation);
         self.all.push(LogOperation {
             call: operation.call as u32,
-            ret: if fate == OpStatus::Ok { operation.ret().map_or(NONE, |ret| ret as u32) } else { NONE },
+            ret: if status == OpStatus::Ok { operation.ret().map_or(NONE, |ret| ret as u32) } else { NONE },
             process: operation.process(),
-            fate,
+            status,
             sends: first_send..self.sends.len(),
             polls: first_poll..self.polls.len(),
             rebalanced,
             chosen: None,
-            swallowed,
+            unknown_poll,
         });
         Ok(())
     }
@@ -217,7 +219,7 @@ impl<'h> Operations<'h> {
         let operation = &self.all[number as usize];
         let sends = &self.sends[operation.sends.clone()];
         let polled = sends.iter().find_map(|part| self.messages[part.message as usize].polled_ok);
-        let poll = polled.filter(|_| operation.fate == OpStatus::Info);
+        let poll = polled.filter(|_| operation.status == OpStatus::Info);
         let calls = [Some(operation.call), poll.map(|poll| self.all[poll as usize].call)];
         calls.into_iter().flatten().map(|call| call as usize)
     }
@@ -230,10 +232,10 @@ impl<'h> Operations<'h> {
         let moves = extra.other.get("rebalance-log").and_then(|log| log.as_list());
         let keys = moves.into_iter().flatten().filter_map(|moved| moved.get("keys")?.as_list()).flatten();
         let number = |key: &Value| {
-            let mut tape = Vec::new();
-            ValueWriter::new(&mut tape).value(key).ok()?;
+            let mut encoded = Vec::new();
+            ValueWriter::new(&mut encoded).value(key).ok()?;
             // As on the history's tape, so that it is the same key.
-            self.key_numbers.get(&Key::of(ValueRef::new(&tape))).copied()
+            self.key_numbers.get(&Key::of(ValueRef::new(&encoded))).copied()
         };
         let mut keys: Vec<u32> = keys.filter_map(number).collect();
         keys.sort_unstable();
@@ -243,23 +245,23 @@ impl<'h> Operations<'h> {
 
 /// Where messages stand in their logs.
 pub(super) struct Log {
-    pub of: Vec<Place>,
+    pub of: Vec<LogPosition>,
     /// Which messages certainly committed.
     pub committed: Vec<bool>,
 }
 
 /// Places among the known offsets of a key, or [`NONE`].
 #[derive(Clone, Copy)]
-pub(super) struct Place {
+pub(super) struct LogPosition {
     pub first: u32,
     pub last: u32,
     /// The first offset.
     pub offset: i64,
 }
 
-impl Place {
+impl LogPosition {
     /// The place, if there is one and only one.
-    pub(super) fn only(&self) -> Option<i64> {
+    pub(super) fn unique(&self) -> Option<i64> {
         (self.first != NONE && self.first == self.last).then_some(i64::from(self.first))
     }
 }
@@ -272,13 +274,13 @@ impl Log {
         for (operation, number) in operations.all.iter().zip(0..) {
             let sends = &operations.sends[operation.sends.clone()];
             let shown = |part: &Part| operations.messages[part.message as usize].polled_ok.is_some();
-            let certain = match operation.fate {
+            let certain = match operation.status {
                 OpStatus::Ok => true,
                 OpStatus::Info => sends.iter().any(shown),
                 OpStatus::Fail => false,
             };
-            let told = operations.polls[operation.polls.clone()].iter();
-            for part in told.chain(sends.iter().filter(|_| certain)) {
+            let polled = operations.polls[operation.polls.clone()].iter();
+            for part in polled.chain(sends.iter().filter(|_| certain)) {
                 if let Some(offset) = part.offset {
                     entries.push((part.key, offset, part.message, number));
                 }
@@ -289,20 +291,20 @@ impl Log {
         }
         entries.sort_unstable();
         entries.dedup_by_key(|(key, offset, message, _)| (*key, *offset, *message));
-        let none = Place { first: NONE, last: NONE, offset: 0 };
+        let none = LogPosition { first: NONE, last: NONE, offset: 0 };
         let mut of = vec![none; operations.messages.len()];
-        let mut teller: Vec<u32> = vec![NONE; operations.messages.len()];
+        let mut first_observer: Vec<u32> = vec![NONE; operations.messages.len()];
         let mut before: Option<(u32, i64, u32, u32)> = None;
         let mut rank = 0;
         for entry in entries {
-            let (key, offset, message, by_whom) = entry;
+            let (key, offset, message, observer) = entry;
             let call_of = |number: u32| operations.all[number as usize].call as usize;
-            let both = |one: u32, told: usize| -> Vec<usize> {
+            let both = |one: u32, reported: usize| -> Vec<usize> {
                 // Only of what is told: an operation may have any number of sends.
-                let two = [one, by_whom].into_iter().take(if told < MAX_TOLD { 2 } else { 0 });
+                let two = [one, observer].into_iter().take(if reported < MAX_REPORTED { 2 } else { 0 });
                 two.flat_map(|number| operations.shown(number)).collect()
             };
-            let call = call_of(by_whom);
+            let call = call_of(observer);
             let value = || shorten(&operations.messages[message as usize].value);
             let name = || operations.keys[key as usize];
             match before {
@@ -324,14 +326,14 @@ impl Log {
                 None => {}
             }
             before = Some(entry);
-            let place = &mut of[message as usize];
-            if place.first == NONE {
-                *place = Place { first: rank, last: rank, offset };
-                teller[message as usize] = by_whom;
+            let position = &mut of[message as usize];
+            if position.first == NONE {
+                *position = LogPosition { first: rank, last: rank, offset };
+                first_observer[message as usize] = observer;
                 continue;
             }
-            if place.first == place.last {
-                let (by, first) = (teller[message as usize], place.offset);
+            if position.first == position.last {
+                let (by, first) = (first_observer[message as usize], position.offset);
                 let calls = both(by, findings.count("duplicate"));
                 findings.add("duplicate", &calls, || {
                     format!(
@@ -343,7 +345,7 @@ impl Log {
                     )
                 });
             }
-            place.last = rank;
+            position.last = rank;
         }
         Log { of, committed }
     }

@@ -34,8 +34,8 @@
 //! `unknown`; and where consumers subscribe, a poll that was never answered may have taken what nobody else saw, so
 //! `lost-write` is `unknown` too.
 
-use super::findings::{Findings, MAX_TOLD, shorten, valid_unless};
-use super::shape::{Undecided, judged, only, timed};
+use super::findings::{Findings, MAX_REPORTED, shorten, valid_unless};
+use super::shape::{Undecided, or_unknown, require_invocations, validate_operations};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -77,7 +77,7 @@ impl Checker for Kafka {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        only(self, history, "a log", FUNCTIONS)
+        validate_operations(self, history, "a log", FUNCTIONS)
     }
 
     fn state(&self) -> Option<State> {
@@ -89,14 +89,14 @@ impl Checker for Kafka {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        judged(ALGORITHM, self.judge(history, budget))
+        or_unknown(ALGORITHM, self.try_check(history, budget))
     }
 }
 
 impl Kafka {
-    fn judge(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
+    fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
-        timed(history)?;
+        require_invocations(history)?;
         let operations = Operations::read(history, budget)?;
         let subscribes = match self.subscription {
             Some(subscription) => subscription == Subscription::Subscribe,
@@ -114,7 +114,7 @@ impl Kafka {
             allowed.extend(["poll-skip", "nonmonotonic-poll"]);
         }
         let polled = operations.polls.len();
-        let judgement = findings.conclude_allowing(ALGORITHM, &allowed, || {
+        let result = findings.conclude_allowing(ALGORITHM, &allowed, || {
             let reason = if operations.messages.is_empty() {
                 Some("nothing was sent or polled".to_owned())
             } else if polled == 0 {
@@ -124,10 +124,9 @@ impl Kafka {
             };
             valid_unless(ALGORITHM, reason)
         });
-        let judgement =
-            judgement.with("message_count", operations.messages.len()).with("polled_count", polled);
-        let judgement = judgement.with("key_count", operations.keys.len());
-        Ok(judgement.with("unseen_count", missing.unseen).with("maybe_lost_count", missing.maybe_lost))
+        let result = result.with("message_count", operations.messages.len()).with("polled_count", polled);
+        let result = result.with("key_count", operations.keys.len());
+        Ok(result.with("unseen_count", missing.unseen).with("maybe_lost_count", missing.maybe_lost))
     }
 
     /// Messages that certainly committed, and that nobody polled.
@@ -150,7 +149,7 @@ impl Kafka {
                 }
             }
         }
-        let swallowed = subscribes && operations.all.iter().any(|operation| operation.swallowed);
+        let unknown_poll = subscribes && operations.all.iter().any(|operation| operation.unknown_poll);
         let (mut unseen, mut maybe_lost) = (0, 0);
         for (number, message) in operations.messages.iter().enumerate() {
             if message.polled || !log.committed[number] {
@@ -159,9 +158,9 @@ impl Kafka {
             let Some(writer) = message.writer else { continue };
             let shown = || shorten(&message.value);
             let key = || operations.keys[message.key as usize].to_string();
-            let place = &log.of[number];
+            let position = &log.of[number];
             let passed = furthest[message.key as usize]
-                .filter(|(bound, _)| place.last != super::shape::NONE && place.last <= *bound);
+                .filter(|(bound, _)| position.last != super::shape::NONE && position.last <= *bound);
             let shows = operations.shown(writer);
             let writer = operations.all[writer as usize].call as usize;
             let Some((_, reader)) = passed else {
@@ -174,19 +173,20 @@ impl Kafka {
                 }
                 continue;
             };
-            if swallowed {
+            if unknown_poll {
                 maybe_lost += 1;
                 continue;
             }
-            let told = findings.count("lost-write") < MAX_TOLD;
-            let calls: Vec<usize> = shows.take(if told { 2 } else { 0 }).chain([reader as usize]).collect();
+            let reported = findings.count("lost-write") < MAX_REPORTED;
+            let calls: Vec<usize> =
+                shows.take(if reported { 2 } else { 0 }).chain([reader as usize]).collect();
             findings.add_about("lost-write", &calls, &[message.value], || {
                 format!(
                     "{} was sent to the key {} by the operation at event {}, at offset {}; the operation at event {} polled a later offset, and nobody polled this one",
                     shown(),
                     key(),
                     history.origin(writer),
-                    place.offset,
+                    position.offset,
                     history.origin(reader as usize)
                 )
             });
@@ -214,7 +214,7 @@ struct Missing {
 /// Polls of what was not, or not yet, there to be polled.
 fn reads(history: &History, operations: &Operations<'_>, findings: &mut Findings<'_>) {
     let any_send = operations.messages.iter().any(|message| message.writer.is_some());
-    for operation in operations.all.iter().filter(|operation| operation.fate == OpStatus::Ok) {
+    for operation in operations.all.iter().filter(|operation| operation.status == OpStatus::Ok) {
         let call = operation.call as usize;
         let shown = history.origin(call);
         for poll in &operations.polls[operation.polls.clone()] {

@@ -21,11 +21,11 @@ fn distance(log: &Log, one: Part, next: Part) -> i64 {
     if one.message == next.message {
         return 0;
     }
-    let place = |part: Part| log.of[part.message as usize].only();
-    place(one).zip(place(next)).map_or(1, |(one, next)| next - one)
+    let position = |part: Part| log.of[part.message as usize].unique();
+    position(one).zip(position(next)).map_or(1, |(one, next)| next - one)
 }
 
-fn told(operations: &Operations<'_>, part: Part) -> String {
+fn message_text(operations: &Operations<'_>, part: Part) -> String {
     shorten(&operations.messages[part.message as usize].value)
 }
 
@@ -38,9 +38,9 @@ pub(super) fn within(history: &History, operations: &Operations<'_>, log: &Log, 
             (&operations.polls[operation.polls.clone()], "polls", "int-poll-skip", "int-nonmonotonic-poll"),
             (&operations.sends[operation.sends.clone()], "sends", "int-send-skip", "int-nonmonotonic-send"),
         ];
-        for (parts, does, skip, back) in kinds {
-            let sends = does == "sends";
-            if sends && operation.fate == OpStatus::Fail || parts.len() < 2 {
+        for (parts, verb, skip, back) in kinds {
+            let sends = verb == "sends";
+            if sends && operation.status == OpStatus::Fail || parts.len() < 2 {
                 continue;
             }
             empty(&mut last);
@@ -55,17 +55,17 @@ pub(super) fn within(history: &History, operations: &Operations<'_>, log: &Log, 
                 }
                 let problem = if distance > 1 { skip } else { back };
                 findings.add(problem, &[operation.call as usize], || {
-                    let (one, next) = (told(operations, before), told(operations, *part));
+                    let (one, next) = (message_text(operations, before), message_text(operations, *part));
                     let key = operations.keys[part.key as usize];
-                    let how = how(distance);
-                    format!("the operation at event {shown} {does} {one} and then {next} of the key {key}, which {how}")
+                    let movement = movement(distance);
+                    format!("the operation at event {shown} {verb} {one} and then {next} of the key {key}, which {movement}")
                 });
             }
         }
     }
 }
 
-fn how(distance: i64) -> String {
+fn movement(distance: i64) -> String {
     match distance {
         0 => "is the same place in the log".to_owned(),
         n if n < 0 => format!("is {} back in the log", n.unsigned_abs()),
@@ -104,9 +104,9 @@ pub(super) fn between(
             (&operations.polls[operation.polls.clone()], &mut walk.polled, "polls"),
             (&operations.sends[operation.sends.clone()], &mut walk.sent, "sends"),
         ];
-        for (parts, last, does) in kinds {
-            let sends = does == "sends";
-            if sends && operation.fate == OpStatus::Fail {
+        for (parts, last, verb) in kinds {
+            let sends = verb == "sends";
+            if sends && operation.status == OpStatus::Fail {
                 continue;
             }
             empty(&mut first);
@@ -126,19 +126,19 @@ pub(super) fn between(
                 };
                 findings.add(problem, &[other as usize, call], || {
                     format!(
-                        "process {} {does} {} of the key {} at event {}, and next {} at event {}, which {}",
+                        "process {} {verb} {} of the key {} at event {}, and next {} at event {}, which {}",
                         operation.process,
-                        told(operations, before),
+                        message_text(operations, before),
                         operations.keys[part.key as usize],
                         history.origin(other as usize),
-                        told(operations, next),
+                        message_text(operations, next),
                         history.origin(call),
-                        how(distance)
+                        movement(distance)
                     )
                 });
             }
             // Polls of a transaction that did not commit are taken back.
-            if sends || operation.fate == OpStatus::Ok {
+            if sends || operation.status == OpStatus::Ok {
                 last.extend(parts.iter().map(|part| (part.key, (*part, operation.call))));
             }
         }

@@ -177,8 +177,9 @@ impl<'h> Holds<'h> {
     /// The grant and the length of its lease, which is `inherited` if the operation names none.
     fn grant(&self, call: usize, answered: usize, inherited: Option<u64>) -> (Grant, u64) {
         let (invocation, event) = (self.history.event(call), self.history.event(answered));
-        let usual = self.rules.lease_ms.map(|lease| lease.saturating_mul(NS_PER_MS));
-        let lease = lease_ns(event.value, invocation.value, None).or(usual).or(inherited).unwrap_or(u64::MAX);
+        let default = self.rules.lease_ms.map(|lease| lease.saturating_mul(NS_PER_MS));
+        let lease =
+            lease_ns(event.value, invocation.value, None).or(default).or(inherited).unwrap_or(u64::MAX);
         let waited = ms(field(event.value, "waited_ms")).filter(|_| lease > 0).unwrap_or(0);
         let until = invocation.time.saturating_add(waited).saturating_add(lease);
         (Grant { process: event.process, call, answered, time: event.time, until }, lease)
@@ -251,7 +252,7 @@ impl<'h> Holds<'h> {
     }
 
     /// Why the absence of findings does not show mutual exclusion.
-    pub(super) fn doubt(&self) -> Option<String> {
+    pub(super) fn unknown_reason(&self) -> Option<String> {
         let left_out = self.left_out()?;
         if self.suspect > 0 {
             return Some(format!("{left_out}; {} of them may overlap another holder", self.suspect));
@@ -260,10 +261,10 @@ impl<'h> Holds<'h> {
     }
 
     /// Adds the counts to the details of a judgement.
-    pub(super) fn describe(&self, judgement: CheckResult) -> CheckResult {
-        let judgement = judgement.with("acquired_count", self.acquired);
-        let Some(note) = self.left_out() else { return judgement };
-        judgement
+    pub(super) fn describe(&self, result: CheckResult) -> CheckResult {
+        let result = result.with("acquired_count", self.acquired);
+        let Some(note) = self.left_out() else { return result };
+        result
             .with("longer_than_lease_count", self.unplaced)
             .with("expired_when_given_count", self.expired)
             .with("note", note)

@@ -13,14 +13,14 @@
 //! through the last of those reads alone. Several adds of one element are one that begins with the
 //! first and has ended when the first is answered. The tests compare this with all orders.
 
-use super::{ASK_EVERY, Element, Elements, NONE, Read, about};
+use super::{Element, Elements, NONE, POLL_INTERVAL, Read, about};
 use crate::checker::Budget;
 use crate::encoding::ValueRef;
 use crate::evidence::SetElementEvidence;
 use crate::history::History;
 
 /// What cannot be put in order. Elements are named by index, reads by invocation.
-pub(super) enum Disorder {
+pub(super) enum OrderViolation {
     /// Two reads, of which neither is a part of the other.
     Incomparable { smaller: u32, larger: u32, only_smaller: usize, only_larger: usize },
     /// A read has `later` without `earlier`, which was in the set before anybody added `later`.
@@ -33,15 +33,15 @@ pub(super) fn find(
     mut reads: Vec<Read>,
     elements: &mut Elements,
     budget: &Budget<'_>,
-) -> Result<Option<Disorder>, String> {
+) -> Result<Option<OrderViolation>, String> {
     // A read that has something twice is a violation already, and its size is not its length.
-    if elements.all.iter().any(|element| element.doubled_in != NONE) {
+    if elements.all.iter().any(|element| element.duplicated_in != NONE) {
         return Ok(None);
     }
     reads.sort_unstable_by_key(|read| (read.size, read.call));
     // For each element the first read that has it, by number in this order.
     let mut first = vec![NONE; elements.all.len()];
-    let mut looked_at = 0;
+    let mut scanned = 0;
     for (number, read) in reads.iter().enumerate() {
         let mut old = 0;
         let mut newest = NONE as usize;
@@ -58,16 +58,16 @@ pub(super) fn find(
         {
             let only_smaller = only_in(history, before.call, read.call, elements);
             let (smaller, larger) = (before.call, read.call);
-            return Ok(only_smaller.map(|only_smaller| Disorder::Incomparable {
+            return Ok(only_smaller.map(|only_smaller| OrderViolation::Incomparable {
                 smaller,
                 larger,
                 only_smaller,
                 only_larger: newest,
             }));
         }
-        looked_at += read.size as usize;
-        if looked_at >= ASK_EVERY {
-            looked_at = 0;
+        scanned += read.size as usize;
+        if scanned >= POLL_INTERVAL {
+            scanned = 0;
             if let Some(reason) = budget.stop.and_then(|stop| stop()) {
                 return Err(format!("{reason} after {number} reads were put in order"));
             }
@@ -92,7 +92,7 @@ pub(super) fn list(history: &History, call: u32) -> impl Iterator<Item = ValueRe
 }
 
 /// `reads` form a chain, and `first` tells which of them has an element first.
-fn overtaken(reads: &[Read], elements: &[Element], first: &[u32]) -> Option<Disorder> {
+fn overtaken(reads: &[Read], elements: &[Element], first: &[u32]) -> Option<OrderViolation> {
     // For each read, of the elements that it is the first to have: the one that was added last, and
     // the one that was known first. The last place is that of elements in no read.
     let mut added_last = vec![None; reads.len() + 1];
@@ -119,17 +119,17 @@ fn overtaken(reads: &[Read], elements: &[Element], first: &[u32]) -> Option<Diso
         if let (Some(later), Some(earlier)) = (latest, missing[number])
             && known(earlier) < attempt(later)
         {
-            return Some(Disorder::Overtaken { read: read.call, later, earlier });
+            return Some(OrderViolation::Overtaken { read: read.call, later, earlier });
         }
     }
     None
 }
 
-impl Disorder {
+impl OrderViolation {
     pub(super) fn evidence(&self, history: &History, elements: &[Element]) -> SetElementEvidence {
         let at = |position: u32| history.origin(position as usize);
         match *self {
-            Disorder::Incomparable { smaller, larger, only_smaller, only_larger } => {
+            OrderViolation::Incomparable { smaller, larger, only_smaller, only_larger } => {
                 let (first, second) = (at(smaller), at(larger));
                 let (one, other) = (&elements[only_smaller].value, &elements[only_larger].value);
                 let sentence = format!(
@@ -139,7 +139,7 @@ impl Disorder {
                 let calls = vec![elements[only_smaller].add(), elements[only_larger].add(), smaller, larger];
                 about(history, one, "incomparable", sentence, calls)
             }
-            Disorder::Overtaken { read, later, earlier } => {
+            OrderViolation::Overtaken { read, later, earlier } => {
                 let (later, earlier) = (&elements[later], &elements[earlier]);
                 let sentence = format!(
                     "the read begun at event {} has {}, which nobody tried to add before event {}, but \

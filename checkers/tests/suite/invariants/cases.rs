@@ -2,7 +2,7 @@
 
 use checkers::Verdict::{Invalid, Unknown, Valid};
 
-use super::hold;
+use super::assert_cases;
 
 const ADD_1: &str = "0 invoke add 1\n0 ok add 1\n";
 
@@ -13,7 +13,7 @@ fn after(start: &str, rest: &str) -> String {
 #[test]
 fn set() {
     let read = |list: &str| after(ADD_1, &format!("0 invoke read\n0 ok read {list}"));
-    hold(
+    assert_cases(
         "set",
         &[
             ("nobody read", Unknown, "no read", ADD_1),
@@ -123,10 +123,10 @@ fn queues() {
             "0 invoke enqueue 1\n0 ok enqueue 1\n0 invoke dequeue\n0 ok dequeue 1\n0 invoke dequeue\n0 ok dequeue null",
         ),
     ];
-    hold("queue", both);
-    hold("total-queue", both);
+    assert_cases("queue", both);
+    assert_cases("total-queue", both);
     let twice = "0 invoke enqueue 1\n0 ok enqueue 1\n0 invoke dequeue\n0 ok dequeue 1\n1 invoke dequeue\n1 ok dequeue 1";
-    hold(
+    assert_cases(
         "queue",
         &[
             ("twice out", Invalid, "duplicated", twice),
@@ -140,7 +140,7 @@ fn queues() {
         ],
     );
     let kept = "0 invoke enqueue 1\n0 ok enqueue 1\n0 invoke enqueue 2\n0 ok enqueue 2\n0 invoke dequeue\n0 ok dequeue 2\n";
-    hold(
+    assert_cases(
         "total-queue",
         &[
             ("twice out is told, no more", Valid, "", twice),
@@ -187,7 +187,7 @@ fn counter() {
             "0 invoke add 5\n0 ok add 5\n1 invoke decrement 3\n1 info decrement 3\n0 invoke read\n0 ok read {n}"
         )
     };
-    hold(
+    assert_cases(
         "counter",
         &[
             ("nobody read", Unknown, "no read", "0 invoke add 1\n0 ok add 1"),
@@ -235,7 +235,7 @@ fn counter() {
 
 #[test]
 fn unique_ids() {
-    hold(
+    assert_cases(
         "unique-ids",
         &[
             ("none", Unknown, "no id", "0 invoke generate\n0 info generate"),
@@ -256,7 +256,7 @@ fn bank() {
     let first = "0 invoke read\n0 ok read {\"0\":10,\"1\":0}\n";
     let moved = "1 invoke transfer {\"from\":0,\"to\":1,\"amount\":4}\n1 info transfer {\"from\":0,\"to\":1,\"amount\":4}\n";
     let then = |balances: &str| format!("{first}{moved}0 invoke read\n0 ok read {balances}");
-    hold(
+    assert_cases(
         "bank",
         &[
             ("nobody read", Unknown, "no read", moved),
@@ -300,7 +300,7 @@ fn long_fork() {
             "{writes}2 invoke read [[\"r\",1,null],[\"r\",2,null]]\n2 ok read {one}\n3 invoke read [[\"r\",2,null],[\"r\",1,null]]\n3 ok read {two}"
         )
     };
-    hold(
+    assert_cases(
         "long-fork",
         &[
             ("only writes", Unknown, "no two", writes),
@@ -344,7 +344,7 @@ fn long_fork() {
 
 #[test]
 fn causal() {
-    hold(
+    assert_cases(
         "causal",
         &[
             (
@@ -394,7 +394,7 @@ fn causal_operations_are_linked_to_the_one_before() {
             + &line(4, ":type :invoke :f :read :value nil")
             + &line(5, &format!(":type :ok :f :read :value 1 :position 12 :link {link}"));
         let history = checkers::formats::read(checkers::formats::Format::Edn, text.as_bytes()).unwrap();
-        super::problems(&super::judge("causal", &history)).join(" ")
+        super::problems(&super::run_checker("causal", &history)).join(" ")
     };
     assert_eq!(problems("11"), "");
     assert_eq!(problems("10"), "broken-link");
@@ -435,8 +435,8 @@ fn causal_reverse() {
             "0 invoke write 1\n0 fail write 1\n2 invoke read\n2 ok read [1]",
         ),
     ];
-    hold("causal-reverse", cases);
-    hold("comments", cases);
+    assert_cases("causal-reverse", cases);
+    assert_cases("comments", cases);
 }
 
 #[test]
@@ -446,7 +446,7 @@ fn adya_g2() {
             "0 invoke insert [7,[1,null]]\n1 invoke insert [7,[null,2]]\n0 {one} insert [7,[1,null]]\n1 {other} insert [7,[null,2]]"
         )
     };
-    hold(
+    assert_cases(
         "adya-g2",
         &[
             ("one", Valid, "", &pair("ok", "fail")),
@@ -473,7 +473,7 @@ fn monotonic() {
     let adds = format!("{}{}", add(1, "10", 0), add(2, "20.5", 1));
     let read = |rows: &str| format!("{adds}0 invoke read\n0 ok read {rows}");
     let row = |val: i64, sts: &str| format!("{{\"val\":{val},\"sts\":\"{sts}\",\"proc\":0}}");
-    hold(
+    assert_cases(
         "monotonic",
         &[
             ("nobody read", Unknown, "no read", &adds),
@@ -522,7 +522,7 @@ fn monotonic() {
 #[test]
 fn sequential_writes() {
     let read = |rows: &str| format!("0 invoke write 7\n0 ok write 7\n1 invoke read 7\n1 ok read [7,{rows}]");
-    hold(
+    assert_cases(
         "sequential-writes",
         &[
             ("nobody read", Unknown, "no read", "0 invoke write 7\n0 ok write 7"),

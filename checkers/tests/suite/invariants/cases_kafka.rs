@@ -5,11 +5,11 @@ use checkers::Verdict::{Invalid, Unknown, Valid};
 use checkers::invariants::{Kafka, Subscription};
 use checkers::{Budget, Checker};
 
-use super::{hold, judge, problems, script};
+use super::{assert_cases, problems, run_checker, script};
 
 /// A shorter way to write them: `0 ok poll x:0=a,1=b y:3=c`, `0 ok send x:0=a`, `0 invoke send x=a`,
 /// `1 ok txn > x:1=b < x:0=a` (`>` sends, `<` polls), `0 ok assign x,y`.
-fn retold(text: &str) -> String {
+fn expand(text: &str) -> String {
     let mut lines = Vec::new();
     for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let words: Vec<&str> = line.split_whitespace().collect();
@@ -113,13 +113,13 @@ fn verdicts_are_a_persons() {
         ("the same by one process", Invalid, "G1c-process", "1 invoke poll\n1 ok poll x:0=a\n1 invoke send x=a\n1 ok send x:0=a\n".to_owned()),
         ("crashes say nothing", Valid, "", AB.to_owned() + &poll("x:0=a,1=b") + "1 invoke crash\n1 info crash"),
     ];
-    let told: Vec<String> = cases.iter().map(|(_, _, _, text)| retold(text)).collect();
+    let expanded: Vec<String> = cases.iter().map(|(_, _, _, text)| expand(text)).collect();
     let cases: Vec<_> = cases
         .iter()
-        .zip(&told)
+        .zip(&expanded)
         .map(|((name, verdict, problem, _), text)| (*name, *verdict, *problem, &**text))
         .collect();
-    hold("kafka", &cases);
+    assert_cases("kafka", &cases);
 }
 
 #[test]
@@ -127,30 +127,30 @@ fn what_must_have_committed_and_was_passed_over_is_lost() {
     // Crashed, but a part of it was seen, so all of it is there (Jepsen's test "atomic").
     let crashed = "0 invoke send x=a y=b\n0 info send x=a y:0=b\n1 invoke send y=c\n1 info send y=c\n";
     let later = "3 invoke poll\n3 ok poll y:1=c\n";
-    assert_eq!(judge("kafka", &script(&retold(&format!("{crashed}{later}")))).verdict, Valid);
+    assert_eq!(run_checker("kafka", &script(&expand(&format!("{crashed}{later}")))).verdict, Valid);
     let seen = "2 invoke poll\n2 ok poll x:0=a\n";
-    let judgement = judge("kafka", &script(&retold(&format!("{crashed}{seen}{later}"))));
-    assert_eq!(problems(&judgement), ["lost-write"]);
-    assert!(judgement.reason.starts_with("\"b\" was sent to the key \"y\""), "{}", judgement.reason);
+    let result = run_checker("kafka", &script(&expand(&format!("{crashed}{seen}{later}"))));
+    assert_eq!(problems(&result), ["lost-write"]);
+    assert!(result.reason.starts_with("\"b\" was sent to the key \"y\""), "{}", result.reason);
     // Jepsen's test "consistent": a and b are lost, d is beyond what was polled.
     let text = "0 invoke send x=a\n0 ok send x:0=a\n0 invoke send x=b x=d\n0 ok send x:1=b x:3=d\n1 invoke send x=c\n1 info send x=c\n0 invoke poll\n0 ok poll x:2=c";
-    let judgement = judge("kafka", &script(&retold(text)));
-    assert_eq!(problems(&judgement), ["lost-write", "lost-write"]);
+    let result = run_checker("kafka", &script(&expand(text)));
+    assert_eq!(problems(&result), ["lost-write", "lost-write"]);
     // Jepsen's test "inconsistent": b was put over a.
     let text = "0 invoke send x=a\n0 ok send x:0=a\n0 invoke send x=b x=c\n0 ok send x:0=b x:2=c\n0 invoke poll\n0 ok poll x:0=b,2=c";
-    let judgement = judge("kafka", &script(&retold(text)));
-    assert!(problems(&judgement).contains(&"lost-write"), "{judgement:?}");
+    let result = run_checker("kafka", &script(&expand(text)));
+    assert!(problems(&result).contains(&"lost-write"), "{result:?}");
 }
 
 #[test]
 fn what_nobody_polled_is_told_by_what_the_history_is() {
-    let text = retold(&format!("{AB}{}", poll("x:0=a")));
+    let text = expand(&format!("{AB}{}", poll("x:0=a")));
     let check = |kafka: Kafka| kafka.check(&script(&text), &Budget::default());
     assert_eq!(check(Kafka::default()).verdict, Unknown);
     let complete = check(Kafka { complete: true, ..Kafka::default() });
     assert_eq!(problems(&complete), ["unseen"]);
     // A poll without an answer may have taken it, if the system deals the messages out.
-    let text = retold(&format!("{AB}{}5 invoke poll\n5 info poll", poll("x:1=b")));
+    let text = expand(&format!("{AB}{}5 invoke poll\n5 info poll", poll("x:1=b")));
     let check = |subscription| {
         Kafka { subscription: Some(subscription), complete: false }.check(&script(&text), &Budget::default())
     };
@@ -176,7 +176,7 @@ fn a_rebalance_excuses_a_jump() {
     };
     let check = |text: String| {
         let history = checkers::formats::read(checkers::formats::Format::Edn, text.as_bytes()).unwrap();
-        problems(&judge("kafka", &history)).join(" ")
+        problems(&run_checker("kafka", &history)).join(" ")
     };
     assert_eq!(check(text("")), "int-poll-skip");
     assert_eq!(check(text(" :rebalance-log [{:keys [0]}]")), "");

@@ -2,7 +2,7 @@
 
 use checkers::Verdict::{Invalid, Unknown, Valid};
 
-use super::{hold, judge, script};
+use super::{assert_cases, run_checker, script};
 
 /// An operation that is invoked at `at` ms and succeeds 1 ms later.
 fn ok(process: u8, f: &str, answer: &str, at: u64) -> String {
@@ -27,7 +27,7 @@ fn a_renewal_claims_an_uninterrupted_hold() {
     let (other, later) = (visit(1, 50), visit(1, 200));
     let late = "1 ok acquire {\"lease_ms\":20} +80\n";
     let lost = "renewed-after-loss";
-    hold(
+    assert_cases(
         "lock-safety",
         &[
             ("another holder released", Invalid, lost, &format!("{first}{other}{renew}")),
@@ -63,7 +63,7 @@ fn acquires_that_cannot_be_checked_are_counted() {
     };
     let many: String = (0..8).map(|turn| visit(2, 10 * turn)).collect();
     let alone = format!("{many}0 invoke acquire +100\n0 ok acquire {{\"lease_ms\":20}} +160");
-    hold(
+    assert_cases(
         "lock-safety",
         &[
             ("all", Unknown, "2 of 2 acquires", &overlap("")),
@@ -72,14 +72,14 @@ fn acquires_that_cannot_be_checked_are_counted() {
             ("few", Valid, "", &alone),
         ],
     );
-    assert_eq!(judge("lock-safety", &script(&alone)).details["longer_than_lease_count"], 1);
+    assert_eq!(run_checker("lock-safety", &script(&alone)).details["longer_than_lease_count"], 1);
 }
 
 #[test]
 fn leases_may_be_fractional_or_negative_and_tokens_may_be_absent() {
     let then = |lease: &str, at: u64| acquire(0, lease, 0) + &visit(1, at);
     let write = ok(0, "write", "null", 5);
-    hold(
+    assert_cases(
         "lock-safety",
         &[
             ("within a fraction", Invalid, "two-holders", &then("20.5", 19)),
@@ -90,24 +90,24 @@ fn leases_may_be_fractional_or_negative_and_tokens_may_be_absent() {
             ("no token", Invalid, "two-holders", &(acquire(0, "20", 0) + &write + &visit(1, 10))),
         ],
     );
-    assert_eq!(judge("lock-safety", &script(&then("-3", 5))).details["expired_when_given_count"], 1);
+    assert_eq!(run_checker("lock-safety", &script(&then("-3", 5))).details["expired_when_given_count"], 1);
 }
 
 #[test]
 fn a_killed_client_neither_holds_nor_renews() {
     let first = acquire(0, "20", 10);
     for f in ["crash", "renew", "write"] {
-        hold("lock-safety", &[(f, Valid, "", &format!("{first}{}{}", killed(f, 12), visit(1, 15)))]);
+        assert_cases("lock-safety", &[(f, Valid, "", &format!("{first}{}{}", killed(f, 12), visit(1, 15)))]);
     }
-    let refused = |at: u64| format!("1 invoke acquire +{at}\n1 fail acquire !held +{at}");
+    let rejected = |at: u64| format!("1 invoke acquire +{at}\n1 fail acquire !held +{at}");
     let crashed = format!("{}{first}{}", visit(1, 0), killed("crash", 500));
-    hold(
+    assert_cases(
         "lock-progress",
         &[
-            ("renewed until the crash", Valid, "", &format!("{crashed}{}", refused(510))),
-            ("long after it", Invalid, "deadlock", &format!("{crashed}{}", refused(700))),
-            ("an expired grant", Valid, "", &format!("{first}{}{}", acquire(2, "-1", 40), refused(45))),
-            ("a fraction", Invalid, "deadlock", &(acquire(0, "20.5", 0) + &refused(700))),
+            ("renewed until the crash", Valid, "", &format!("{crashed}{}", rejected(510))),
+            ("long after it", Invalid, "deadlock", &format!("{crashed}{}", rejected(700))),
+            ("an expired grant", Valid, "", &format!("{first}{}{}", acquire(2, "-1", 40), rejected(45))),
+            ("a fraction", Invalid, "deadlock", &(acquire(0, "20.5", 0) + &rejected(700))),
         ],
     );
 }

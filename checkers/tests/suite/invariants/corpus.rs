@@ -38,10 +38,10 @@ fn the_corpus_has_the_expected_verdicts() {
             _ => checker_by_name(model).expect(model),
         };
         checker.understands(&history).unwrap_or_else(|error| panic!("{file}: {error}"));
-        let judgement = checker.check(&history, &Budget::default());
-        if judgement.verdict.as_str() != expected {
-            let first = if judgement.verdict == Invalid { problems(&judgement)[0] } else { "" };
-            differ.push((file.to_owned(), judgement.verdict, first.to_owned(), judgement.reason));
+        let result = checker.check(&history, &Budget::default());
+        if result.verdict.as_str() != expected {
+            let first = if result.verdict == Invalid { problems(&result)[0] } else { "" };
+            differ.push((file.to_owned(), result.verdict, first.to_owned(), result.reason));
         }
     }
     assert_eq!(seen, 12, "files of the index");
@@ -63,18 +63,18 @@ fn the_corpus_has_the_expected_verdicts() {
 #[test]
 fn what_a_person_is_told_of_them() {
     let Some(corpus) = corpus() else { return };
-    let told = |model: &str, file: &str| {
+    let outcome_of = |model: &str, file: &str| {
         let format = if file.ends_with("json") { Format::Json } else { Format::Edn };
         let history = read(&corpus.join("jepsen-cli").join(file), format).unwrap();
-        let judgement = checker_by_name(model).unwrap().check(&history, &Budget::default());
-        (judgement.verdict, judgement.reason)
+        let result = checker_by_name(model).unwrap().check(&history, &Budget::default());
+        (result.verdict, result.reason)
     };
     assert_eq!(
-        told("bank", "jepsen/bank-negative-balances.json"),
+        outcome_of("bank", "jepsen/bank-negative-balances.json"),
         (Invalid, "the read answered at event 3 has the balance -1 for the account 7".to_owned())
     );
     assert_eq!(
-        told("comments", "custom/comments.edn"),
+        outcome_of("comments", "custom/comments.edn"),
         (
             Invalid,
             "the read at event 0 sees 430, whose write began at event 3, but not 425, whose write was answered at event 2"
@@ -82,18 +82,18 @@ fn what_a_person_is_told_of_them() {
         )
     );
     assert_eq!(
-        told("long-fork", "jepsen/long-fork.edn"),
+        outcome_of("long-fork", "jepsen/long-fork.edn"),
         (
             Invalid,
             "the read at event 0 sees the write of 1 and not that of 2; the read at event 2 sees that of 2 and not that of 1"
                 .to_owned()
         )
     );
-    let (verdict, reason) = told("bank", "jepsen/bank-tidb.edn");
+    let (verdict, reason) = outcome_of("bank", "jepsen/bank-tidb.edn");
     assert!(verdict == Invalid && reason.contains("in all"), "{reason}");
     // A set is judged by its last read alone, with the same end.
-    assert_eq!(told("set", "jepsen/set_full.edn").0, Invalid);
+    assert_eq!(outcome_of("set", "jepsen/set_full.edn").0, Invalid);
     // One account is not another: the wrong checker says so.
-    assert_eq!(told("counter", "jepsen/bank.edn").0, Unknown);
-    assert_eq!(told("set-full", "jepsen/set.edn").0, Valid);
+    assert_eq!(outcome_of("counter", "jepsen/bank.edn").0, Unknown);
+    assert_eq!(outcome_of("set-full", "jepsen/set.edn").0, Valid);
 }

@@ -41,12 +41,12 @@ fn needs(checker: &str, problem: &str) -> Needs {
 }
 
 /// Panics unless all evidence of the judgement is true of the history.
-pub fn is_true(checker: &dyn Checker, history: &History, judgement: &CheckResult) {
+pub fn assert_sound(checker: &dyn Checker, history: &History, result: &CheckResult) {
     let (name, keyed) = match checker.name().strip_prefix("per-key-") {
         Some(name) => (name, true),
         None => (checker.name(), false),
     };
-    for evidence in &judgement.evidence {
+    for evidence in &result.evidence {
         let (problem, operations) = match evidence {
             Evidence::Finding(finding) => (&finding.problem, &finding.operations),
             Evidence::SetElement(element) => (&element.problem, &element.operations),
@@ -76,7 +76,7 @@ pub fn is_true(checker: &dyn Checker, history: &History, judgement: &CheckResult
         let kept = |operation: &Operation<'_>| quoted.contains(&operation.call) || others(operation);
         let part = part(history, kept);
         let again = if problem == "wrong-total" {
-            let total = judgement.details["total"].as_int();
+            let total = result.details["total"].as_int();
             Bank { total, ..Bank::default() }.check(&part, &Budget::default())
         } else {
             checker.check(&part, &Budget::default())
@@ -91,8 +91,8 @@ pub fn is_true(checker: &dyn Checker, history: &History, judgement: &CheckResult
 }
 
 /// The same of a checker in the registry.
-pub fn is_true_of(checker: &str, history: &History, judgement: &CheckResult) {
-    is_true(checker_by_name(checker).expect(checker).as_ref(), history, judgement);
+pub fn assert_sound_by_name(checker: &str, history: &History, result: &CheckResult) {
+    assert_sound(checker_by_name(checker).expect(checker).as_ref(), history, result);
 }
 
 /// The operations that `kept` accepts, in their order.
@@ -120,52 +120,52 @@ fn difference(history: &History, quoted: &QuotedOperation, keyed: bool) -> Optio
     }
     let end = if history.completions_only() { Some(quoted.call) } else { history.partner(quoted.call) };
     let end = end.map(|at| (at, history.event(at)));
-    let fate = end.map_or("info", |(_, event)| event.event_type.as_str());
-    let ended = end.filter(|_| fate != "info");
+    let status = end.map_or("info", |(_, event)| event.event_type.as_str());
+    let ended = end.filter(|_| status != "info");
     let same = [
         ("process", Some(quoted.process) == call.process.number()),
         ("function", *call.f == *quoted.f),
-        ("fate", quoted.fate == fate),
+        ("fate", quoted.fate == status),
         ("end", quoted.ret == ended.map(|(at, _)| at)),
         ("time", quoted.call_time == call.time),
         ("time of its end", quoted.ret_time == ended.map(|(_, event)| event.time)),
-        ("argument", tells(call, &quoted.input, keyed)),
+        ("argument", matches_event(call, &quoted.input, keyed)),
     ];
     if let Some((what, _)) = same.iter().find(|(_, same)| !same) {
         return Some(format!("another {what}"));
     }
-    let answer = end.filter(|_| fate == "ok");
-    let told = match (answer, &quoted.output) {
-        (Some((_, event)), Some(output)) => tells(event, output, keyed),
+    let answer = end.filter(|_| status == "ok");
+    let claim = match (answer, &quoted.output) {
+        (Some((_, event)), Some(output)) => matches_event(event, output, keyed),
         (None, None) => true,
         _ => false,
     };
-    (!told).then(|| "another answer".into())
+    (!claim).then(|| "another answer".into())
 }
 
-/// Whether `told` is the value of the event, or true of it as a summary.
-fn tells(event: EventRef<'_>, told: &Value, keyed: bool) -> bool {
+/// Whether `claim` is the value of the event, or true of it as a summary.
+fn matches_event(event: EventRef<'_>, claim: &Value, keyed: bool) -> bool {
     let mut value = event.value.to_value();
     if let (true, Some((_, inner))) = (keyed, value.as_pair()) {
         value = inner.clone();
     }
-    summarizes(told, &value)
+    summarizes(claim, &value)
 }
 
-fn summarizes(told: &Value, value: &Value) -> bool {
-    if told == value {
+fn summarizes(claim: &Value, value: &Value) -> bool {
+    if claim == value {
         return true;
     }
     // `[key, elements]` with the elements in short.
-    if let (Some((key, told)), Some((same, inner))) = (told.as_pair(), value.as_pair()) {
-        return key == same && summarizes(told, inner);
+    if let (Some((key, claim)), Some((same, inner))) = (claim.as_pair(), value.as_pair()) {
+        return key == same && summarizes(claim, inner);
     }
-    let (Some(told), Some(list)) = (told.as_str(), value.as_list()) else {
+    let (Some(claim), Some(list)) = (claim.as_str(), value.as_list()) else {
         let entries =
             |value: &Value| if let Value::Map(entries) = value { Some(entries.len()) } else { None };
-        return entries(value).is_some_and(|n| told.as_str() == Some(&format!("{n} entries")));
+        return entries(value).is_some_and(|n| claim.as_str() == Some(&format!("{n} entries")));
     };
-    let mut parts = told.split(", with");
+    let mut parts = claim.split(", with");
     let length = parts.next().is_some_and(|size| size == format!("{} elements", list.len()));
     length
         && parts.all(|part| {
@@ -208,22 +208,22 @@ fn events_named(sentence: &str) -> Vec<usize> {
 #[test]
 fn untrue_evidence_is_told() {
     let history = super::script("0 invoke generate\n0 ok generate 7\n1 invoke generate\n1 ok generate 7");
-    let judgement = super::judge("unique-ids", &history);
-    is_true_of("unique-ids", &history, &judgement);
-    let lies = |change: &dyn Fn(&mut checkers::evidence::Finding)| {
-        let mut lying = judgement.clone();
-        let Evidence::Finding(finding) = &mut lying.evidence[0] else { panic!() };
+    let result = super::run_checker("unique-ids", &history);
+    assert_sound_by_name("unique-ids", &history, &result);
+    let assert_detected = |change: &dyn Fn(&mut checkers::evidence::Finding)| {
+        let mut falsified = result.clone();
+        let Evidence::Finding(finding) = &mut falsified.evidence[0] else { panic!() };
         change(finding);
-        let told = std::panic::catch_unwind(|| is_true_of("unique-ids", &history, &lying));
-        assert!(told.is_err(), "{lying:?}");
+        let claim = std::panic::catch_unwind(|| assert_sound_by_name("unique-ids", &history, &falsified));
+        assert!(claim.is_err(), "{falsified:?}");
     };
-    lies(&|finding| finding.operations[0].output = Some(8.into()));
-    lies(&|finding| finding.operations[0].call = 1);
-    lies(&|finding| finding.operations[1].call = 9);
-    lies(&|finding| finding.operations[1].process = 5);
-    lies(&|finding| drop(finding.operations.pop()));
-    lies(&|finding| finding.operations.clear());
-    lies(&|finding| finding.operations.swap(0, 1));
-    lies(&|finding| finding.sentence = "the read at event 77 is wrong".into());
-    lies(&|finding| finding.operations[0].fate = "info".into());
+    assert_detected(&|finding| finding.operations[0].output = Some(8.into()));
+    assert_detected(&|finding| finding.operations[0].call = 1);
+    assert_detected(&|finding| finding.operations[1].call = 9);
+    assert_detected(&|finding| finding.operations[1].process = 5);
+    assert_detected(&|finding| drop(finding.operations.pop()));
+    assert_detected(&|finding| finding.operations.clear());
+    assert_detected(&|finding| finding.operations.swap(0, 1));
+    assert_detected(&|finding| finding.sentence = "the read at event 77 is wrong".into());
+    assert_detected(&|finding| finding.operations[0].fate = "info".into());
 }

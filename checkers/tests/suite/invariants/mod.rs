@@ -4,19 +4,19 @@ use checkers::registry::checker_by_name;
 use checkers::{Budget, CheckResult, Event, EventType, Evidence, Extra, History, Process, Value, Verdict};
 
 mod cases;
-mod cases_beyond;
 mod cases_configured;
-mod cases_found;
+mod cases_coordination;
 mod cases_kafka;
 mod cases_leases;
+mod cases_regression;
 mod corpus;
 mod differences;
 pub mod evidence;
-mod hostile;
+mod malformed;
 mod mutation;
 pub mod oracle;
-mod oracle_beyond;
-mod oracle_rest;
+mod oracle_coordination;
+mod oracle_databases;
 mod oracle_sets;
 
 /// How many random histories a test tries.
@@ -58,17 +58,17 @@ pub fn script(text: &str) -> History {
     History::new(events).unwrap_or_else(|error| panic!("{error} in\n{text}"))
 }
 
-pub fn judge(checker: &str, history: &History) -> CheckResult {
+pub fn run_checker(checker: &str, history: &History) -> CheckResult {
     checker_by_name(checker).expect(checker).check(history, &Budget::default())
 }
 
 /// The problems of all findings, in their order.
-pub fn problems(judgement: &CheckResult) -> Vec<&str> {
+pub fn problems(result: &CheckResult) -> Vec<&str> {
     let name = |evidence: &'_ Evidence| match evidence {
         Evidence::Finding(finding) => Some(finding.problem.clone()),
         _ => None,
     };
-    judgement
+    result
         .evidence
         .iter()
         .map(|evidence| match evidence {
@@ -83,28 +83,24 @@ pub fn problems(judgement: &CheckResult) -> Vec<&str> {
 /// `unknown`), and the lines.
 pub type Case<'a> = (&'a str, Verdict, &'a str, &'a str);
 
-pub fn hold(checker: &str, cases: &[Case<'_>]) {
+pub fn assert_cases(checker: &str, cases: &[Case<'_>]) {
     for (name, verdict, problem, text) in cases {
-        let judgement = judge(checker, &script(text));
-        assert_eq!(
-            judgement.verdict, *verdict,
-            "{checker}, {name}: {} {:?}",
-            judgement.reason, judgement.evidence
-        );
+        let result = run_checker(checker, &script(text));
+        assert_eq!(result.verdict, *verdict, "{checker}, {name}: {} {:?}", result.reason, result.evidence);
         match verdict {
-            Verdict::Valid => assert!(judgement.evidence.is_empty() && judgement.reason.is_empty()),
+            Verdict::Valid => assert!(result.evidence.is_empty() && result.reason.is_empty()),
             Verdict::Unknown => {
-                assert!(judgement.reason.contains(problem), "{checker}, {name}: {}", judgement.reason);
-                assert!(!judgement.reason.is_empty());
+                assert!(result.reason.contains(problem), "{checker}, {name}: {}", result.reason);
+                assert!(!result.reason.is_empty());
             }
             Verdict::Invalid => {
-                assert_eq!(problems(&judgement)[0], *problem, "{checker}, {name}: {}", judgement.reason);
-                evidence::is_true_of(checker, &script(text), &judgement);
+                assert_eq!(problems(&result)[0], *problem, "{checker}, {name}: {}", result.reason);
+                evidence::assert_sound_by_name(checker, &script(text), &result);
             }
         }
     }
-    let nothing = judge(checker, &script(""));
+    let nothing = run_checker(checker, &script(""));
     assert_eq!(nothing.verdict, Verdict::Unknown, "{checker} of nothing");
     let lines = "0 invoke no-such-function 1\n0 ok no-such-function 1";
-    assert_ne!(judge(checker, &script(lines)).verdict, Verdict::Valid, "{checker} of something else");
+    assert_ne!(run_checker(checker, &script(lines)).verdict, Verdict::Valid, "{checker} of something else");
 }

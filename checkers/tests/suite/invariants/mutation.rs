@@ -2,7 +2,7 @@
 
 use checkers::{Event, EventType, Evidence, History, Process, Value, Verdict};
 
-use super::{judge, problems};
+use super::{problems, run_checker};
 use crate::simulate::Random;
 
 const OPERATIONS: usize = 6_000;
@@ -81,29 +81,23 @@ fn answer(events: &[Event], f: &str, wanted: impl Fn(&Value) -> bool) -> usize {
 
 /// The history is valid; after `change` of the answer at a position it is not, with this problem,
 /// and the evidence names the operation.
-fn flips(checker: &str, events: &[Event], problem: &str, at: usize, change: impl FnOnce(&mut Value)) {
+fn assert_flips(checker: &str, events: &[Event], problem: &str, at: usize, change: impl FnOnce(&mut Value)) {
     let valid = History::new(events).unwrap();
-    let judgement = judge(checker, &valid);
-    assert_eq!(
-        judgement.verdict,
-        Verdict::Valid,
-        "{checker}: {} {:?}",
-        judgement.reason,
-        judgement.evidence.first()
-    );
+    let result = run_checker(checker, &valid);
+    assert_eq!(result.verdict, Verdict::Valid, "{checker}: {} {:?}", result.reason, result.evidence.first());
     let mut events = events.to_vec();
     change(&mut events[at].value);
     let history = History::new(&events).unwrap();
-    let judgement = judge(checker, &history);
-    assert_eq!(judgement.verdict, Verdict::Invalid, "{checker}, {problem}: {}", judgement.reason);
-    assert!(problems(&judgement).contains(&problem), "{checker}: {:?}", problems(&judgement));
+    let result = run_checker(checker, &history);
+    assert_eq!(result.verdict, Verdict::Invalid, "{checker}, {problem}: {}", result.reason);
+    assert!(problems(&result).contains(&problem), "{checker}: {:?}", problems(&result));
     let call = history.partner(at).unwrap();
     let named = |evidence: &Evidence| evidence.positions().contains(&call);
-    assert!(judgement.evidence.iter().any(named), "{checker}: {:?}", judgement.evidence);
-    super::evidence::is_true_of(checker, &history, &judgement);
+    assert!(result.evidence.iter().any(named), "{checker}: {:?}", result.evidence);
+    super::evidence::assert_sound_by_name(checker, &history, &result);
     // Evidence stays small, however long the reads are.
-    let size = serde_json::to_string(&judgement.evidence).unwrap().len();
-    assert!(size < 2_000 * judgement.evidence.len().max(1), "{checker}: {size} bytes");
+    let size = serde_json::to_string(&result.evidence).unwrap().len();
+    assert!(size < 2_000 * result.evidence.len().max(1), "{checker}: {size} bytes");
 }
 
 fn list(value: &mut Value, change: impl FnOnce(&mut Vec<Value>)) {
@@ -137,14 +131,18 @@ fn sets_and_comments() {
     };
     let events = grow("add", 0);
     let last = events.len() - 1;
-    flips("set", &events, "lost", last, |read| list(read, |items| drop(items.remove(3_000))));
-    flips("set", &events, "unexpected", last, |read| list(read, |items| items.push(Value::Int(-1))));
-    flips("set", &events, "duplicated", last, |read| list(read, |items| items.push(items[70].clone())));
-    flips("set-full", &events, "duplicated", last, |read| list(read, |items| items.push(items[70].clone())));
+    assert_flips("set", &events, "lost", last, |read| list(read, |items| drop(items.remove(3_000))));
+    assert_flips("set", &events, "unexpected", last, |read| list(read, |items| items.push(Value::Int(-1))));
+    assert_flips("set", &events, "duplicated", last, |read| {
+        list(read, |items| items.push(items[70].clone()))
+    });
+    assert_flips("set-full", &events, "duplicated", last, |read| {
+        list(read, |items| items.push(items[70].clone()))
+    });
     let events = grow("write", 10);
     let at = answer(&events, "read", |_| true);
     for name in ["comments", "causal-reverse"] {
-        flips(name, &events, "causal-reverse", at, |read| list(read, |items| drop(items.remove(100))));
+        assert_flips(name, &events, "causal-reverse", at, |read| list(read, |items| drop(items.remove(100))));
     }
 }
 
@@ -172,17 +170,17 @@ fn queues() {
     );
     let at = answer(&events, "dequeue", |value| !value.is_nil());
     let drain = events.len() - 1;
-    flips("queue", &events, "unexpected", at, |value| *value = Value::Int(-7));
-    flips("total-queue", &events, "unexpected", at, |value| *value = Value::Int(-7));
-    flips("queue", &events, "duplicated", at, |value| *value = Value::Int(1));
-    flips("total-queue", &events, "lost", drain, |value| list(value, |items| drop(items.pop())));
+    assert_flips("queue", &events, "unexpected", at, |value| *value = Value::Int(-7));
+    assert_flips("total-queue", &events, "unexpected", at, |value| *value = Value::Int(-7));
+    assert_flips("queue", &events, "duplicated", at, |value| *value = Value::Int(1));
+    assert_flips("total-queue", &events, "lost", drain, |value| list(value, |items| drop(items.pop())));
     let twice = History::new({
         let mut events = events.clone();
         list(&mut events[drain].value, |items| items.push(items[0].clone()));
         events
     });
-    let judgement = judge("total-queue", &twice.unwrap());
-    assert_eq!((judgement.verdict, &judgement.details["duplicated_count"]), (Verdict::Valid, &1.into()));
+    let result = run_checker("total-queue", &twice.unwrap());
+    assert_eq!((result.verdict, &result.details["duplicated_count"]), (Verdict::Valid, &1.into()));
 }
 
 #[test]
@@ -202,8 +200,8 @@ fn counters_ids_and_banks() {
     );
     let at = answer(&events, "read", |_| true);
     let shift = |by: i64| move |value: &mut Value| *value = Value::Int(value.as_int().unwrap() + by);
-    flips("counter", &events, "above-upper-bound", at, shift(2_000));
-    flips("counter", &events, "below-lower-bound", at, shift(-2_000));
+    assert_flips("counter", &events, "above-upper-bound", at, shift(2_000));
+    assert_flips("counter", &events, "below-lower-bound", at, shift(-2_000));
     let events = simulate(
         0_i64,
         |_, _, _| ("generate", Value::Nil),
@@ -216,7 +214,7 @@ fn counters_ids_and_banks() {
     );
     let at = answer(&events, "generate", |_| true);
     let first = events.iter().find(|event| event.event_type == EventType::Ok).unwrap().value.clone();
-    flips("unique-ids", &events, "duplicated", at, |value| *value = first);
+    assert_flips("unique-ids", &events, "duplicated", at, |value| *value = first);
     let account = |n: u64| Value::from(n.to_string());
     let events = simulate(
         (vec![10_i64; 8], false),
@@ -255,16 +253,22 @@ fn counters_ids_and_banks() {
             *value = Value::Map(list.into());
         }
     };
-    flips("bank", &events, "wrong-total", at, change(|list| list[3].1 = Value::Int(1_000)));
-    flips("bank", &events, "nil-balance", at, change(|list| list[3].1 = Value::Nil));
-    flips("bank", &events, "unexpected-key", at, change(|list| list.push(("99".into(), Value::Int(0)))));
+    assert_flips("bank", &events, "wrong-total", at, change(|list| list[3].1 = Value::Int(1_000)));
+    assert_flips("bank", &events, "nil-balance", at, change(|list| list[3].1 = Value::Nil));
+    assert_flips(
+        "bank",
+        &events,
+        "unexpected-key",
+        at,
+        change(|list| list.push(("99".into(), Value::Int(0)))),
+    );
     let negative = change(|list| {
         for (at, n) in [(0, -5), (1, 85)] {
             list[at].1 = Value::Int(n);
         }
         list[2..].iter_mut().for_each(|(_, n)| *n = Value::Int(0));
     });
-    flips("bank", &events, "negative-value", at, negative);
+    assert_flips("bank", &events, "negative-value", at, negative);
 }
 
 #[test]
@@ -312,7 +316,7 @@ fn forks_and_durability() {
         reads.iter().filter(|at| saw(&events[**at].value, [true, true])).find(rival)
     });
     let at = *pair.next_back().expect("a group that was read twice");
-    flips("long-fork", &events, "long-fork", at, |value| {
+    assert_flips("long-fork", &events, "long-fork", at, |value| {
         list(value, |mops| mops[0] = mop("r", mops[0].as_list().unwrap()[1].as_int().unwrap(), Value::Nil));
     });
     let events = simulate(
@@ -331,8 +335,8 @@ fn forks_and_durability() {
         &["write"],
     );
     let last = events.len() - 1;
-    flips("durability", &events, "lost", last, |value| *value = Value::Int(3_000));
-    flips("durability", &events, "never-written", last, |value| *value = Value::Int(-1));
+    assert_flips("durability", &events, "lost", last, |value| *value = Value::Int(3_000));
+    assert_flips("durability", &events, "never-written", last, |value| *value = Value::Int(-1));
 }
 
 #[test]
@@ -344,9 +348,9 @@ fn locks_and_watches() {
         let client = random.below(4);
         let time = events.len() as u64;
         let mut both = |f: &str, answer: EventType, value: Value| {
-            let who = Process::client(client).unwrap();
-            events.push(Event::new(time, who, EventType::Invoke, f, Value::Nil));
-            events.push(Event::new(time, who, answer, f, value));
+            let client_id = Process::client(client).unwrap();
+            events.push(Event::new(time, client_id, EventType::Invoke, f, Value::Nil));
+            events.push(Event::new(time, client_id, answer, f, value));
         };
         if holder == Some(client) {
             both("release", EventType::Ok, Value::Nil);
@@ -360,14 +364,14 @@ fn locks_and_watches() {
         }
     }
     let at = answer(&events, "acquire", |_| true);
-    flips("lock-safety", &events, "token-not-increasing", at, |value| *value = Value::Int(0));
-    flips("lock-safety", &events, "token-reused", at, |value| *value = Value::Int(7));
+    assert_flips("lock-safety", &events, "token-not-increasing", at, |value| *value = Value::Int(0));
+    assert_flips("lock-safety", &events, "token-reused", at, |value| *value = Value::Int(7));
     let mut two = events.clone();
-    let refused = (events.len() / 2..).find(|at| events[*at].event_type == EventType::Fail).unwrap();
-    (two[refused].event_type, two[refused].value) = (EventType::Ok, Value::Int(1_000_000));
-    let judgement = judge("lock-safety", &History::new(&two).unwrap());
-    assert_eq!(problems(&judgement)[0], "two-holders");
-    assert!(judgement.evidence[0].positions().contains(&(refused - 1)));
+    let rejected = (events.len() / 2..).find(|at| events[*at].event_type == EventType::Fail).unwrap();
+    (two[rejected].event_type, two[rejected].value) = (EventType::Ok, Value::Int(1_000_000));
+    let result = run_checker("lock-safety", &History::new(&two).unwrap());
+    assert_eq!(problems(&result)[0], "two-holders");
+    assert!(result.evidence[0].positions().contains(&(rejected - 1)));
 
     let events = simulate(
         (Vec::<Value>::new(), std::collections::HashMap::<u64, usize>::new()),
@@ -386,11 +390,15 @@ fn locks_and_watches() {
         &["write"],
     );
     let at = answer(&events, "watch", |value| value.as_list().unwrap().len() > 3);
-    flips("watch", &events, "gap", at, |value| list(value, |items| drop(items.remove(1))));
-    flips("watch", &events, "gap-after-resume", at, |value| list(value, |items| drop(items.remove(0))));
-    flips("watch", &events, "out-of-order", at, |value| list(value, |items| items.swap(1, 2)));
-    flips("watch", &events, "duplicated", at, |value| list(value, |items| items.insert(1, items[1].clone())));
-    flips("watch", &events, "disagreement", at, |value| {
+    assert_flips("watch", &events, "gap", at, |value| list(value, |items| drop(items.remove(1))));
+    assert_flips("watch", &events, "gap-after-resume", at, |value| {
+        list(value, |items| drop(items.remove(0)))
+    });
+    assert_flips("watch", &events, "out-of-order", at, |value| list(value, |items| items.swap(1, 2)));
+    assert_flips("watch", &events, "duplicated", at, |value| {
+        list(value, |items| items.insert(1, items[1].clone()))
+    });
+    assert_flips("watch", &events, "disagreement", at, |value| {
         list(value, |items| items[1] = Value::pair(items[1].as_pair().unwrap().0.clone(), -1));
     });
 }
@@ -415,12 +423,12 @@ fn logs() {
                 let sent = Value::pair(2 * log.len() as i64 - 2, part[2].clone());
                 return Value::list([Value::list(["send".into(), part[1].clone(), sent])]);
             }
-            let told = logs.iter().enumerate().map(|(key, log)| {
+            let reported = logs.iter().enumerate().map(|(key, log)| {
                 let from = seen.insert((process, key), log.len()).unwrap_or(0);
                 let pairs = (from..log.len()).map(|at| Value::pair(2 * at as i64, log[at].clone()));
                 (Value::Int(key as i64), Value::list(pairs))
             });
-            Value::list([Value::list(["poll".into(), Value::Map(told.collect())])])
+            Value::list([Value::list(["poll".into(), Value::Map(reported.collect())])])
         },
         &["poll"],
         &["send"],
@@ -441,10 +449,10 @@ fn logs() {
         }
     };
     let at = answer(&events, "poll", |value| polled(value).len() > 3);
-    flips("kafka", &events, "int-poll-skip", at, change(|messages| drop(messages.remove(1))));
-    flips("kafka", &events, "poll-skip", at, change(|messages| drop(messages.remove(0))));
-    flips("kafka", &events, "int-nonmonotonic-poll", at, change(|messages| messages.swap(1, 2)));
-    flips(
+    assert_flips("kafka", &events, "int-poll-skip", at, change(|messages| drop(messages.remove(1))));
+    assert_flips("kafka", &events, "poll-skip", at, change(|messages| drop(messages.remove(0))));
+    assert_flips("kafka", &events, "int-nonmonotonic-poll", at, change(|messages| messages.swap(1, 2)));
+    assert_flips(
         "kafka",
         &events,
         "inconsistent-offsets",
@@ -453,7 +461,7 @@ fn logs() {
             messages[1] = Value::pair(messages[1].as_pair().unwrap().0.clone(), -1);
         }),
     );
-    flips(
+    assert_flips(
         "kafka",
         &events,
         "duplicate",

@@ -15,7 +15,7 @@ pub struct Op {
     pub call: usize,
     /// Its end; infinite if it is unanswered.
     pub ret: usize,
-    pub fate: OpStatus,
+    pub status: OpStatus,
     pub f: String,
     pub input: Value,
     pub output: Value,
@@ -26,7 +26,7 @@ pub fn operations(history: &History) -> Vec<Op> {
     let op = |operation: checkers::Operation<'_>| Op {
         call: operation.call,
         ret: operation.ret().unwrap_or(usize::MAX),
-        fate: operation.status(),
+        status: operation.status(),
         f: operation.invocation.f.to_string(),
         input: operation.invocation.value.to_value(),
         output: operation.completion_event().map(|event| event.value.to_value()).unwrap_or_default(),
@@ -37,10 +37,10 @@ pub fn operations(history: &History) -> Vec<Op> {
 
 impl Op {
     pub fn ok(&self, f: &str) -> bool {
-        self.fate == OpStatus::Ok && self.f == f
+        self.status == OpStatus::Ok && self.f == f
     }
     pub fn may(&self, f: &str) -> bool {
-        self.fate != OpStatus::Fail && self.f == f
+        self.status != OpStatus::Fail && self.f == f
     }
     pub fn list(&self) -> &[Value] {
         self.output.as_list().unwrap_or_default()
@@ -80,11 +80,11 @@ pub fn random(
                 running[client] = Some((process[client], f, value));
             }
             None => {}
-            Some((who, f, value)) => {
+            Some((client_id, f, value)) => {
                 let (event_type, output) = answer(random, f, &value);
-                let heard_of = event_type != EventType::Info || random.percent(60);
-                if heard_of {
-                    push(who, event_type, f, output);
+                let recorded = event_type != EventType::Info || random.percent(60);
+                if recorded {
+                    push(client_id, event_type, f, output);
                 }
                 if event_type == EventType::Info {
                     process[client] = next;
@@ -127,19 +127,18 @@ pub fn agree_about(
     let (mut bad, mut good) = (0, 0);
     for round in 0..rounds() {
         let history = history(&mut random);
-        let judgement = checker.check(&history, &Budget::default());
-        let found: BTreeSet<&str> =
-            problems(&judgement).into_iter().filter(|problem| asked(problem)).collect();
+        let result = checker.check(&history, &Budget::default());
+        let found: BTreeSet<&str> = problems(&result).into_iter().filter(|problem| asked(problem)).collect();
         let expected = expected(&operations(&history), &history);
-        assert_eq!(found, expected, "{name}, round {round}: {}\n{}", judgement.reason, lines(&history));
-        evidence::is_true(checker, &history, &judgement);
-        bad += usize::from(judgement.verdict == Verdict::Invalid);
-        good += usize::from(judgement.verdict == Verdict::Valid);
+        assert_eq!(found, expected, "{name}, round {round}: {}\n{}", result.reason, lines(&history));
+        evidence::assert_sound(checker, &history, &result);
+        bad += usize::from(result.verdict == Verdict::Invalid);
+        good += usize::from(result.verdict == Verdict::Valid);
     }
     assert!(bad > 10 && good > 10, "{name}: {bad} invalid, {good} valid; random histories should be both");
 }
 
-pub fn fate(random: &mut Random) -> EventType {
+pub fn status(random: &mut Random) -> EventType {
     match random.below(10) {
         0 => EventType::Fail,
         1 => EventType::Info,
@@ -170,9 +169,9 @@ fn set() {
                 next += i64::from(rng.percent(90));
                 ("add", Value::Int(next % 4))
             },
-            |rng, f, value| match (fate(rng), f) {
+            |rng, f, value| match (status(rng), f) {
                 (EventType::Ok, "read") => (EventType::Ok, some(rng, 4, share)),
-                (fate, _) => (fate, value.clone()),
+                (status, _) => (status, value.clone()),
             },
         )
     };
@@ -211,10 +210,10 @@ fn queue_history(rng: &mut Random) -> History {
             next += i64::from(rng.percent(90));
             ("enqueue", Value::Int(next))
         },
-        |rng, f, value| match (fate(rng), f) {
+        |rng, f, value| match (status(rng), f) {
             (EventType::Ok, "dequeue") => (EventType::Ok, Value::Int(1 + rng.below(4) as i64)),
             (EventType::Ok, "drain") => (EventType::Ok, some(rng, 4, 25)),
-            (fate, _) => (fate, value.clone()),
+            (status, _) => (status, value.clone()),
         },
     )
 }
@@ -269,7 +268,7 @@ fn queues() {
                 missing += acks.len().saturating_sub(out);
             }
         }
-        let open = |f: &str| ops.iter().filter(|op| op.fate == OpStatus::Info && op.f == f).count();
+        let open = |f: &str| ops.iter().filter(|op| op.status == OpStatus::Info && op.f == f).count();
         if missing > open("dequeue") && open("drain") == 0 {
             found.insert("lost");
         }
@@ -289,9 +288,9 @@ fn counter() {
                 2 => ("decrement", Value::Int(1)),
                 _ => ("add", Value::Int(rng.below(4) as i64 - 1)),
             },
-            |rng, f, value| match (fate(rng), f) {
+            |rng, f, value| match (status(rng), f) {
                 (EventType::Ok, "read") => (EventType::Ok, Value::Int(rng.below(spread) as i64 - 1)),
-                (fate, _) => (fate, value.clone()),
+                (status, _) => (status, value.clone()),
             },
         )
     };
@@ -300,12 +299,12 @@ fn counter() {
         for read in ops.iter().filter(|op| op.ok("read")) {
             let (mut least, mut most) = (0, 0);
             for op in
-                ops.iter().filter(|op| op.f != "read" && op.fate != OpStatus::Fail && op.call < read.ret)
+                ops.iter().filter(|op| op.f != "read" && op.status != OpStatus::Fail && op.call < read.ret)
             {
                 let sign = if op.f == "decrement" { -1 } else { 1 };
                 let n = sign * op.input.as_int().unwrap();
                 // Every order of effects is between these: it must have happened, or it may have.
-                let must = op.fate == OpStatus::Ok && op.ret < read.call;
+                let must = op.status == OpStatus::Ok && op.ret < read.call;
                 least += if must { n } else { n.min(0) };
                 most += if must { n } else { n.max(0) };
             }
@@ -334,10 +333,10 @@ fn causal_reverse() {
                 next += 1;
                 ("write", Value::Int(next))
             },
-            |rng, f, value| match (fate(rng), f) {
+            |rng, f, value| match (status(rng), f) {
                 (EventType::Ok, "read") => (EventType::Ok, some(rng, 5, share)),
                 (EventType::Fail, "write") if rng.percent(70) => (EventType::Ok, value.clone()),
-                (fate, _) => (fate, value.clone()),
+                (status, _) => (status, value.clone()),
             },
         )
     };
@@ -346,10 +345,10 @@ fn causal_reverse() {
         for read in ops.iter().filter(|op| op.ok("read")) {
             for value in read.list() {
                 let writes = || ops.iter().filter(move |op| op.f == "write" && op.input == *value);
-                if writes().count() > 0 && writes().all(|op| op.fate == OpStatus::Fail) {
+                if writes().count() > 0 && writes().all(|op| op.status == OpStatus::Fail) {
                     found.insert("aborted-read");
                 }
-                for write in writes().filter(|op| op.fate != OpStatus::Fail) {
+                for write in writes().filter(|op| op.status != OpStatus::Fail) {
                     let missed =
                         |other: &Op| other.ok("write") && other.ret < write.call && !read.has(&other.input);
                     if ops.iter().any(missed) {
@@ -378,7 +377,7 @@ fn long_fork() {
                 let group: &[i64] = if rng.percent(70) { &[0, 1, 2] } else { &[10, 11] };
                 ("read", Value::list(group.iter().map(|key| mop("r", *key, Value::Nil))))
             },
-            |rng, f, value| match (fate(rng), f) {
+            |rng, f, value| match (status(rng), f) {
                 (EventType::Ok, "read") => {
                     let see = |read: &Value| {
                         let key = read.as_list().unwrap()[1].as_int().unwrap();
@@ -388,7 +387,7 @@ fn long_fork() {
                     (EventType::Ok, Value::list(value.as_list().unwrap().iter().map(see).collect::<Vec<_>>()))
                 }
                 (EventType::Fail, "write") => (EventType::Info, value.clone()),
-                (fate, _) => (fate, value.clone()),
+                (status, _) => (status, value.clone()),
             },
         )
     };
@@ -439,12 +438,12 @@ fn durability() {
                 next += i64::from(rng.percent(85));
                 ("write", Value::Int(next))
             },
-            |rng, f, value| match (fate(rng), f) {
+            |rng, f, value| match (status(rng), f) {
                 (EventType::Ok, "read") => {
                     let value = rng.below(6) as i64;
                     (EventType::Ok, if value == 0 { Value::Nil } else { Value::Int(value) })
                 }
-                (fate, _) => (fate, value.clone()),
+                (status, _) => (status, value.clone()),
             },
         )
     };
@@ -452,7 +451,7 @@ fn durability() {
         let mut found = BTreeSet::new();
         let quiet = |read: &Op| {
             let over = |write: &Op| {
-                if write.fate == OpStatus::Ok { write.ret < read.call } else { write.call < read.call }
+                if write.status == OpStatus::Ok { write.ret < read.call } else { write.call < read.call }
             };
             ops.iter().filter(|op| op.may("write")).all(over)
         };
@@ -472,9 +471,9 @@ fn durability() {
         let of = |wanted: fn(&Op) -> bool| {
             ops.iter().any(|op| op.f == "write" && op.input == *value && wanted(op))
         };
-        found.insert(if value.is_nil() || of(|op| op.fate != OpStatus::Fail) {
+        found.insert(if value.is_nil() || of(|op| op.status != OpStatus::Fail) {
             "lost"
-        } else if of(|op| op.fate == OpStatus::Fail) {
+        } else if of(|op| op.status == OpStatus::Fail) {
             "aborted-read"
         } else {
             "never-written"

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use checkers::registry::checker_by_name;
-use checkers::{Budget, Checker, EventType, Evidence, History, OpStatus, SetFull, SetPromise, Value};
+use checkers::{Budget, Checker, EventType, Evidence, History, OpStatus, SetFull, SetGuarantee, Value};
 
-use super::oracle::{Op, fate, operations, random};
+use super::oracle::{Op, operations, random, status};
 use super::{evidence, rounds};
 use crate::simulate::Random;
 use crate::text::lines;
@@ -14,7 +14,7 @@ use crate::text::lines;
 /// Adds of five elements, some again, and reads of what is there, or nearly.
 fn history(rng: &mut Random) -> History {
     let set: std::cell::RefCell<Vec<i64>> = Vec::new().into();
-    let (wild, fast) = (rng.percent(40), rng.percent(50));
+    let (faulty, fast) = (rng.percent(40), rng.percent(50));
     let mut next = 0;
     let count = 4 + rng.below(7);
     random(
@@ -28,20 +28,20 @@ fn history(rng: &mut Random) -> History {
             ("add", element(next % 5))
         },
         |rng, f, asked| {
-            let fate = fate(rng);
+            let status = status(rng);
             let mut set = set.borrow_mut();
             if f == "add" {
                 let element = asked.as_int().or_else(|| asked.as_list()?[0].as_int()).unwrap();
-                let happens = if fate == EventType::Fail { rng.percent(10) } else { rng.percent(90) };
+                let happens = if status == EventType::Fail { rng.percent(10) } else { rng.percent(90) };
                 if happens && !set.contains(&element) {
                     set.push(element);
                 }
-                return (fate, asked.clone());
+                return (status, asked.clone());
             }
             let mut list: Vec<Value> = set
                 .iter()
                 .filter(|_| {
-                    rng.percent(if wild {
+                    rng.percent(if faulty {
                         75
                     } else if fast {
                         100
@@ -57,7 +57,7 @@ fn history(rng: &mut Random) -> History {
             if rng.percent(2) {
                 list.push(Value::Int(7));
             }
-            (fate, Value::from(list))
+            (status, Value::from(list))
         },
     )
 }
@@ -68,7 +68,7 @@ fn element(n: i64) -> Value {
 }
 
 #[derive(Debug, Default, PartialEq)]
-struct Fates {
+struct Outcomes {
     stable: usize,
     lost: Vec<Value>,
     stale: Vec<Value>,
@@ -78,7 +78,8 @@ struct Fates {
 }
 
 fn elements(ops: &[Op]) -> Vec<Value> {
-    let added = ops.iter().filter(|op| op.f == "add" && op.fate != OpStatus::Fail).map(|op| op.input.clone());
+    let added =
+        ops.iter().filter(|op| op.f == "add" && op.status != OpStatus::Fail).map(|op| op.input.clone());
     let read = ops.iter().filter(|op| op.ok("read")).flat_map(|op| op.list().to_vec());
     let mut all: Vec<Value> = added.chain(read).collect();
     all.sort();
@@ -93,8 +94,8 @@ fn known(ops: &[Op], x: &Value) -> Option<usize> {
 }
 
 /// The words of `set_full.rs`, element by element.
-fn by_our_words(ops: &[Op]) -> Fates {
-    let mut fates = Fates::default();
+fn by_definition(ops: &[Op]) -> Outcomes {
+    let mut outcomes = Outcomes::default();
     let reads = || ops.iter().filter(|op| op.ok("read"));
     for x in elements(ops) {
         let with = || reads().filter(|read| read.list().contains(&x));
@@ -106,26 +107,26 @@ fn by_our_words(ops: &[Op]) -> Fates {
         let tried = ops.iter().any(|op| op.may("add") && op.input == x);
         let seen = with().next().is_some();
         if lost {
-            fates.lost.push(x.clone());
+            outcomes.lost.push(x.clone());
         }
         if stale {
-            fates.stale.push(x.clone());
+            outcomes.stale.push(x.clone());
         }
         if tried && seen && !lost {
-            fates.stable += 1;
+            outcomes.stable += 1;
         }
         if tried && !seen && !lost {
-            fates.never_read.push(x.clone());
+            outcomes.never_read.push(x.clone());
         }
         if reads().any(|read| read.list().iter().filter(|other| **other == x).count() > 1) {
-            fates.duplicated.push(x.clone());
+            outcomes.duplicated.push(x.clone());
         }
         let first_try = ops.iter().filter(|op| op.may("add") && op.input == x).map(|op| op.call).min();
         if with().any(|read| first_try.is_none_or(|call| read.ret < call)) {
-            fates.unexpected.push(x);
+            outcomes.unexpected.push(x);
         }
     }
-    fates
+    outcomes
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -162,37 +163,37 @@ fn what_became_of_elements() {
         let history = history(&mut random);
         let ops = operations(&history);
         for linearizable in [false, true] {
-            let promise = if linearizable { SetPromise::Linearizable } else { SetPromise::Durable };
+            let promise = if linearizable { SetGuarantee::Linearizable } else { SetGuarantee::Durable };
             let checker = SetFull { promise };
-            let judgement = checker.check(&history, &Budget::default());
-            evidence::is_true(&checker, &history, &judgement);
+            let result = checker.check(&history, &Budget::default());
+            evidence::assert_sound(&checker, &history, &result);
             let named = |name: &str| -> Vec<Value> {
-                let mut values = judgement.details[name].as_list().unwrap().to_vec();
+                let mut values = result.details[name].as_list().unwrap().to_vec();
                 values.sort();
-                let count = &judgement.details[&format!("{name}_count")];
+                let count = &result.details[&format!("{name}_count")];
                 assert_eq!(count.as_int(), Some(values.len() as i64), "{name}");
                 values
             };
-            let found = Fates {
-                stable: judgement.details["stable_count"].as_int().unwrap() as usize,
+            let found = Outcomes {
+                stable: result.details["stable_count"].as_int().unwrap() as usize,
                 lost: named("lost"),
                 stale: named("stale"),
                 never_read: named("never_read"),
                 duplicated: named("duplicated"),
                 unexpected: named("unexpected"),
             };
-            let expected = by_our_words(&ops);
-            assert_eq!(found, expected, "round {round}: {}\n{}", judgement.reason, lines(&history));
+            let expected = by_definition(&ops);
+            assert_eq!(found, expected, "round {round}: {}\n{}", result.reason, lines(&history));
         }
-        let ours = by_our_words(&ops);
+        let stormglass = by_definition(&ops);
         for x in elements(&ops) {
             // A failed add did not happen for us; for Jepsen its element may be stable.
             let Some(jepsen) = as_jepsen(&ops, &x) else { continue };
             if !ops.iter().any(|op| op.may("add") && op.input == x) {
                 continue;
             }
-            let (lost, stale) = (ours.lost.contains(&x), ours.stale.contains(&x));
-            let seen = !ours.never_read.contains(&x) && !lost;
+            let (lost, stale) = (stormglass.lost.contains(&x), stormglass.stale.contains(&x));
+            let seen = !stormglass.never_read.contains(&x) && !lost;
             let same = match jepsen {
                 Jepsen::Lost => lost,
                 Jepsen::Stable { stale: late } => seen && late == stale,
@@ -205,7 +206,7 @@ fn what_became_of_elements() {
             let without = ops.iter().filter(|op| op.ok("read") && !op.list().contains(&x));
             let overlap =
                 without.clone().any(|one| with.iter().any(|two| one.call < two.ret && two.call < one.ret));
-            assert!(same || overlap || ours.unexpected.contains(&x), "{about}");
+            assert!(same || overlap || stormglass.unexpected.contains(&x), "{about}");
             *tally
                 .entry(format!("{jepsen:?} {}", if same { "agreed" } else { "by overlap" }))
                 .or_default() += 1;
@@ -245,7 +246,7 @@ fn a_lifted_checker_judges_each_key_as_the_checker_would() {
     let mut tally = [0; 3];
     for round in 0..rounds() {
         let set: std::cell::RefCell<Vec<(i64, i64)>> = Vec::new().into();
-        let wild = random.percent(30);
+        let faulty = random.percent(30);
         let mut next = 0;
         let history = super::oracle::random(
             &mut random,
@@ -262,9 +263,9 @@ fn a_lifted_checker_judges_each_key_as_the_checker_would() {
                 let (key, value) = asked.as_pair().unwrap();
                 let key = key.as_int().unwrap();
                 let mut set = set.borrow_mut();
-                match (fate(rng), f) {
+                match (status(rng), f) {
                     (EventType::Ok, "read") => {
-                        let lost = if wild { 15 } else { 0 };
+                        let lost = if faulty { 15 } else { 0 };
                         let seen = set.iter().filter(|(of, _)| *of == key && !rng.percent(lost));
                         (
                             EventType::Ok,
@@ -274,25 +275,25 @@ fn a_lifted_checker_judges_each_key_as_the_checker_would() {
                             ),
                         )
                     }
-                    (fate, "add") => {
-                        if fate != EventType::Fail {
+                    (status, "add") => {
+                        if status != EventType::Fail {
                             set.push((key, value.as_int().unwrap()));
                         }
                         // An answer may say nothing.
-                        (fate, if rng.percent(50) { asked.clone() } else { Value::Nil })
+                        (status, if rng.percent(50) { asked.clone() } else { Value::Nil })
                     }
-                    (fate, _) => (fate, asked.clone()),
+                    (status, _) => (status, asked.clone()),
                 }
             },
         );
         for name in ["set", "set-full", "set-full-per-element", "set-full-linearizable"] {
             let inner = checker_by_name(name).unwrap();
             let lifted = checker_by_name(&format!("per-key-{name}")).unwrap();
-            let judgement =
+            let result =
                 lifted.check(&history, &Budget { threads: 1 + round as usize % 2, ..Budget::default() });
-            evidence::is_true(lifted.as_ref(), &history, &judgement);
+            evidence::assert_sound(lifted.as_ref(), &history, &result);
             let mut worst = None;
-            let mut told: Vec<Vec<usize>> = Vec::new();
+            let mut reported: Vec<Vec<usize>> = Vec::new();
             for key in 0..3 {
                 let (part, origins) = of_key(&history, key);
                 if part.is_empty() {
@@ -300,24 +301,18 @@ fn a_lifted_checker_judges_each_key_as_the_checker_would() {
                 }
                 let alone = inner.check(&part, &Budget::default());
                 let at = |evidence: &Evidence| evidence.positions().iter().map(|at| origins[*at]).collect();
-                told.extend(alone.evidence.iter().map(at));
+                reported.extend(alone.evidence.iter().map(at));
                 worst = worst.max(Some(alone.verdict));
             }
-            let found: Vec<Vec<usize>> = judgement.evidence.iter().map(Evidence::positions).collect();
-            told.sort();
+            let found: Vec<Vec<usize>> = result.evidence.iter().map(Evidence::positions).collect();
+            reported.sort();
             let sorted = |mut found: Vec<Vec<usize>>| {
                 found.sort();
                 found
             };
-            assert_eq!(
-                Some(judgement.verdict),
-                worst,
-                "round {round}: {}\n{}",
-                judgement.reason,
-                lines(&history)
-            );
-            assert_eq!(sorted(found), told, "round {round}\n{}", lines(&history));
-            tally[judgement.verdict as usize] += 1;
+            assert_eq!(Some(result.verdict), worst, "round {round}: {}\n{}", result.reason, lines(&history));
+            assert_eq!(sorted(found), reported, "round {round}\n{}", lines(&history));
+            tally[result.verdict as usize] += 1;
         }
     }
     assert!(tally.iter().all(|n| *n > 20), "{tally:?}");

@@ -153,7 +153,7 @@ fn space(random: &mut Random, must: bool, depth: u64, out: &mut String) {
                     space(random, must, 0, out);
                     let ignored = std::iter::repeat_with(|| term(random, depth.min(2) - 1))
                         .find(|term| meaning(term).is_some());
-                    spell(random, &ignored.unwrap_or(Nil), 0, out);
+                    render(random, &ignored.unwrap_or(Nil), 0, out);
                     out.push(' ');
                 }
             }
@@ -166,12 +166,12 @@ fn space(random: &mut Random, must: bool, depth: u64, out: &mut String) {
 }
 
 /// `depth` says how deep there may be discarded forms.
-fn spell(random: &mut Random, term: &Term, depth: u64, out: &mut String) {
+fn render(random: &mut Random, term: &Term, depth: u64, out: &mut String) {
     let sequence = |random: &mut Random, open: &str, items: &[&Term], close: char, out: &mut String| {
         out.push_str(open);
         space(random, false, depth, out);
         for item in items {
-            spell(random, item, depth, out);
+            render(random, item, depth, out);
             space(random, true, depth, out);
         }
         out.push(close);
@@ -201,7 +201,7 @@ fn spell(random: &mut Random, term: &Term, depth: u64, out: &mut String) {
             out.push_str(&format!("{sign}{}.{:02}M", n / 100, n % 100));
         }
         Ratio(above, below) => out.push_str(&format!("{above}/{below}")),
-        Text(text) => spell_text(random, text, out),
+        Text(text) => render_text(random, text, out),
         Char(c) => out.push_str(&match c {
             '\n' => "\\newline".to_owned(),
             ' ' => "\\space".into(),
@@ -226,12 +226,12 @@ fn spell(random: &mut Random, term: &Term, depth: u64, out: &mut String) {
         Tagged(tag, inner) => {
             out.push_str(&format!("#{tag}"));
             space(random, true, depth, out);
-            spell(random, inner, depth, out);
+            render(random, inner, depth, out);
         }
     }
 }
 
-fn spell_text(random: &mut Random, text: &str, out: &mut String) {
+fn render_text(random: &mut Random, text: &str, out: &mut String) {
     out.push('"');
     for character in text.chars() {
         let short = match character {
@@ -260,7 +260,7 @@ fn spell_text(random: &mut Random, text: &str, out: &mut String) {
 /// An event whose value is the term, with its fields in any order and spelling.
 fn event(random: &mut Random, term: &Term) -> String {
     let mut value = String::new();
-    spell(random, term, 3, &mut value);
+    render(random, term, 3, &mut value);
     let mut fields = [
         ("type", one(random, &[":invoke", "\"invoke\""]).to_string()),
         ("process", one(random, &["3", "\"3\"", "3N", "+3"]).to_string()),
@@ -299,13 +299,13 @@ fn values_are_read_however_they_are_spelt() {
     for round in 0..rounds() {
         let term = term(&mut random, 3);
         let text = event(&mut random, &term);
-        let spelt = match random.below(100) {
+        let rendered = match random.below(100) {
             0 => over_the_window(&mut random, &text),
             1..20 => format!("[{text}]"),
             20..40 => format!("({text})"),
             _ => text.clone(),
         };
-        match (read(&mut random, Format::Edn, spelt.as_bytes()), meaning(&term)) {
+        match (read(&mut random, Format::Edn, rendered.as_bytes()), meaning(&term)) {
             (Ok(history), Some(expected)) => {
                 good += 1;
                 let event = history.event(0).to_event();

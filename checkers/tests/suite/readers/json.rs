@@ -23,7 +23,7 @@ fn document(random: &mut Random, depth: u64) -> Document {
     match random.below(if depth == 0 { 7 } else { 11 }) {
         0 => Word(one(random, &["null", "true", "false"])),
         1..3 => Number(integer(random).to_string()),
-        3 => Number(spelt_number(random)),
+        3 => Number(number_text(random)),
         4..7 => Text(text(random)),
         7..9 => List((0..random.below(5)).map(|_| document(random, depth - 1)).collect()),
         _ => Object((0..random.below(5)).map(|_| (key(random), document(random, depth - 1))).collect()),
@@ -38,7 +38,7 @@ fn key(random: &mut Random) -> String {
     }
 }
 
-fn spelt_number(random: &mut Random) -> String {
+fn number_text(random: &mut Random) -> String {
     match random.below(7) {
         0 => format!("{:?}", fraction(random)),
         1 => format!("{:e}", fraction(random)),
@@ -68,11 +68,11 @@ fn space(random: &mut Random, lines: bool, out: &mut String) {
     }
 }
 
-fn spell(random: &mut Random, document: &Document, lines: bool, out: &mut String) {
+fn render(random: &mut Random, document: &Document, lines: bool, out: &mut String) {
     match document {
         Word(word) => out.push_str(word),
         Number(number) => out.push_str(number),
-        Text(text) => spell_text(random, text, out),
+        Text(text) => render_text(random, text, out),
         List(items) => {
             out.push('[');
             space(random, lines, out);
@@ -81,7 +81,7 @@ fn spell(random: &mut Random, document: &Document, lines: bool, out: &mut String
                     out.push(',');
                     space(random, lines, out);
                 }
-                spell(random, item, lines, out);
+                render(random, item, lines, out);
                 space(random, lines, out);
             }
             out.push(']');
@@ -94,11 +94,11 @@ fn spell(random: &mut Random, document: &Document, lines: bool, out: &mut String
                     out.push(',');
                     space(random, lines, out);
                 }
-                spell_text(random, key, out);
+                render_text(random, key, out);
                 space(random, lines, out);
                 out.push(':');
                 space(random, lines, out);
-                spell(random, value, lines, out);
+                render(random, value, lines, out);
                 space(random, lines, out);
             }
             out.push('}');
@@ -107,7 +107,7 @@ fn spell(random: &mut Random, document: &Document, lines: bool, out: &mut String
 }
 
 /// Each character as itself or escaped, as it may be.
-fn spell_text(random: &mut Random, text: &str, out: &mut String) {
+fn render_text(random: &mut Random, text: &str, out: &mut String) {
     out.push('"');
     for character in text.chars() {
         let short = match character {
@@ -136,16 +136,16 @@ fn spell_text(random: &mut Random, text: &str, out: &mut String) {
 }
 
 /// A key twice in one object, which means nothing; or an integer that does not fit.
-fn refused(document: &Document) -> bool {
+fn rejected(document: &Document) -> bool {
     match document {
         Number(text) => {
             let digits = text.strip_prefix('-').unwrap_or(text);
             digits.bytes().all(|byte| byte.is_ascii_digit()) && text.parse::<i64>().is_err()
         }
-        List(items) => items.iter().any(refused),
+        List(items) => items.iter().any(rejected),
         Object(entries) => {
             let twice = |at: usize| entries[..at].iter().any(|(key, _)| *key == entries[at].0);
-            (0..entries.len()).any(twice) || entries.iter().any(|(_, value)| refused(value))
+            (0..entries.len()).any(twice) || entries.iter().any(|(_, value)| rejected(value))
         }
         Word(_) | Text(_) => false,
     }
@@ -184,8 +184,8 @@ fn understood(json: &serde_json::Value, edn: bool, lenient: bool) -> Option<Valu
 }
 
 fn agrees(random: &mut Random, document: &Document, edn: bool) {
-    let mut spelt = String::new();
-    spell(random, document, edn, &mut spelt);
+    let mut rendered = String::new();
+    render(random, document, edn, &mut rendered);
     let lenient = edn || random.percent(30);
     let line = if lenient {
         let parts = [
@@ -193,7 +193,7 @@ fn agrees(random: &mut Random, document: &Document, edn: bool) {
             "\"process\":3".into(),
             "\"type\":\"invoke\"".into(),
             "\"f\":\"x\"".into(),
-            format!("\"value\":{spelt}"),
+            format!("\"value\":{rendered}"),
         ];
         let mut order: Vec<usize> = (0..parts.len()).collect();
         order.sort_by_key(|_| random.next());
@@ -207,12 +207,14 @@ fn agrees(random: &mut Random, document: &Document, edn: bool) {
         line + "}\n"
     } else {
         format!(
-            "{{\"index\":0,\"time\":7,\"process\":3,\"type\":\"invoke\",\"f\":\"x\",\"value\":{spelt}}}\n"
+            "{{\"index\":0,\"time\":7,\"process\":3,\"type\":\"invoke\",\"f\":\"x\",\"value\":{rendered}}}\n"
         )
     };
-    let referee: Result<serde_json::Value, _> = serde_json::from_str(&line);
-    let expected =
-        referee.ok().filter(|_| !refused(document)).and_then(|line| understood(&line["value"], edn, lenient));
+    let reference: Result<serde_json::Value, _> = serde_json::from_str(&line);
+    let expected = reference
+        .ok()
+        .filter(|_| !rejected(document))
+        .and_then(|line| understood(&line["value"], edn, lenient));
     let (format, text) = match edn {
         true if random.percent(1) => (Format::Json, over_the_window(random, &line)),
         true => (Format::Json, line.clone()),
@@ -283,9 +285,9 @@ fn what_is_no_json_is_none_for_all() {
     for _ in 0..4 * rounds() {
         let document = List(vec![document(&mut random, 3)]);
         let mut bytes = {
-            let mut spelt = String::new();
-            spell(&mut random, &document, false, &mut spelt);
-            spelt.into_bytes()
+            let mut rendered = String::new();
+            render(&mut random, &document, false, &mut rendered);
+            rendered.into_bytes()
         };
         for _ in 0..1 + random.below(2) {
             let at = 1 + random.below(bytes.len() as u64 - 1) as usize;

@@ -5,7 +5,7 @@ use checkers::formats::Format;
 use checkers::{EventType, History, Process, Value};
 
 use super::{one, read};
-use crate::invariants::oracle::{fate, random as events_of};
+use crate::invariants::oracle::{random as events_of, status};
 use crate::invariants::rounds;
 use crate::simulate::Random;
 
@@ -35,14 +35,14 @@ fn history(
             (f, (value.borrow_mut())(random, f, EventType::Invoke))
         },
         |random, f, _| {
-            let fate = fate(random);
-            (fate, (value.borrow_mut())(random, f, fate))
+            let status = status(random);
+            (status, (value.borrow_mut())(random, f, status))
         },
     );
     events(&history).into_iter().filter(|event| event.0.is_some()).collect()
 }
 
-fn holds(random: &mut Random, format: Format, text: &str, expected: &[Event]) -> History {
+fn assert_reads(random: &mut Random, format: Format, text: &str, expected: &[Event]) -> History {
     let history = read(random, format, text.as_bytes()).unwrap_or_else(|error| panic!("{error}:\n{text}"));
     assert_eq!(events(&history), expected, "{format} of\n{text}");
     history
@@ -80,7 +80,7 @@ fn porcupines_stores() {
             ];
             keyed.push(format!("{{{}}}", shuffled(&mut random, fields).join(", ")));
         }
-        holds(&mut random, Format::Kv, &keyed.join("\n"), &expected);
+        assert_reads(&mut random, Format::Kv, &keyed.join("\n"), &expected);
     }
 }
 
@@ -125,7 +125,7 @@ fn our_generators_registers() {
                 (process, event_type, f, Value::pair(key.clone(), value))
             })
             .collect();
-        let history = holds(&mut random, Format::Histgen, &lines.join("\n"), &expected);
+        let history = assert_reads(&mut random, Format::Histgen, &lines.join("\n"), &expected);
         assert!(history.events().zip(0..).all(|(event, at)| event.time == 10 * at));
     }
 }
@@ -150,26 +150,26 @@ fn register(random: &mut Random) -> (Value, &'static str) {
 fn jepsens_logs() {
     let mut random = Random(79);
     for _ in 0..rounds() {
-        let spelt = std::cell::RefCell::new(Vec::new());
+        let rendered = std::cell::RefCell::new(Vec::new());
         let written = history(&mut random, &["read", "write", "cas"], |random, _, event_type| {
             let (value, text) = register(random);
-            let unhappy = matches!(event_type, EventType::Fail | EventType::Info);
+            let unsuccessful = matches!(event_type, EventType::Fail | EventType::Info);
             // Why it is none stands in the place of the value.
-            let said = if unhappy && random.percent(50) {
+            let sample = if unsuccessful && random.percent(50) {
                 (Value::Nil, ":timed-out".to_owned(), Some(Value::from("timed-out")))
-            } else if unhappy && random.percent(50) {
+            } else if unsuccessful && random.percent(50) {
                 (value, format!("{text}\t:no-leader"), Some(Value::from("no-leader")))
             } else {
                 (value, text.to_owned(), None)
             };
-            spelt.borrow_mut().push(said.clone());
-            Value::list([said.0, said.1.into(), said.2.unwrap_or_default()])
+            rendered.borrow_mut().push(sample.clone());
+            Value::list([sample.0, sample.1.into(), sample.2.unwrap_or_default()])
         });
         let mut lines = Vec::new();
         let mut expected = Vec::new();
         let mut errors = Vec::new();
-        for (process, event_type, f, said) in written {
-            let said = said.as_list().unwrap();
+        for (process, event_type, f, sample) in written {
+            let sample = sample.as_list().unwrap();
             if random.percent(20) {
                 lines.push(
                     one(&mut random, &["", "chatter", "12:00 n1 started 7", ":nemesis went", "1 2 3"])
@@ -181,15 +181,18 @@ fn jepsens_logs() {
                 &["", "INFO  jepsen.util - ", "2024-01-01 00:00:01,000{GMT}\tINFO\t[w 0] j: "],
             );
             let gap = one(&mut random, &["\t", " ", "   "]);
-            let who = process.unwrap();
+            let client_id = process.unwrap();
             let kind = event_type.as_str();
             let end = one(&mut random, &["", "", " ", "\r"]);
-            lines.push(format!("{before}{who}{gap}:{kind}{gap}:{f}{gap}{}{end}", said[1].as_str().unwrap()));
-            errors.push(Some(said[2].clone()).filter(|error| !error.is_nil()));
-            expected.push((process, event_type, f, said[0].clone()));
+            lines.push(format!(
+                "{before}{client_id}{gap}:{kind}{gap}:{f}{gap}{}{end}",
+                sample[1].as_str().unwrap()
+            ));
+            errors.push(Some(sample[2].clone()).filter(|error| !error.is_nil()));
+            expected.push((process, event_type, f, sample[0].clone()));
         }
         let text = lines.join("\n");
-        let history = holds(&mut random, Format::JepsenLog, &text, &expected);
+        let history = assert_reads(&mut random, Format::JepsenLog, &text, &expected);
         let found: Vec<Option<Value>> = history.events().map(|event| event.error().cloned()).collect();
         assert_eq!(found, errors, "{text}");
     }
@@ -232,7 +235,7 @@ fn json_of_elle_cli() {
             objects.push(format!("{{{}}}", shuffled(&mut random, fields).join(", ")));
         }
         let text = if stream { objects.join("\n") } else { format!("[{}]", objects.join(",\n ")) };
-        holds(&mut random, Format::Json, &text, &expected);
+        assert_reads(&mut random, Format::Json, &text, &expected);
     }
 }
 
@@ -294,24 +297,25 @@ fn tables_of_events() {
         header[2] = one(&mut random, &["f", "op"]);
         let mut rows = Vec::new();
         let mut expected = Vec::new();
-        for (at, (process, event_type, f, said)) in written.into_iter().enumerate() {
-            let said = said.as_list().unwrap();
+        for (at, (process, event_type, f, sample)) in written.into_iter().enumerate() {
+            let sample = sample.as_list().unwrap();
             let mut row = vec![
                 process.unwrap().to_string(),
                 format!("{}{}", one(&mut random, &["", ":"]), event_type.as_str()),
                 f.clone(),
-                said[2].as_str().unwrap().to_owned(),
+                sample[2].as_str().unwrap().to_owned(),
                 at.to_string(),
                 if event_type == EventType::Fail { "no, \"it\" is not".to_owned() } else { String::new() },
                 "z1".into(),
             ];
-            row.extend(keyed.then(|| said[0].to_string()));
+            row.extend(keyed.then(|| sample[0].to_string()));
             rows.push(row);
-            let value = if keyed { Value::pair(said[0].clone(), said[1].clone()) } else { said[1].clone() };
+            let value =
+                if keyed { Value::pair(sample[0].clone(), sample[1].clone()) } else { sample[1].clone() };
             expected.push((process, event_type, f, value));
         }
         let text = table(&mut random, &header, &rows);
-        let history = holds(&mut random, Format::Csv, &text, &expected);
+        let history = assert_reads(&mut random, Format::Csv, &text, &expected);
         for (event, at) in history.events().zip(0..) {
             let error = (event.event_type == EventType::Fail).then(|| Value::from("no, \"it\" is not"));
             assert_eq!((event.time, event.error()), (at, error.as_ref()), "{text}");
@@ -334,8 +338,8 @@ fn tables_of_operations() {
         struct Operation {
             process: Option<usize>,
             f: &'static str,
-            said: (Value, &'static str),
-            fate: EventType,
+            sample: (Value, &'static str),
+            status: EventType,
             start: i128,
             end: Option<i128>,
         }
@@ -346,14 +350,14 @@ fn tables_of_operations() {
             let start = free[client] + random.below(4) as i128;
             let end = start + random.below(5) as i128;
             free[client] = end;
-            let fate = fate(&mut random);
+            let status = status(&mut random);
             operations.push(Operation {
                 process: (!anonymous).then_some(client),
                 f: one(&mut random, &["read", "write", "get", "cas"]),
-                said: cell_value(&mut random),
-                fate,
+                sample: cell_value(&mut random),
+                status,
                 start,
-                end: (fate != EventType::Info || random.percent(50)).then_some(end),
+                end: (status != EventType::Info || random.percent(50)).then_some(end),
             });
         }
         operations.sort_by_key(|_| random.next());
@@ -369,13 +373,14 @@ fn tables_of_operations() {
         };
         let mut rows = Vec::new();
         for op in &operations {
-            let fate = if op.fate == EventType::Ok && random.percent(50) { "" } else { op.fate.as_str() };
+            let status =
+                if op.status == EventType::Ok && random.percent(50) { "" } else { op.status.as_str() };
             let mut row = vec![
                 op.f.to_owned(),
-                op.said.1.to_owned(),
+                op.sample.1.to_owned(),
                 stamp(&mut random, op.start),
                 op.end.map_or(String::new(), |end| stamp(&mut random, end)),
-                fate.to_owned(),
+                status.to_owned(),
             ];
             row.extend(op.process.map(|process| process.to_string()));
             rows.push(row);
@@ -397,8 +402,8 @@ fn tables_of_operations() {
         for (position, ((time, ends, at), event)) in order.into_iter().zip(history.events()).enumerate() {
             let op = &operations[at];
             let asks = matches!(op.f, "read" | "get");
-            let value = if !ends && asks { Value::Nil } else { op.said.0.clone() };
-            let event_type = if ends { op.fate } else { EventType::Invoke };
+            let value = if !ends && asks { Value::Nil } else { op.sample.0.clone() };
+            let event_type = if ends { op.status } else { EventType::Invoke };
             let found = (i128::from(event.time), event.event_type, event.f.as_str(), event.value.to_value());
             assert_eq!(found, (time, event_type, op.f, value), "event {position} of\n{text}");
             // An end belongs to its own start, whoever did it.

@@ -2,7 +2,7 @@
 
 use std::io::{BufReader, Read};
 
-use checkers::formats::{self, Format, encoding};
+use checkers::formats::{self, Format, charset};
 use checkers::{History, Value};
 
 use super::{Pieces, WINDOW, one, text};
@@ -33,7 +33,7 @@ fn rows(random: &mut Random, count: u64) -> Vec<Row> {
 }
 
 /// The rows in a random format and notation of time, and the line of each row.
-fn spell(random: &mut Random, rows: &[Row], blank_percent: u64) -> (String, Vec<usize>) {
+fn render(random: &mut Random, rows: &[Row], blank_percent: u64) -> (String, Vec<usize>) {
     let (syntax, notation, separator) =
         (random.below(3), random.below(4), one(random, &[",", ";", "\t", "|"]));
     let header = ["process", "type", "f", "key", "value", "time"].join(separator);
@@ -78,7 +78,7 @@ fn encode(random: &mut Random, text: &str) -> Vec<u8> {
 
 fn decode(bytes: &[u8]) -> std::io::Result<Vec<u8>> {
     let mut text = Vec::new();
-    encoding::decode(Pieces { rest: bytes, length: 7 })?.read_to_end(&mut text)?;
+    charset::decode(Pieces { rest: bytes, length: 7 })?.read_to_end(&mut text)?;
     Ok(text)
 }
 
@@ -90,7 +90,7 @@ fn open(bytes: impl AsRef<[u8]>) -> Result<History, String> {
 
 /// Saves `written` in a random way and expects to read `expected`, with the right lines and partners.
 fn reads_as(random: &mut Random, written: &[Row], expected: &[Row]) {
-    let (text, lines) = spell(random, written, 10);
+    let (text, lines) = render(random, written, 10);
     let history = open(encode(random, &text)).unwrap_or_else(|error| panic!("{error}\n{text:?}"));
     assert!(history.len() == expected.len() && history.key_field(), "{text:?}");
     for (position, (event, row)) in history.events().zip(expected).enumerate() {
@@ -136,7 +136,7 @@ fn lines_are_right_beyond_the_first_window() {
     let mut random = Random(163);
     let real = rows(&mut random, WINDOW as u64 / 40);
     for blank_percent in [0, 0, 0, 1, 1] {
-        let (text, lines) = spell(&mut random, &real, blank_percent);
+        let (text, lines) = render(&mut random, &real, blank_percent);
         let history = open(text).unwrap();
         assert!((0..=lines.len()).all(|position| history.line(position) == lines.get(position).copied()));
     }
@@ -214,7 +214,7 @@ fn values_are_kept_and_assumptions_are_reported() {
 
 #[test]
 fn advice_never_names_the_model_that_was_chosen() {
-    let refusal = |model: &str, f: &str, value: &str| {
+    let rejection = |model: &str, f: &str, value: &str| {
         let history =
             open(format!("{{:type :invoke :f :{f} :value {value}}} {{:type :ok :f :{f} :value {value}}}"))
                 .unwrap();
@@ -227,10 +227,10 @@ fn advice_never_names_the_model_that_was_chosen() {
     for model in models.flat_map(|name| [name.to_owned(), format!("per-key-{name}")]) {
         for f in ["read", "write", "cas", "acquire", "dequeue"] {
             for value in ["nil", "1", "[1 2]", "[1 2 3]", "[1 [2 3 4]]"] {
-                let problem = refusal(&model, f, value).unwrap_or_default();
+                let problem = rejection(&model, f, value).unwrap_or_default();
                 assert!(!problem.contains(&format!("choose `{model}`")), "{problem}");
             }
         }
     }
-    assert!(refusal("per-key-cas-register", "cas", "[:k 1 2]").unwrap().ends_with("[key, [from, to]]"));
+    assert!(rejection("per-key-cas-register", "cas", "[:k 1 2]").unwrap().ends_with("[key, [from, to]]"));
 }

@@ -72,7 +72,7 @@ fn expected(sessions: &Sessions, key: impl Fn(i64) -> Value, zero_is_initial: bo
     events
 }
 
-fn holds(random: &mut Random, format: Format, text: &str, expected: &Expected) {
+fn assert_reads(random: &mut Random, format: Format, text: &str, expected: &Expected) {
     let history = read(random, format, text.as_bytes()).unwrap_or_else(|error| panic!("{error}:\n{text}"));
     let found: Expected = history
         .events()
@@ -119,7 +119,7 @@ fn awdit() {
                 }
             }
         }
-        holds(&mut random, Format::Awdit, &text, &expected(&sessions, Value::Int, false));
+        assert_reads(&mut random, Format::Awdit, &text, &expected(&sessions, Value::Int, false));
     }
 }
 
@@ -158,7 +158,7 @@ fn plume() {
                 }
             }
         }
-        holds(&mut random, Format::Plume, &text, &expected(&sessions, Value::Int, true));
+        assert_reads(&mut random, Format::Plume, &text, &expected(&sessions, Value::Int, true));
     }
 }
 
@@ -183,7 +183,7 @@ fn dbcop_json() {
                 (_, false) => format!("{{\"Read\":{{\"version\":{version},\"variable\":{key}}}}}"),
             }
         };
-        let mut spelt = Vec::new();
+        let mut rendered = Vec::new();
         for session in &sessions {
             let mut transactions = Vec::new();
             for Transaction { accesses, aborted } in session {
@@ -194,15 +194,15 @@ fn dbcop_json() {
                     _ => format!("{{\"{word}\":{},\"events\":[{events}]}}", !aborted),
                 });
             }
-            spelt.push(format!("[{}]", transactions.join(" ,")));
+            rendered.push(format!("[{}]", transactions.join(" ,")));
         }
-        let array = format!("[{}]", spelt.join(",\n"));
+        let array = format!("[{}]", rendered.join(",\n"));
         let text = match random.below(3) {
             0 => array,
             1 => format!("{{\"params\":{{\"data\":[1]}},\"data\":{array},\"info\":\"x\"}}\n"),
             _ => format!("\n {{\"data\" : {array}}} "),
         };
-        holds(&mut random, Format::DbcopJson, &text, &expected(&sessions, Value::Int, true));
+        assert_reads(&mut random, Format::DbcopJson, &text, &expected(&sessions, Value::Int, true));
     }
 }
 
@@ -238,6 +238,11 @@ fn dbcop_text() {
             }
         }
         let text = text.replace("]// x", "]\n// x").replace("!// x", "!\n// x");
-        holds(&mut random, Format::DbcopText, &text, &expected(&sessions, |key| name(key).into(), true));
+        assert_reads(
+            &mut random,
+            Format::DbcopText,
+            &text,
+            &expected(&sessions, |key| name(key).into(), true),
+        );
     }
 }

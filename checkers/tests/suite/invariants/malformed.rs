@@ -9,7 +9,7 @@ use crate::simulate::Random;
 use crate::text::lines;
 
 /// The checkers of this folder.
-const PROMISES: &[&str] = &[
+const CHECKERS: &[&str] = &[
     "set",
     "set-full",
     "set-full-per-element",
@@ -132,7 +132,7 @@ fn history(random: &mut Random, functions: &[&str], rules: Rules) -> Option<Hist
     let mut running: Vec<Option<(&str, Value)>> = vec![None; 4];
     for time in 0..random.below(30) {
         let client = random.below(4) as usize;
-        let who = Process::client(client as u64).unwrap();
+        let client_id = Process::client(client as u64).unwrap();
         let (event_type, f, shown) = match running[client].take() {
             None if rules.completions_only && random.percent(90) => {
                 (EventType::Ok, functions[random.below(functions.len() as u64) as usize], value(random, 4))
@@ -144,13 +144,13 @@ fn history(random: &mut Random, functions: &[&str], rules: Rules) -> Option<Hist
                 (EventType::Invoke, f, asked)
             }
             Some((f, asked)) => {
-                let fate = [EventType::Ok, EventType::Ok, EventType::Ok, EventType::Fail, EventType::Info];
+                let status = [EventType::Ok, EventType::Ok, EventType::Ok, EventType::Fail, EventType::Info];
                 let shown = if random.percent(40) { asked } else { value(random, 4) };
-                (fate[random.below(5) as usize], f, shown)
+                (status[random.below(5) as usize], f, shown)
             }
         };
         // What breaks a rule is left out.
-        let _ = builder.push_event(&Event::new(time, who, event_type, f, shown));
+        let _ = builder.push_event(&Event::new(time, client_id, event_type, f, shown));
     }
     Some(builder.finish())
 }
@@ -159,7 +159,7 @@ fn history(random: &mut Random, functions: &[&str], rules: Rules) -> Option<Hist
 fn no_history_makes_a_checker_panic() {
     let mut random = Random(77);
     let names: Vec<String> =
-        PROMISES.iter().flat_map(|name| [(*name).to_owned(), format!("per-key-{name}")]).collect();
+        CHECKERS.iter().flat_map(|name| [(*name).to_owned(), format!("per-key-{name}")]).collect();
     for round in 0..rounds() / 10 {
         for name in &names {
             let checker = checker_by_name(name).expect(name);
@@ -172,19 +172,19 @@ fn no_history_makes_a_checker_panic() {
             let survives = Rules { completions_only: false, ..Rules::LENIENT };
             let rules = if random.percent(20) { Rules::LENIENT } else { survives };
             let Some(history) = history(&mut random, functions, rules) else { continue };
-            let judge = || checker.check(&history, &Budget::default());
+            let run_checker = || checker.check(&history, &Budget::default());
             let panicked = |_| panic!("{name} in round {round} at\n{}", lines(&history));
-            let judgement =
-                std::panic::catch_unwind(std::panic::AssertUnwindSafe(judge)).unwrap_or_else(panicked);
-            assert_eq!(judgement.verdict == Verdict::Invalid, !judgement.evidence.is_empty(), "{name}");
-            assert_eq!(judgement.verdict == Verdict::Valid, judgement.reason.is_empty(), "{name}");
+            let result =
+                std::panic::catch_unwind(std::panic::AssertUnwindSafe(run_checker)).unwrap_or_else(panicked);
+            assert_eq!(result.verdict == Verdict::Invalid, !result.evidence.is_empty(), "{name}");
+            assert_eq!(result.verdict == Verdict::Valid, result.reason.is_empty(), "{name}");
             if checker.understands(&history).is_err() {
-                assert_eq!(judgement.verdict, Verdict::Unknown, "{name} refuses\n{}", lines(&history));
+                assert_eq!(result.verdict, Verdict::Unknown, "{name} refuses\n{}", lines(&history));
             }
             let silent = history.operations().all(|operation| operation.status() != checkers::OpStatus::Ok);
-            assert!(!silent || judgement.verdict != Verdict::Valid, "{name} of\n{}", lines(&history));
+            assert!(!silent || result.verdict != Verdict::Valid, "{name} of\n{}", lines(&history));
             if round % 50 == 0 {
-                assert_eq!(judgement, judge(), "{name} answers the same twice");
+                assert_eq!(result, run_checker(), "{name} answers the same twice");
             }
         }
     }
@@ -202,9 +202,9 @@ fn a_check_can_be_stopped() {
     let budget = Budget { stop: Some(&stop), ..Budget::default() };
     for name in ["set", "counter", "convergence", "monotonic"] {
         let history = if name == "counter" { &of_counter } else { &history };
-        let judgement = checker_by_name(name).unwrap().check(history, &budget);
-        assert_eq!(judgement.verdict, Verdict::Unknown, "{name}");
-        assert!(judgement.reason.starts_with("time limit of 1 s after "), "{name}: {}", judgement.reason);
+        let result = checker_by_name(name).unwrap().check(history, &budget);
+        assert_eq!(result.verdict, Verdict::Unknown, "{name}");
+        assert!(result.reason.starts_with("time limit of 1 s after "), "{name}: {}", result.reason);
     }
     // Evidence of 300,000 lost elements is sixteen of them.
     let lost = checker_by_name("set").unwrap().check(&history, &Budget::default());

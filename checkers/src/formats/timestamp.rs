@@ -13,7 +13,7 @@ const DAYS_BEFORE_1970: i128 = 719_469;
 
 /// A point in time, in 10⁻¹⁸ of its unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Stamp(i128);
+pub(super) struct Timestamp(i128);
 
 /// In which unit the stamps of a table are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,15 +22,15 @@ pub(super) enum Unit {
     Seconds,
 }
 
-impl Stamp {
+impl Timestamp {
     /// A whole number of units, within 64 bits.
-    pub(super) fn whole(units: i128) -> Stamp {
-        Stamp(units * ONE)
+    pub(super) fn whole(units: i128) -> Timestamp {
+        Timestamp(units * ONE)
     }
 
     /// A number of units; what exceeds 64 bits is cut to that range.
-    pub(super) fn float(units: f64) -> Stamp {
-        Stamp(i128::from(units as i64) * ONE + (units.fract() * ONE as f64) as i128)
+    pub(super) fn float(units: f64) -> Timestamp {
+        Timestamp(i128::from(units as i64) * ONE + (units.fract() * ONE as f64) as i128)
     }
 
     pub(super) fn has_fraction(self) -> bool {
@@ -38,7 +38,7 @@ impl Stamp {
     }
 
     /// The time that `text` is, and whether it has a fraction or an exponent.
-    pub(super) fn parse(text: &str) -> Result<(Stamp, bool), String> {
+    pub(super) fn parse(text: &str) -> Result<(Timestamp, bool), String> {
         let expected = || {
             format!(
                 "expected a time, a number or a date such as 2024-05-31T12:00:00.123Z, not `{}`",
@@ -46,18 +46,18 @@ impl Stamp {
             )
         };
         if let Ok(whole) = text.parse::<i64>() {
-            return Ok((Stamp(i128::from(whole) * ONE), false));
+            return Ok((Timestamp(i128::from(whole) * ONE), false));
         }
         if let Some(nanoseconds) = date(text) {
-            return Ok((Stamp::whole(nanoseconds.into()), false));
+            return Ok((Timestamp::whole(nanoseconds.into()), false));
         }
         match decimal(text) {
-            Some(units) => Ok((Stamp(units), true)),
+            Some(units) => Ok((Timestamp(units), true)),
             None => match text.parse::<f64>() {
                 // Beyond this no i128 has it, and no clock says it.
                 Ok(x) if x.abs() < 1e19 => {
                     // The shortest decimal form keeps `1.1e0` equal to `1.1`.
-                    Ok((decimal(&x.to_string()).map_or_else(|| Stamp::float(x), Stamp), true))
+                    Ok((decimal(&x.to_string()).map_or_else(|| Timestamp::float(x), Timestamp), true))
                 }
                 _ => Err(expected()),
             },
@@ -137,22 +137,23 @@ mod tests {
 
     #[test]
     fn no_digit_is_lost() {
-        let ns = |text: &str, unit| Stamp::parse(text).map(|(stamp, _)| stamp.nanoseconds(unit));
+        let ns = |text: &str, unit| Timestamp::parse(text).map(|(stamp, _)| stamp.nanoseconds(unit));
         assert_eq!(ns("1700000000.123456791", Unit::Seconds), Ok(1_700_000_000_123_456_791));
         assert!(
-            Stamp::parse("1700000000.1234567911").unwrap() > Stamp::parse("1700000000.123456791").unwrap()
+            Timestamp::parse("1700000000.1234567911").unwrap()
+                > Timestamp::parse("1700000000.123456791").unwrap()
         );
         for (text, seconds) in
             [("0.5", 500_000_000), (".25", 250_000_000), ("3.", 3 * 1_000_000_000), ("-1.5", 0)]
         {
             assert_eq!(ns(text, Unit::Seconds), Ok(seconds), "{text}");
         }
-        assert_eq!(Stamp::parse("1.3001E+03"), Stamp::parse("1300.1"));
+        assert_eq!(Timestamp::parse("1.3001E+03"), Timestamp::parse("1300.1"));
         assert_eq!(ns("1.5e0", Unit::Seconds), Ok(1_500_000_000));
         assert_eq!(ns("9223372036854775807", Unit::Nanoseconds), Ok(i64::MAX as u64));
-        assert_eq!(Stamp::parse("2.0").unwrap().0, Stamp::parse("2").unwrap().0);
+        assert_eq!(Timestamp::parse("2.0").unwrap().0, Timestamp::parse("2").unwrap().0);
         for text in ["x", "", ".", "1.2.3", "1e400", "NaN", "inf", "--1"] {
-            assert!(Stamp::parse(text).is_err(), "{text}");
+            assert!(Timestamp::parse(text).is_err(), "{text}");
         }
     }
 }

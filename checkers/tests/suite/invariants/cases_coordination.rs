@@ -1,10 +1,12 @@
 //! What a person would say of small histories: locks, elections, replicas, commits, watches.
 
 use checkers::Verdict::{Invalid, Unknown, Valid};
-use checkers::invariants::{Bank, Composition, Counter, LockSafety, PerKey, Set, UniqueIds};
+use checkers::invariants::{
+    Bank, Composition, CounterBounds, FinalSet, LockSafety, PerKeyChecker, UniqueIds,
+};
 use checkers::{Budget, Checker, Evidence, Value, Verdict};
 
-use super::{Case, hold, judge, problems, script};
+use super::{Case, assert_cases, problems, run_checker, script};
 
 #[test]
 fn lock_safety() {
@@ -105,7 +107,7 @@ fn lock_safety() {
         ),
         ("a token that nobody has", Invalid, "unissued-token", &uses("0 invoke use 3\n0 ok use 3")),
     ];
-    hold("lock-safety", cases);
+    assert_cases("lock-safety", cases);
     let again = script(&format!("{held}{held}0 invoke release\n0 ok release\n{taken}"));
     let reentrant = LockSafety { reentrant: true, ..LockSafety::default() };
     assert_eq!(problems(&reentrant.check(&again, &Budget::default())), ["two-holders"]);
@@ -117,74 +119,74 @@ fn lock_safety() {
     );
     let anyone = LockSafety { anyone_releases: true, ..LockSafety::default() };
     assert_eq!(anyone.check(&other, &Budget::default()).verdict, Valid);
-    assert_eq!(problems(&judge("lock-safety", &other)), ["two-holders"]);
+    assert_eq!(problems(&run_checker("lock-safety", &other)), ["two-holders"]);
 }
 
 #[test]
 fn lock_progress() {
     let crashed = "0 invoke acquire +100\n0 ok acquire {\"lease_ms\":10} +101\n";
-    let refused = |invoked: u64, error: &str| {
+    let rejected = |invoked: u64, error: &str| {
         format!("1 invoke acquire +{invoked}\n1 fail acquire !{error} +{}\n", invoked + 1)
     };
     let again = "2 invoke acquire +300\n2 ok acquire {\"lease_ms\":10} +301\n";
     let cases: &[Case<'_>] = &[
         ("nobody asks again", Unknown, "once only", crashed),
-        ("never again", Invalid, "deadlock", &format!("{crashed}{}", refused(200, "held by 0"))),
-        ("a lease may end late", Unknown, "once only", &format!("{crashed}{}", refused(150, "held"))),
-        ("nobody answers", Unknown, "once only", &format!("{crashed}{}", refused(200, "no answer"))),
-        ("late, but not never", Valid, "", &format!("{crashed}{}{again}", refused(200, "held"))),
+        ("never again", Invalid, "deadlock", &format!("{crashed}{}", rejected(200, "held by 0"))),
+        ("a lease may end late", Unknown, "once only", &format!("{crashed}{}", rejected(150, "held"))),
+        ("nobody answers", Unknown, "once only", &format!("{crashed}{}", rejected(200, "no answer"))),
+        ("late, but not never", Valid, "", &format!("{crashed}{}{again}", rejected(200, "held"))),
         (
             "who was not answered may hold it",
             Unknown,
             "once only",
-            &format!("{crashed}{}{}", refused(190, "no answer"), refused(200, "held")),
+            &format!("{crashed}{}{}", rejected(190, "no answer"), rejected(200, "held")),
         ),
         (
             "a renewal goes on too",
             Unknown,
             "once only",
-            &format!("{crashed}0 invoke renew +108\n0 ok renew +180\n{}", refused(200, "held")),
+            &format!("{crashed}0 invoke renew +108\n0 ok renew +180\n{}", rejected(200, "held")),
         ),
         (
             "without a lease a lock may be held for ever",
             Unknown,
             "once only",
-            &format!("0 invoke acquire\n0 ok acquire\n{}", refused(200, "held")),
+            &format!("0 invoke acquire\n0 ok acquire\n{}", rejected(200, "held")),
         ),
     ];
-    hold("lock-progress", cases);
+    assert_cases("lock-progress", cases);
 }
 
 #[test]
 fn leader_election() {
-    let say = |process: u8, node: &str, term: i64, leader: &str| {
+    let report = |process: u8, node: &str, term: i64, leader: &str| {
         format!(
             "{process} invoke leader\n{process} ok leader {{\"term\":{term},\"leader\":{leader}}} @{node}\n"
         )
     };
-    hold(
+    assert_cases(
         "leader-election",
         &[
-            ("no leader", Unknown, "names a leader", &say(0, "n1", 1, "null")),
-            ("one", Valid, "", &(say(0, "n1", 1, "\"n1\"") + &say(1, "n2", 1, "\"n1\""))),
+            ("no leader", Unknown, "names a leader", &report(0, "n1", 1, "null")),
+            ("one", Valid, "", &(report(0, "n1", 1, "\"n1\"") + &report(1, "n2", 1, "\"n1\""))),
             (
                 "two in a term",
                 Invalid,
                 "two-leaders",
-                &(say(0, "n1", 1, "\"n1\"") + &say(1, "n2", 1, "\"n2\"")),
+                &(report(0, "n1", 1, "\"n1\"") + &report(1, "n2", 1, "\"n2\"")),
             ),
-            ("two in two terms", Valid, "", &(say(0, "n1", 1, "\"n1\"") + &say(1, "n2", 2, "\"n2\""))),
+            ("two in two terms", Valid, "", &(report(0, "n1", 1, "\"n1\"") + &report(1, "n2", 2, "\"n2\""))),
             (
                 "a term goes back",
                 Invalid,
                 "term-decreased",
-                &(say(0, "n1", 2, "\"n1\"") + &say(1, "n1", 1, "\"n2\"")),
+                &(report(0, "n1", 2, "\"n1\"") + &report(1, "n1", 1, "\"n2\"")),
             ),
             (
                 "another node may be behind",
                 Valid,
                 "",
-                &(say(0, "n1", 2, "\"n1\"") + &say(1, "n2", 1, "\"n2\"")),
+                &(report(0, "n1", 2, "\"n1\"") + &report(1, "n2", 1, "\"n2\"")),
             ),
             (
                 "questions that overlap",
@@ -210,7 +212,7 @@ fn convergence() {
     let reads = |f: &str, one: &str, two: &str| {
         format!("1 invoke {f} null @n1\n1 ok {f} {one} @n1\n2 invoke {f} null @n2\n2 ok {f} {two} @n2")
     };
-    hold(
+    assert_cases(
         "convergence",
         &[
             ("equal", Valid, "", &(add.to_owned() + &reads("read", "[1]", "[1]"))),
@@ -262,7 +264,7 @@ fn convergence() {
 fn durability() {
     let two = "0 invoke write 1\n0 ok write 1\n0 invoke write 2\n0 ok write 2\n";
     let read = |value: &str| format!("{two}1 invoke read\n1 ok read {value}");
-    hold(
+    assert_cases(
         "durability",
         &[
             ("nobody looked", Unknown, "nobody looked", two),
@@ -312,11 +314,11 @@ fn durability() {
 
 #[test]
 fn atomic_commit() {
-    let commit = |fate: &str| format!("0 invoke commit 7\n0 {fate} commit 7\n");
+    let commit = |status: &str| format!("0 invoke commit 7\n0 {status} commit 7\n");
     let outcome = |node: &str, outcome: &str| {
         format!("1 invoke outcome 7\n1 ok outcome {{\"txn\":7,\"outcome\":\"{outcome}\"}} @{node}\n")
     };
-    hold(
+    assert_cases(
         "atomic-commit",
         &[
             ("nobody asked", Unknown, "no participant", &commit("ok")),
@@ -375,7 +377,7 @@ fn watch() {
     let a = "[1,\"a\"]";
     let (b, c) = ("[2,\"b\"]", "[3,\"c\"]");
     let then = |events: &str, more: &str| format!("{}\n1 invoke watch\n1 ok watch [{more}]", watch(events));
-    hold(
+    assert_cases(
         "watch",
         &[
             ("nobody watched", Unknown, "no watch", writes),
@@ -419,26 +421,26 @@ fn each_key_is_judged_apart_and_named() {
             "0 invoke add [\"x\",1]\n1 invoke add [\"y\",2]\n0 ok add [\"x\",1]\n1 ok add [\"y\",2]\n0 invoke read [\"x\",null]\n1 invoke read [\"y\",null]\n1 ok read [\"y\",{read}]\n0 ok read [\"x\",[1]]"
         )
     };
-    assert_eq!(judge("per-key-set", &script(&lines("[2]"))).verdict, Valid);
+    assert_eq!(run_checker("per-key-set", &script(&lines("[2]"))).verdict, Valid);
     let bad = script(&lines("[]"));
-    let judgement = judge("per-key-set", &bad);
-    assert_eq!((judgement.verdict, problems(&judgement)), (Invalid, vec!["lost"]));
-    let Evidence::Finding(finding) = &judgement.evidence[0] else { panic!() };
+    let result = run_checker("per-key-set", &bad);
+    assert_eq!((result.verdict, problems(&result)), (Invalid, vec!["lost"]));
+    let Evidence::Finding(finding) = &result.evidence[0] else { panic!() };
     assert_eq!(finding.key, Some("y".into()));
-    assert_eq!(judgement.evidence[0].positions(), [1, 5]);
+    assert_eq!(result.evidence[0].positions(), [1, 5]);
     assert!(
         finding.sentence.starts_with("key \"y\": 2 was added, answered at event 3,"),
         "{}",
         finding.sentence
     );
-    assert_eq!(judgement.details["failures"], checkers::value::to_value(&["y"]));
+    assert_eq!(result.details["failures"], checkers::value::to_value(&["y"]));
     for threads in [2, 5] {
-        let lifted = PerKey::new(Box::new(Set));
-        assert_eq!(lifted.check(&bad, &Budget { threads, ..Budget::default() }), judgement);
+        let lifted = PerKeyChecker::new(Box::new(FinalSet));
+        assert_eq!(lifted.check(&bad, &Budget { threads, ..Budget::default() }), result);
     }
-    let bare = judge("per-key-set", &script("0 invoke add 1\n0 ok add 1"));
+    let bare = run_checker("per-key-set", &script("0 invoke add 1\n0 ok add 1"));
     assert!(bare.verdict == Unknown && bare.reason.contains("[key, value]"), "{}", bare.reason);
-    let other = judge("per-key-set", &script("0 invoke read [1,null]\n0 ok read [2,[]]"));
+    let other = run_checker("per-key-set", &script("0 invoke read [1,null]\n0 ok read [2,[]]"));
     assert!(other.verdict == Unknown && other.reason.starts_with("event 1: "), "{}", other.reason);
 }
 
@@ -446,49 +448,52 @@ fn each_key_is_judged_apart_and_named() {
 fn a_key_that_the_checker_refuses_is_never_judged() {
     // Of the key 1 a value is lost; of the key 2 somebody does what no set does.
     let lost = "0 invoke add [1,7]\n0 ok add [1,7]\n0 invoke read [1,null]\n0 ok read [1,[]]";
-    assert_eq!(judge("per-key-set", &script(lost)).verdict, Invalid);
+    assert_eq!(run_checker("per-key-set", &script(lost)).verdict, Invalid);
     let strange = script(&format!("{lost}\n0 invoke pop [2,1]\n0 ok pop [2,1]\n0 invoke pop [3,1]"));
-    let judgement = judge("per-key-set", &strange);
-    assert_eq!(judgement.verdict, Unknown, "{:?}", judgement.evidence);
-    assert!(judgement.reason.starts_with("event 4: a set has no `pop`"), "{}", judgement.reason);
+    let result = run_checker("per-key-set", &strange);
+    assert_eq!(result.verdict, Unknown, "{:?}", result.evidence);
+    assert!(result.reason.starts_with("event 4: a set has no `pop`"), "{}", result.reason);
     // A register that a promise is lifted from says which event of the whole it means.
     let asks = "0 invoke write [1,7]\n0 ok write [1,7]\n0 invoke write [2,7]\n0 ok write [2,7]\n0 invoke read [2,[3,4]]\n0 ok read [2,[5,6]]";
-    let judgement = judge("per-key-staleness", &script(asks));
-    assert_eq!(judgement.verdict, Unknown, "{:?}", judgement.evidence);
-    assert!(judgement.reason.starts_with("event 4: a `read` of one register"), "{}", judgement.reason);
+    let result = run_checker("per-key-staleness", &script(asks));
+    assert_eq!(result.verdict, Unknown, "{:?}", result.evidence);
+    assert!(result.reason.starts_with("event 4: a `read` of one register"), "{}", result.reason);
     // What a read was told is nowhere: it was not told that there is nothing.
-    let untold = "0 invoke write [1,1]\n0 ok write\n0 invoke read [1,null]\n0 ok read";
+    let no_result = "0 invoke write [1,1]\n0 ok write\n0 invoke read [1,null]\n0 ok read";
     for checker in ["per-key-staleness", "per-key-causal", "per-key-durability", "per-key-counter"] {
-        let text =
-            if checker == "per-key-counter" { untold.replace("write", "add") } else { untold.to_owned() };
-        let judgement = judge(checker, &script(&text));
-        assert_eq!(judgement.verdict, Unknown, "{checker}: {:?}", judgement.evidence);
+        let text = if checker == "per-key-counter" {
+            no_result.replace("write", "add")
+        } else {
+            no_result.to_owned()
+        };
+        let result = run_checker(checker, &script(&text));
+        assert_eq!(result.verdict, Unknown, "{checker}: {:?}", result.evidence);
         let expected = "event 3: `read` of the key 1 must answer [1, value], not null";
-        assert!(judgement.reason.starts_with(expected), "{checker}: {}", judgement.reason);
+        assert!(result.reason.starts_with(expected), "{checker}: {}", result.reason);
     }
 }
 
 #[test]
 fn positions_of_a_part_are_those_of_the_whole_in_every_kind_of_evidence() {
     let text = "5 invoke add [0,7]\n5 ok add [0,7]\n0 invoke add [1,1]\n0 ok add [1,1]\n0 invoke read [1,null]\n0 ok read [1,[]]\n5 invoke read [0,null]\n5 ok read [0,[7]]";
-    let judgement = judge("per-key-set-full", &script(text));
-    assert_eq!(judgement.evidence[0].positions(), [2, 4]);
-    let sentence = judgement.evidence[0].sentence();
+    let result = run_checker("per-key-set-full", &script(text));
+    assert_eq!(result.evidence[0].positions(), [2, 4]);
+    let sentence = result.evidence[0].sentence();
     assert!(sentence.contains("event 3") && sentence.contains("event 4"), "{sentence}");
 }
 
 #[test]
 fn the_worst_of_several_wins() {
     let history = script("0 invoke generate\n0 ok generate 1\n0 invoke generate\n0 ok generate 1");
-    let both = Composition::new("ids").with(UniqueIds).with(Counter::default()).with(UniqueIds);
-    let judgement = both.check(&history, &Budget::default());
-    assert_eq!((both.name(), judgement.verdict), ("ids", Invalid));
-    assert_eq!(judgement.details["checkers"]["counter"]["verdict"], "unknown");
-    assert_eq!(judgement.details["checkers"]["unique-ids-2"]["verdict"], "invalid");
-    assert_eq!(judgement.evidence.len(), 2);
-    assert!(judgement.reason.starts_with("unique-ids: the id 1"), "{}", judgement.reason);
+    let both = Composition::new("ids").with(UniqueIds).with(CounterBounds::default()).with(UniqueIds);
+    let result = both.check(&history, &Budget::default());
+    assert_eq!((both.name(), result.verdict), ("ids", Invalid));
+    assert_eq!(result.details["checkers"]["counter"]["verdict"], "unknown");
+    assert_eq!(result.details["checkers"]["unique-ids-2"]["verdict"], "invalid");
+    assert_eq!(result.evidence.len(), 2);
+    assert!(result.reason.starts_with("unique-ids: the id 1"), "{}", result.reason);
     assert_eq!(Composition::new("none").check(&history, &Budget::default()).verdict, Unknown);
-    let doubt = Composition::new("doubt").with(Counter::default()).check(&history, &Budget::default());
+    let doubt = Composition::new("doubt").with(CounterBounds::default()).check(&history, &Budget::default());
     assert!(doubt.verdict == Unknown && doubt.reason.starts_with("counter: "), "{}", doubt.reason);
 }
 
@@ -497,12 +502,12 @@ fn a_bank_can_be_told_its_accounts_and_its_total() {
     let read = |text: &str| script(&format!("0 invoke read\n0 ok read {text}"));
     let bank =
         Bank { accounts: Some(vec![Value::Int(0), "1".into()]), total: Some(10), negative_balances: true };
-    let judge = |text: &str| {
-        let judgement = bank.check(&read(text), &Budget::default());
-        (judgement.verdict, problems(&judgement).join(" "))
+    let run_checker = |text: &str| {
+        let result = bank.check(&read(text), &Budget::default());
+        (result.verdict, problems(&result).join(" "))
     };
-    assert_eq!(judge("{\"0\":11,\"1\":-1}"), (Verdict::Valid, String::new()));
-    assert_eq!(judge("[[0,10],[1,0]]"), (Verdict::Valid, String::new()));
-    assert_eq!(judge("{\"0\":1,\"1\":1}"), (Verdict::Invalid, "wrong-total".to_owned()));
-    assert_eq!(judge("{\"0\":10,\"2\":0}"), (Verdict::Invalid, "unexpected-key".to_owned()));
+    assert_eq!(run_checker("{\"0\":11,\"1\":-1}"), (Verdict::Valid, String::new()));
+    assert_eq!(run_checker("[[0,10],[1,0]]"), (Verdict::Valid, String::new()));
+    assert_eq!(run_checker("{\"0\":1,\"1\":1}"), (Verdict::Invalid, "wrong-total".to_owned()));
+    assert_eq!(run_checker("{\"0\":10,\"2\":0}"), (Verdict::Invalid, "unexpected-key".to_owned()));
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use checkers::invariants::LockProgress;
 use checkers::{EventType, Extra, History, OpStatus, Value};
 
-use super::oracle::{Op, agree, agree_with, fate, random};
+use super::oracle::{Op, agree, agree_with, random, status};
 use crate::simulate::Random;
 
 type Found = BTreeSet<&'static str>;
@@ -24,7 +24,7 @@ fn locks() {
                 _ if tokens => ("use", Value::Int(1 + rng.below(if careful { 2 } else { 4 }) as i64)),
                 _ => ("release", Value::Nil),
             },
-            |rng, f, value| match (fate(rng), f) {
+            |rng, f, value| match (status(rng), f) {
                 (EventType::Ok, "acquire") if rng.percent(if careful { 40 } else { 20 }) => {
                     (EventType::Fail, value.clone())
                 }
@@ -33,7 +33,7 @@ fn locks() {
                     let token = if rng.percent(10) { next - 1 } else { next };
                     (EventType::Ok, if tokens { Value::Int(token) } else { Value::Nil })
                 }
-                (fate, _) => (fate, value.clone()),
+                (status, _) => (status, value.clone()),
             },
         )
     };
@@ -61,7 +61,7 @@ fn locks() {
                 }
             }
         }
-        let open = ops.iter().any(|op| op.f == "acquire" && op.fate == OpStatus::Info);
+        let open = ops.iter().any(|op| op.f == "acquire" && op.status == OpStatus::Info);
         let any_token = acquires.iter().any(|op| op.output.as_int().is_some());
         for used in ops.iter().filter(|op| op.ok("use")) {
             if ops
@@ -103,7 +103,7 @@ fn locks_that_nobody_gets_any_more() {
             |rng| if rng.percent(90) { ("acquire", Value::Nil) } else { ("release", Value::Nil) },
             |rng, f, _| match rng.below(100) {
                 _ if f == "release" => (EventType::Ok, Value::Nil),
-                chance if chance < given => (EventType::Ok, Value::Nil),
+                roll if roll < given => (EventType::Ok, Value::Nil),
                 0..95 => (EventType::Fail, Value::from("held")),
                 95..98 => (EventType::Fail, Value::from("no answer")),
                 _ => (EventType::Info, Value::Nil),
@@ -114,12 +114,12 @@ fn locks_that_nobody_gets_any_more() {
     let progress = LockProgress { lease_ms: Some(LEASE as u64) };
     agree_with(&progress, history, |ops, history| {
         let acquires: Vec<&Op> = ops.iter().filter(|op| op.f == "acquire").collect();
-        let held = |op: &&&Op| op.fate == OpStatus::Fail && op.output.as_str() == Some("held");
+        let held = |op: &&&Op| op.status == OpStatus::Fail && op.output.as_str() == Some("held");
         let end = |op: &Op| history.partner(op.call);
-        let dead = acquires.iter().filter(held).any(|refused| {
-            let given = |op: &&&Op| op.fate == OpStatus::Ok;
-            let before = |op: &&&Op| end(op) < Some(refused.ret) && end(op).is_some();
-            let over = |op: &&Op| end(op).is_some_and(|end| refused.call > end + 5 * LEASE);
+        let dead = acquires.iter().filter(held).any(|rejected| {
+            let given = |op: &&&Op| op.status == OpStatus::Ok;
+            let before = |op: &&&Op| end(op) < Some(rejected.ret) && end(op).is_some();
+            let over = |op: &&Op| end(op).is_some_and(|end| rejected.call > end + 5 * LEASE);
             acquires.iter().any(|op| given(&op) && before(&op))
                 && !acquires.iter().any(|op| given(&op) && !before(&op))
                 && acquires.iter().filter(before).filter(|op| !held(op)).all(over)
@@ -150,7 +150,7 @@ fn elections() {
                     entry("node", Value::Int(node as i64)),
                     entry("term", Value::Int(term as i64)),
                 ];
-                (fate(rng), Value::Map(map.into()))
+                (status(rng), Value::Map(map.into()))
             },
         )
     };
@@ -160,8 +160,8 @@ fn elections() {
     };
     agree("leader-election", history, |ops, _| {
         let mut found = Found::new();
-        for one in ops.iter().filter(|op| op.fate == OpStatus::Ok) {
-            for other in ops.iter().filter(|op| op.fate == OpStatus::Ok) {
+        for one in ops.iter().filter(|op| op.status == OpStatus::Ok) {
+            for other in ops.iter().filter(|op| op.status == OpStatus::Ok) {
                 let both = |key| (get(one, key), get(other, key));
                 let ((a, b), (before, after)) = (both("leader"), both("term"));
                 if before == after && a != b && !a.is_nil() && !b.is_nil() {
@@ -180,12 +180,12 @@ fn elections() {
 fn watches() {
     let history = |rng: &mut Random| {
         let mut revision = 0;
-        let wild = rng.percent(30);
+        let faulty = rng.percent(30);
         random(
             rng,
             6,
             |rng| if rng.percent(40) { ("write", Value::Nil) } else { ("watch", Value::Nil) },
-            |rng, f, value| match (fate(rng), f) {
+            |rng, f, value| match (status(rng), f) {
                 (EventType::Ok, "write") => {
                     revision += 1;
                     (EventType::Ok, Value::Int(revision))
@@ -193,10 +193,10 @@ fn watches() {
                 (EventType::Ok, _) => {
                     let from = rng.below(3) as i64;
                     let mut list: Vec<Value> = (from + 1..=from + rng.below(4) as i64)
-                        .filter(|_| !wild || rng.percent(80))
+                        .filter(|_| !faulty || rng.percent(80))
                         .map(|revision| Value::pair(revision, Value::Nil))
                         .collect();
-                    if wild && rng.percent(30) && list.len() > 1 {
+                    if faulty && rng.percent(30) && list.len() > 1 {
                         let at = rng.below(list.len() as u64) as usize;
                         let event = list.remove(at);
                         list.push(event.clone());
@@ -204,7 +204,7 @@ fn watches() {
                     }
                     (EventType::Ok, Value::from(list))
                 }
-                (fate, "watch") => (fate, value.clone()),
+                (status, "watch") => (status, value.clone()),
                 (_, _) => (EventType::Info, value.clone()),
             },
         )
@@ -219,18 +219,22 @@ fn watches() {
             ops.iter().filter(|op| op.ok("write")).map(|op| op.output.as_int().unwrap()).collect();
         known.extend(watches.iter().flat_map(|op| revisions(op)));
         for watch in &watches {
-            let told = revisions(watch);
+            let reported = revisions(watch);
             let mut later = ops.iter().filter(|op| op.ok("write") && watch.ret < op.call);
-            if later.any(|write| told.contains(&write.output.as_int().unwrap())) {
+            if later.any(|write| reported.contains(&write.output.as_int().unwrap())) {
                 found.insert("future-read");
             }
             let earlier = watches.iter().filter(|op| op.process == watch.process && op.ret < watch.call);
             let last = earlier.flat_map(|op| revisions(op)).max();
-            if told.iter().enumerate().any(|(index, revision)| told[..index].iter().max() == Some(revision)) {
+            if reported
+                .iter()
+                .enumerate()
+                .any(|(index, revision)| reported[..index].iter().max() == Some(revision))
+            {
                 found.insert("duplicated");
             }
-            for (index, revision) in told.iter().enumerate() {
-                let before = told[..index].iter().max();
+            for (index, revision) in reported.iter().enumerate() {
+                let before = reported[..index].iter().max();
                 if before.is_some_and(|before| before > revision) {
                     found.insert("out-of-order");
                 }
@@ -240,7 +244,7 @@ fn watches() {
             }
             // What it was told that is new, from the smallest to the largest, must be all that there is.
             let new: BTreeSet<i64> =
-                told.iter().copied().filter(|r| last.is_none_or(|last| *r > last)).collect();
+                reported.iter().copied().filter(|r| last.is_none_or(|last| *r > last)).collect();
             let Some((first, end)) = new.first().zip(new.last()) else { continue };
             if last.is_some_and(|last| known.range(last + 1..*first).next().is_some()) {
                 found.insert("gap-after-resume");
@@ -265,7 +269,7 @@ fn banks() {
     };
     let history = |rng: &mut Random| {
         let first = std::cell::Cell::new(true);
-        let wild = rng.percent(30);
+        let faulty = rng.percent(30);
         random(
             rng,
             6,
@@ -276,14 +280,14 @@ fn banks() {
                 let from = rng.below(3) as i64;
                 ("transfer", transfer(from, (from + 1 + rng.below(2) as i64) % 3))
             },
-            |rng, f, value| match (fate(rng), f) {
+            |rng, f, value| match (status(rng), f) {
                 (EventType::Ok, "read") => {
                     let mut list = [1, 1, 1];
                     if !first.get() && rng.percent(60) {
                         let from = rng.below(3) as usize;
                         list[from] -= 1;
-                        list[(from + 1) % 3] += i64::from(!wild || rng.percent(70));
-                        if wild && rng.percent(30) {
+                        list[(from + 1) % 3] += i64::from(!faulty || rng.percent(70));
+                        if faulty && rng.percent(30) {
                             list[from] -= 1;
                             list[(from + 2) % 3] += 1;
                         }
@@ -291,7 +295,7 @@ fn banks() {
                     first.set(false);
                     (EventType::Ok, balances(&list))
                 }
-                (fate, _) => (fate, value.clone()),
+                (status, _) => (status, value.clone()),
             },
         )
     };
@@ -373,11 +377,11 @@ fn parts(value: &Value) -> Vec<Part> {
 
 fn logs(rng: &mut Random) -> History {
     let send = |sent: Value| Value::list(["send".into(), Value::Int(0), sent]);
-    let poll = |told: Vec<Value>| {
-        Value::list(["poll".into(), Value::Map([(Value::Int(0), Value::from(told))].into())])
+    let poll = |reported: Vec<Value>| {
+        Value::list(["poll".into(), Value::Map([(Value::Int(0), Value::from(reported))].into())])
     };
     let mut next = 0;
-    let wild = rng.percent(40);
+    let faulty = rng.percent(40);
     random(
         rng,
         6,
@@ -393,25 +397,25 @@ fn logs(rng: &mut Random) -> History {
             }
         },
         |rng, _, asked| {
-            let fate = fate(rng);
+            let status = status(rng);
             let mut list = Vec::new();
             for part in asked.as_list().unwrap() {
                 let part = part.as_list().unwrap();
                 if part[0].as_str() == Some("send") {
                     let message = part[2].as_int().unwrap();
-                    let offset = message - i64::from(wild && rng.percent(15));
+                    let offset = message - i64::from(faulty && rng.percent(15));
                     let known = rng.percent(85);
                     list.push(send(if known { Value::pair(offset, message) } else { part[2].clone() }));
-                } else if fate == EventType::Ok || rng.percent(50) {
-                    let from = if wild { rng.below(4) as i64 } else { 0 };
+                } else if status == EventType::Ok || rng.percent(50) {
+                    let from = if faulty { rng.below(4) as i64 } else { 0 };
                     let messages = from + 1..=from + rng.below(4) as i64;
-                    let told = messages.filter(|_| !wild || rng.percent(90)).map(|m| Value::pair(m, m));
-                    list.push(poll(told.collect()));
+                    let reported = messages.filter(|_| !faulty || rng.percent(90)).map(|m| Value::pair(m, m));
+                    list.push(poll(reported.collect()));
                 } else {
                     list.push(Value::list(["poll".into()]));
                 }
             }
-            (fate, Value::from(list))
+            (status, Value::from(list))
         },
     )
 }
@@ -421,19 +425,20 @@ fn kafka() {
     agree("kafka", logs, |ops, _| {
         let mut found = Found::new();
         // What was never answered says what it asked.
-        let told = |op: &Op| parts(if op.output.is_nil() { &op.input } else { &op.output });
-        let all: Vec<(&Op, Vec<Part>)> = ops.iter().map(|op| (op, told(op))).collect();
+        let reported = |op: &Op| parts(if op.output.is_nil() { &op.input } else { &op.output });
+        let all: Vec<(&Op, Vec<Part>)> = ops.iter().map(|op| (op, reported(op))).collect();
         let sender = |message: i64, fail: bool| {
             all.iter().find(|(op, parts)| {
-                (op.fate == OpStatus::Fail) == fail && parts.iter().any(|(poll, _, m)| !poll && *m == message)
+                (op.status == OpStatus::Fail) == fail
+                    && parts.iter().any(|(poll, _, m)| !poll && *m == message)
             })
         };
         let polled = |message: i64, ok: bool| {
             all.iter().any(|(op, parts)| {
-                (!ok || op.fate == OpStatus::Ok) && parts.iter().any(|(poll, _, m)| *poll && *m == message)
+                (!ok || op.status == OpStatus::Ok) && parts.iter().any(|(poll, _, m)| *poll && *m == message)
             })
         };
-        let certain = |op: &Op, parts: &[Part]| match op.fate {
+        let certain = |op: &Op, parts: &[Part]| match op.status {
             OpStatus::Ok => true,
             OpStatus::Info => parts.iter().any(|(poll, _, m)| !poll && polled(*m, true)),
             OpStatus::Fail => false,
@@ -468,7 +473,7 @@ fn kafka() {
                 {
                     found.insert("lost-write");
                 }
-                if *poll && op.fate == OpStatus::Ok {
+                if *poll && op.status == OpStatus::Ok {
                     match (sender(*message, false), sender(*message, true)) {
                         (Some((writer, _)), _) if writer.call == op.call => {
                             found.insert("precommitted-read");
@@ -478,7 +483,7 @@ fn kafka() {
                         }
                         (None, None)
                             if all.iter().any(|(op, p)| {
-                                op.fate != OpStatus::Fail && p.iter().any(|(poll, ..)| !poll)
+                                op.status != OpStatus::Fail && p.iter().any(|(poll, ..)| !poll)
                             }) =>
                         {
                             found.insert("never-sent");
@@ -499,7 +504,7 @@ fn kafka() {
         for (at, (op, _)) in all.iter().enumerate() {
             for polls in [true, false] {
                 let own = of(at, polls);
-                if !polls && op.fate == OpStatus::Fail || own.is_empty() {
+                if !polls && op.status == OpStatus::Fail || own.is_empty() {
                     continue;
                 }
                 for pair in own.windows(2) {
@@ -511,9 +516,9 @@ fn kafka() {
                     };
                 }
                 let counts = |other: &&usize| {
-                    let fate = all[**other].0.fate;
+                    let status = all[**other].0.status;
                     let same = all[**other].0.process == op.process && !of(**other, polls).is_empty();
-                    same && if polls { fate == OpStatus::Ok } else { fate != OpStatus::Fail }
+                    same && if polls { status == OpStatus::Ok } else { status != OpStatus::Fail }
                 };
                 let before: Vec<usize> = (0..at).collect();
                 let Some(before) = before.iter().rev().find(counts) else { continue };
@@ -527,19 +532,19 @@ fn kafka() {
         }
         // Circles, by reachability.
         let n = all.len();
-        let mut told = vec![false; n];
+        let mut reported = vec![false; n];
         for (level, problem) in ["G1c", "G1c-process", "G1c-realtime"].into_iter().enumerate() {
             let edge = |a: usize, b: usize| {
                 let ((one, _), (other, parts)) = (&all[a], &all[b]);
                 let reads = parts
                     .iter()
                     .any(|(poll, _, m)| *poll && sender(*m, false).is_some_and(|(w, _)| w.call == one.call));
-                let reads = a != b && other.fate == OpStatus::Ok && reads;
-                let next = one.fate == OpStatus::Ok
-                    && other.fate != OpStatus::Fail
+                let reads = a != b && other.status == OpStatus::Ok && reads;
+                let next = one.status == OpStatus::Ok
+                    && other.status != OpStatus::Fail
                     && one.process == other.process
                     && a < b;
-                let time = one.fate == OpStatus::Ok && one.ret < other.call;
+                let time = one.status == OpStatus::Ok && one.ret < other.call;
                 reads || level >= 1 && next || level >= 2 && time
             };
             let mut reach: Vec<Vec<bool>> = (0..n).map(|a| (0..n).map(|b| edge(a, b)).collect()).collect();
@@ -550,12 +555,12 @@ fn kafka() {
                     }
                 }
             }
-            let circle = |a: usize| (0..n).filter(|b| reach[a][*b] && reach[*b][a]).collect::<Vec<_>>();
+            let cycle = |a: usize| (0..n).filter(|b| reach[a][*b] && reach[*b][a]).collect::<Vec<_>>();
             for a in 0..n {
-                let members = circle(a);
-                if !members.is_empty() && members.iter().all(|member| !told[*member]) {
+                let members = cycle(a);
+                if !members.is_empty() && members.iter().all(|member| !reported[*member]) {
                     found.insert(problem);
-                    members.iter().for_each(|member| told[*member] = true);
+                    members.iter().for_each(|member| reported[*member] = true);
                 }
             }
         }

@@ -3,11 +3,11 @@
 use checkers::Evidence;
 use checkers::Verdict::{Invalid, Unknown, Valid};
 
-use super::{hold, judge, script};
+use super::{assert_cases, run_checker, script};
 
 #[test]
 fn what_may_have_happened_is_no_lie() {
-    hold(
+    assert_cases(
         "watch",
         &[
             (
@@ -32,23 +32,23 @@ fn what_may_have_happened_is_no_lie() {
     );
     let outcome =
         "2 invoke outcome\n2 ok outcome {\"txn\":7,\"participant\":\"p\",\"outcome\":\"committed\"}";
-    let refused = "0 invoke commit 7\n0 fail commit 7\n";
-    hold(
+    let rejected = "0 invoke commit 7\n0 fail commit 7\n";
+    assert_cases(
         "atomic-commit",
         &[
-            ("refused, but committed", Invalid, "refused-but-committed", &format!("{refused}{outcome}")),
+            ("refused, but committed", Invalid, "refused-but-committed", &format!("{rejected}{outcome}")),
             (
                 "asked again, and nobody knows",
                 Valid,
                 "",
-                &format!("{refused}0 invoke commit 7\n0 info commit 7\n{outcome}"),
+                &format!("{rejected}0 invoke commit 7\n0 info commit 7\n{outcome}"),
             ),
-            ("asked again, and still running", Valid, "", &format!("{refused}0 invoke commit 7\n{outcome}")),
+            ("asked again, and still running", Valid, "", &format!("{rejected}0 invoke commit 7\n{outcome}")),
         ],
     );
     let failed = "0 invoke add 1\n0 fail add 1\n";
     let read = "2 invoke read\n2 ok read [1]";
-    hold(
+    assert_cases(
         "monotonic",
         &[
             ("a row whose add failed", Invalid, "revived", &format!("{failed}{read}")),
@@ -62,7 +62,7 @@ fn what_may_have_happened_is_no_lie() {
 #[test]
 fn what_was_read_before_the_end_is_not_final() {
     let write = "0 invoke write 1\n0 ok write 1\n";
-    hold(
+    assert_cases(
         "convergence",
         &[
             (
@@ -83,7 +83,7 @@ fn what_was_read_before_the_end_is_not_final() {
             ),
         ],
     );
-    hold(
+    assert_cases(
         "durability",
         &[(
             "nobody wrote, and the first event is the read",
@@ -97,9 +97,9 @@ fn what_was_read_before_the_end_is_not_final() {
 #[test]
 fn evidence_has_all_that_it_rests_on() {
     let quoted = |checker: &str, text: &str| -> Vec<usize> {
-        let judgement = judge(checker, &script(text));
-        assert_eq!(judgement.verdict, Invalid, "{checker}: {}", judgement.reason);
-        judgement.evidence[0].positions()
+        let result = run_checker(checker, &script(text));
+        assert_eq!(result.verdict, Invalid, "{checker}: {}", result.reason);
+        result.evidence[0].positions()
     };
     // The read that had 1 first says that it was there, not the one that had it last.
     let seen = "0 invoke add 1\n0 info add 1\n1 invoke read\n1 ok read [1]\n1 invoke read\n1 ok read [1]\n1 invoke read\n1 ok read []";
@@ -116,7 +116,7 @@ fn evidence_has_all_that_it_rests_on() {
     // A long read of rows says of a row that it has it.
     let rows: Vec<String> = (0..40).map(|n| format!("{{\"val\":{n},\"sts\":{n}}}")).collect();
     let text = format!("0 invoke read\n0 ok read [{},{{\"val\":7,\"sts\":99}}]", rows.join(","));
-    let judgement = judge("monotonic", &script(&text));
-    let Evidence::Finding(finding) = &judgement.evidence[0] else { panic!() };
+    let result = run_checker("monotonic", &script(&text));
+    let Evidence::Finding(finding) = &result.evidence[0] else { panic!() };
     assert_eq!(finding.operations[0].output, Some("41 elements, with 7 2 times".into()));
 }

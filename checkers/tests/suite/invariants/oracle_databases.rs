@@ -7,7 +7,7 @@ use checkers::invariants::{Convergence, Monotonic};
 use checkers::registry::checker_by_name;
 use checkers::{Event, EventType, History, OpStatus, Value};
 
-use super::oracle::{Op, agree, agree_about, agree_with, fate, random};
+use super::oracle::{Op, agree, agree_about, agree_with, random, status};
 use crate::simulate::Random;
 
 type Found = BTreeSet<&'static str>;
@@ -32,7 +32,7 @@ fn one_of(rng: &mut Random, values: &[Value]) -> Value {
 fn rows(rng: &mut Random) -> History {
     // Value, stamp, process.
     let table: RefCell<Vec<(i64, i64, i64)>> = RefCell::default();
-    let wild = rng.percent(40);
+    let faulty = rng.percent(40);
     let row = {
         let (bare, text) = (rng.percent(20), rng.percent(30));
         move |(value, stamp, process): (i64, i64, i64)| {
@@ -51,10 +51,10 @@ fn rows(rng: &mut Random) -> History {
         },
         |rng, f, asked| {
             let mut table = table.borrow_mut();
-            let fate = fate(rng);
+            let status = status(rng);
             if f == "read" {
                 let mut rows = table.clone();
-                if wild && rng.percent(40) && rows.len() > 1 {
+                if faulty && rng.percent(40) && rows.len() > 1 {
                     let at = rng.below(rows.len() as u64) as usize;
                     let taken = rows.remove(at);
                     match rng.below(3) {
@@ -63,25 +63,25 @@ fn rows(rng: &mut Random) -> History {
                         _ => rows.insert(rng.below(at as u64 + 1) as usize, taken),
                     }
                 }
-                return (fate, Value::list(rows.into_iter().map(row)));
+                return (status, Value::list(rows.into_iter().map(row)));
             }
             let next = table.iter().map(|row| row.0).max().unwrap_or(0) + 1;
-            let value = if wild && rng.percent(15) { 1 + rng.below(5) as i64 } else { next };
-            let stamp = table.last().map_or(500, |row| row.1 + 1) - i64::from(wild && rng.percent(10)) * 2;
+            let value = if faulty && rng.percent(15) { 1 + rng.below(5) as i64 } else { next };
+            let stamp = table.last().map_or(500, |row| row.1 + 1) - i64::from(faulty && rng.percent(10)) * 2;
             let added = (value, stamp, rng.below(2) as i64);
-            let happens = match fate {
-                EventType::Ok => !wild || rng.percent(95),
-                EventType::Fail => wild && rng.percent(30),
+            let happens = match status {
+                EventType::Ok => !faulty || rng.percent(95),
+                EventType::Fail => faulty && rng.percent(30),
                 _ => rng.percent(50),
             };
             if happens && asked.is_nil() {
                 table.push(added);
             }
-            match fate {
+            match status {
                 // It says nothing more than what was asked.
-                _ if !asked.is_nil() => (fate, Value::Nil),
-                EventType::Ok => (fate, row(added)),
-                _ => (fate, if rng.percent(50) { row(added) } else { Value::Nil }),
+                _ if !asked.is_nil() => (status, Value::Nil),
+                EventType::Ok => (status, row(added)),
+                _ => (status, if rng.percent(50) { row(added) } else { Value::Nil }),
             }
         },
     )
@@ -109,9 +109,9 @@ fn rows_by_definition(ops: &[Op], global: bool) -> Found {
                 found.insert("duplicated");
             }
             let begun = || adds.iter().filter(|(op, _)| op.call < read.ret);
-            let failed = begun().any(|(op, of)| op.fate == OpStatus::Fail && *of == Some(*value));
+            let failed = begun().any(|(op, of)| op.status == OpStatus::Fail && *of == Some(*value));
             // An add that nobody heard of may have made any row.
-            let may = begun().any(|(op, of)| op.fate != OpStatus::Fail && of.is_none_or(|of| of == *value));
+            let may = begun().any(|(op, of)| op.status != OpStatus::Fail && of.is_none_or(|of| of == *value));
             if failed && !may {
                 found.insert("revived");
             }
@@ -129,7 +129,7 @@ fn rows_by_definition(ops: &[Op], global: bool) -> Found {
             found.insert("value-order");
         }
     }
-    for (op, value) in adds.iter().filter(|(op, _)| op.fate == OpStatus::Ok && op.ret < last.call) {
+    for (op, value) in adds.iter().filter(|(op, _)| op.status == OpStatus::Ok && op.ret < last.call) {
         let has = |read: &&Op| read.list().iter().any(|item| row(item).map(|row| row.0) == *value);
         assert!(value.is_some(), "{op:?}");
         if !finals.iter().any(has) {
@@ -148,16 +148,16 @@ fn monotonic() {
 #[test]
 fn sequential_writes() {
     let history = |rng: &mut Random| {
-        let wild = rng.percent(50);
+        let faulty = rng.percent(50);
         random(
             rng,
             6,
             |rng| (if rng.percent(60) { "read" } else { "write" }, Value::Int(rng.below(3) as i64)),
-            |rng, f, key| match (fate(rng), f) {
+            |rng, f, key| match (status(rng), f) {
                 (EventType::Ok, "read") => {
                     let (count, found) = (rng.below(5), rng.below(5));
                     let row = |at: u64| {
-                        let there = if wild && rng.percent(15) { at < found } else { at >= found };
+                        let there = if faulty && rng.percent(15) { at < found } else { at >= found };
                         if there { Value::from(format!("{key}_{at}")) } else { Value::Nil }
                     };
                     (
@@ -165,7 +165,7 @@ fn sequential_writes() {
                         Value::pair(key.clone(), Value::list((0..count).map(row).collect::<Vec<_>>())),
                     )
                 }
-                (fate, _) => (fate, key.clone()),
+                (status, _) => (status, key.clone()),
             },
         )
     };
@@ -187,7 +187,7 @@ fn sequential_writes() {
 #[test]
 fn guarded_inserts() {
     let history = |rng: &mut Random| {
-        let refuses = if rng.percent(60) { 80 } else { 30 };
+        let reject_percent = if rng.percent(60) { 80 } else { 30 };
         let keys: Vec<Value> = vec![1.into(), "1".into(), 2.into(), Value::list([Value::Int(1)]), Value::Nil];
         random(
             rng,
@@ -197,9 +197,9 @@ fn guarded_inserts() {
                 let ids = if first { Value::pair(id, Value::Nil) } else { Value::pair(Value::Nil, id) };
                 ("insert", Value::pair(one_of(rng, &keys), ids))
             },
-            |rng, _, asked| match fate(rng) {
-                EventType::Ok if rng.percent(refuses) => (EventType::Fail, asked.clone()),
-                fate => (fate, if rng.percent(50) { asked.clone() } else { Value::Nil }),
+            |rng, _, asked| match status(rng) {
+                EventType::Ok if rng.percent(reject_percent) => (EventType::Fail, asked.clone()),
+                status => (status, if rng.percent(50) { asked.clone() } else { Value::Nil }),
             },
         )
     };
@@ -220,7 +220,7 @@ fn unique_ids() {
             rng,
             6,
             |rng| ("generate", if rng.percent(80) { Value::Nil } else { Value::Int(3) }),
-            |rng, _, asked| match fate(rng) {
+            |rng, _, asked| match status(rng) {
                 EventType::Ok => {
                     let n = rng.below(spread) as i64 - 2;
                     let kinds = [
@@ -232,7 +232,7 @@ fn unique_ids() {
                     ];
                     (EventType::Ok, one_of(rng, &kinds))
                 }
-                fate => (fate, if rng.percent(50) { asked.clone() } else { Value::Int(1) }),
+                status => (status, if rng.percent(50) { asked.clone() } else { Value::Int(1) }),
             },
         )
     };
@@ -258,7 +258,7 @@ fn with_nodes(rng: &mut Random, history: &History) -> History {
 #[test]
 fn replicas() {
     let history = |rng: &mut Random| {
-        let (finals, wild) = (rng.percent(50), rng.percent(40));
+        let (finals, faulty) = (rng.percent(50), rng.percent(40));
         let left = std::cell::Cell::new(3 + rng.below(2));
         let history = random(
             rng,
@@ -270,13 +270,13 @@ fn replicas() {
                 }
                 (if finals && rng.percent(80) { "final-read" } else { "read" }, Value::Nil)
             },
-            |rng, f, asked| match (fate(rng), f) {
+            |rng, f, asked| match (status(rng), f) {
                 (EventType::Ok, "read" | "final-read") => {
                     let mut list = vec![Value::Int(1), Value::Int(2)];
-                    if wild && rng.percent(15) {
+                    if faulty && rng.percent(15) {
                         list.swap(0, 1);
                     }
-                    if (wild || left.get() > 0) && rng.percent(25) {
+                    if (faulty || left.get() > 0) && rng.percent(25) {
                         list.pop();
                     }
                     let list = Value::from(list);
@@ -286,7 +286,7 @@ fn replicas() {
                     ];
                     (EventType::Ok, if rng.percent(40) { map(named) } else { list })
                 }
-                (fate, _) => (fate, asked.clone()),
+                (status, _) => (status, asked.clone()),
             },
         );
         with_nodes(rng, &history)
@@ -296,10 +296,10 @@ fn replicas() {
             let is_read = |op: &Op| op.f == "read" || op.f == "final-read";
             let has_final = ops.iter().any(|op| op.f == "final-read");
             let updates: Vec<&Op> =
-                ops.iter().filter(|op| !is_read(op) && op.fate != OpStatus::Fail).collect();
+                ops.iter().filter(|op| !is_read(op) && op.status != OpStatus::Fail).collect();
             let after = |read: &Op| {
                 let over = |op: &&&Op| {
-                    if op.fate == OpStatus::Ok { op.ret < read.call } else { op.call < read.call }
+                    if op.status == OpStatus::Ok { op.ret < read.call } else { op.call < read.call }
                 };
                 updates.iter().filter(over).count() == updates.len()
             };
@@ -324,8 +324,8 @@ fn replicas() {
                 last.insert(node, Value::from(list));
             }
             let differ = last.values().collect::<BTreeSet<_>>().len() > 1;
-            let on_their_way = !has_final && updates.iter().any(|op| op.fate == OpStatus::Info);
-            Found::from_iter((differ && !on_their_way).then_some("diverged"))
+            let in_flight = !has_final && updates.iter().any(|op| op.status == OpStatus::Info);
+            Found::from_iter((differ && !in_flight).then_some("diverged"))
         }
     };
     agree("convergence", history, expected(false));
@@ -335,12 +335,12 @@ fn replicas() {
 #[test]
 fn atomic_commits() {
     let history = |rng: &mut Random| {
-        let wild = rng.percent(30);
+        let faulty = rng.percent(30);
         // How each transaction ends.
         let ends: Vec<bool> = (0..3).map(|_| rng.percent(60)).collect();
-        let says = |rng: &mut Random, id: usize| {
-            let lies = wild && rng.percent(20);
-            let outcome = match (rng.below(6), ends[id] ^ lies) {
+        let report = |rng: &mut Random, id: usize| {
+            let flipped = faulty && rng.percent(20);
+            let outcome = match (rng.below(6), ends[id] ^ flipped) {
                 (0, _) => "undecided",
                 (_, true) => ["committed", "commit", ":committed"][rng.below(3) as usize],
                 (_, false) => ["aborted", "abort"][rng.below(2) as usize],
@@ -362,7 +362,7 @@ fn atomic_commits() {
                     0 if rng.percent(50) => ("commit", map([txn])),
                     0 => ("commit", txn.1),
                     1 => {
-                        let no = !ends[id] && rng.percent(50) || wild && rng.percent(10);
+                        let no = !ends[id] && rng.percent(50) || faulty && rng.percent(10);
                         let vote = if rng.percent(70) {
                             Value::from(if no { "no" } else { "yes" })
                         } else {
@@ -374,36 +374,41 @@ fn atomic_commits() {
                     _ => ("outcome", Value::Nil),
                 }
             },
-            |rng, f, asked| match (fate(rng), f) {
+            |rng, f, asked| match (status(rng), f) {
                 (EventType::Ok, "outcome") if rng.percent(50) => {
                     let id = rng.below(3) as usize;
-                    (EventType::Ok, says(rng, id))
+                    (EventType::Ok, report(rng, id))
                 }
                 (EventType::Ok, "outcome") => {
-                    let all: Vec<Value> = (0..rng.below(4)).map(|id| says(rng, id as usize % 3)).collect();
+                    let all: Vec<Value> = (0..rng.below(4)).map(|id| report(rng, id as usize % 3)).collect();
                     (EventType::Ok, Value::from(all))
                 }
                 (EventType::Ok, "commit") => {
                     let id = get(asked, "txn").unwrap_or(asked).as_int().unwrap() as usize;
-                    let told = ends[id] ^ (wild && rng.percent(10));
-                    (if told { EventType::Ok } else { EventType::Fail }, asked.clone())
+                    let reported = ends[id] ^ (faulty && rng.percent(10));
+                    (if reported { EventType::Ok } else { EventType::Fail }, asked.clone())
                 }
-                (fate, _) => (fate, asked.clone()),
+                (status, _) => (status, asked.clone()),
             },
         )
     };
     agree("atomic-commit", history, |ops, _| {
         let mut found = Found::new();
-        let mut said: Vec<(i64, String, bool)> = Vec::new();
+        let mut decisions: Vec<(i64, String, bool)> = Vec::new();
         for op in ops.iter().filter(|op| op.ok("outcome")) {
             let one = std::slice::from_ref(&op.output);
-            for told in op.output.as_list().unwrap_or(one) {
-                let text = |key| get(told, key).unwrap().as_str().unwrap().trim_start_matches(':').to_owned();
+            for reported in op.output.as_list().unwrap_or(one) {
+                let text =
+                    |key| get(reported, key).unwrap().as_str().unwrap().trim_start_matches(':').to_owned();
                 let committed = match text("outcome").as_str() {
                     "undecided" => continue,
                     outcome => outcome.starts_with("commit"),
                 };
-                said.push((get(told, "txn").unwrap().as_int().unwrap(), text("participant"), committed));
+                decisions.push((
+                    get(reported, "txn").unwrap().as_int().unwrap(),
+                    text("participant"),
+                    committed,
+                ));
             }
         }
         for id in 0..3 {
@@ -411,15 +416,17 @@ fn atomic_commits() {
                 op.f == "commit" && get(&op.input, "txn").unwrap_or(&op.input).as_int() == Some(id)
             };
             let asked: Vec<&Op> = ops.iter().filter(asks).collect();
-            let acknowledged = asked.iter().any(|op| op.fate == OpStatus::Ok);
-            let refused = !asked.is_empty() && asked.iter().all(|op| op.fate == OpStatus::Fail);
+            let acknowledged = asked.iter().any(|op| op.status == OpStatus::Ok);
+            let rejected = !asked.is_empty() && asked.iter().all(|op| op.status == OpStatus::Fail);
             let no = |op: &Op| {
                 let vote = get(&op.input, "vote").unwrap();
                 let of = get(&op.input, "txn").unwrap().as_int();
                 of == Some(id) && (vote.as_str() == Some("no") || *vote == Value::Bool(false))
             };
             let voted_no = ops.iter().filter(|op| op.ok("vote")).any(no);
-            let by = |committed| said.iter().filter(move |said| said.0 == id && said.2 == committed);
+            let by = |committed| {
+                decisions.iter().filter(move |decisions| decisions.0 == id && decisions.2 == committed)
+            };
             let (committed, aborted) = (by(true).count() > 0, by(false).count() > 0);
             // Who said both is told as that, and not as a split besides.
             if by(true).any(|one| by(false).any(|other| one.1 == other.1)) {
@@ -433,7 +440,7 @@ fn atomic_commits() {
             if acknowledged && aborted {
                 found.insert("acknowledged-but-aborted");
             }
-            if refused && committed {
+            if rejected && committed {
                 found.insert("refused-but-committed");
             }
         }
@@ -454,22 +461,22 @@ fn aborted_events() {
                 0..3 => ("write", Value::Int(rng.below(3) as i64)),
                 _ => ("watch", Value::Nil),
             },
-            |rng, f, value| match (fate(rng), f) {
+            |rng, f, value| match (status(rng), f) {
                 (EventType::Ok, "watch") => {
-                    let told =
+                    let reported =
                         written.borrow().iter().map(|(r, v)| Value::pair(*r, v.clone())).collect::<Vec<_>>();
                     // From the beginning, each time: what it replays is not asked here.
-                    (EventType::Ok, Value::from(told))
+                    (EventType::Ok, Value::from(reported))
                 }
-                (fate, "watch") => (fate, Value::Nil),
-                (fate, _) => {
-                    let fate = if rng.percent(25) { EventType::Fail } else { fate };
-                    let happens = fate == EventType::Ok || rng.percent(30);
+                (status, "watch") => (status, Value::Nil),
+                (status, _) => {
+                    let status = if rng.percent(25) { EventType::Fail } else { status };
+                    let happens = status == EventType::Ok || rng.percent(30);
                     if happens {
                         revision.set(revision.get() + 1);
                         written.borrow_mut().push((revision.get(), value.clone()));
                     }
-                    (fate, if fate == EventType::Ok { Value::Int(revision.get()) } else { Value::Nil })
+                    (status, if status == EventType::Ok { Value::Int(revision.get()) } else { Value::Nil })
                 }
             },
         )
@@ -484,7 +491,7 @@ fn aborted_events() {
                 for event in watch.list() {
                     let value = event.as_pair().unwrap().1;
                     let writes = || ops.iter().filter(|op| op.f == "write" && op.input == *value);
-                    if writes().count() > 0 && writes().all(|op| op.fate == OpStatus::Fail) {
+                    if writes().count() > 0 && writes().all(|op| op.status == OpStatus::Fail) {
                         found.insert("aborted-event");
                     }
                 }
