@@ -14,13 +14,13 @@ use crate::store::{RunDir, StoreError, file, read_file};
 use crate::text::{shorten, visible};
 
 /// How deep runs are looked for: a suite has them four floors down.
-const FLOORS: usize = 5;
+const MAX_DEPTH: usize = 5;
 /// How many runs are listed, at most.
-const MOST: usize = 50_000;
+const MAX_RUNS: usize = 50_000;
 /// How much of a reason is listed.
-const REASON_CHARS: usize = 400;
+const MAX_REASON_CHARS: usize = 400;
 /// A run without results that has written within this time goes on.
-const ALIVE: Duration = Duration::from_secs(15);
+const ACTIVITY_TIMEOUT: Duration = Duration::from_secs(15);
 /// What a suite has planned.
 const SUITE: &str = "suite.json";
 
@@ -106,9 +106,9 @@ impl Catalog {
     /// Looks for runs. What has not changed since the last time is not read again.
     pub fn list(&mut self) -> Listing {
         let mut found = Found::default();
-        walk(&self.root, FLOORS, &mut found);
+        walk(&self.root, MAX_DEPTH, &mut found);
         let before = std::mem::take(&mut self.known);
-        let mut listing = Listing { cut: found.runs.len() >= MOST, ..Listing::default() };
+        let mut listing = Listing { cut: found.runs.len() >= MAX_RUNS, ..Listing::default() };
         for path in found.runs {
             let changed = fs::metadata(path.join(file::RESULTS)).and_then(|file| file.modified()).ok();
             let entry = match before.get(&path) {
@@ -131,21 +131,21 @@ struct Found {
     suites: Vec<PathBuf>,
 }
 
-fn walk(folder: &Path, floors: usize, found: &mut Found) {
-    if folder.join(file::PLAN).exists() || folder.join(file::HISTORY).exists() {
-        found.runs.push(folder.to_owned());
+fn walk(dir: &Path, depth: usize, found: &mut Found) {
+    if dir.join(file::PLAN).exists() || dir.join(file::HISTORY).exists() {
+        found.runs.push(dir.to_owned());
         return;
     }
-    if folder.join(SUITE).exists() {
-        found.suites.push(folder.to_owned());
+    if dir.join(SUITE).exists() {
+        found.suites.push(dir.to_owned());
     }
-    if floors == 0 {
+    if depth == 0 {
         return;
     }
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
         // Links lead to what is found by itself, or out of the house.
-        if found.runs.len() < MOST && entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-            walk(&entry.path(), floors - 1, found);
+        if found.runs.len() < MAX_RUNS && entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            walk(&entry.path(), depth - 1, found);
         }
     }
 }
@@ -163,7 +163,7 @@ fn entry(root: &Path, path: &Path) -> Entry {
         path: relative,
         state: State::Done,
         note: None,
-        began: when(&name),
+        began: start_time(&name),
         target: String::new(),
         workload: String::new(),
         faults: Vec::new(),
@@ -179,11 +179,11 @@ fn entry(root: &Path, path: &Path) -> Entry {
         latency_ms: None,
     };
     let dir = RunDir::open(path);
-    match dir.as_ref().map_err(ToString::to_string).and_then(|dir| dir.read_results().map_err(said)) {
-        Ok(Some(results)) => entry.tell(&results),
+    match dir.as_ref().map_err(ToString::to_string).and_then(|dir| dir.read_results().map_err(error_note)) {
+        Ok(Some(results)) => entry.fill_from_results(&results),
         Ok(None) => {
             let written = fs::metadata(path.join(file::HISTORY)).and_then(|file| file.modified());
-            let alive = written.is_ok_and(|at| at.elapsed().is_ok_and(|since| since < ALIVE));
+            let alive = written.is_ok_and(|at| at.elapsed().is_ok_and(|since| since < ACTIVITY_TIMEOUT));
             (entry.state, entry.note) = match alive {
                 true => (State::Running, None),
                 false => (
@@ -198,17 +198,17 @@ fn entry(root: &Path, path: &Path) -> Entry {
         && let Some(plan) =
             read_file(&path.join(file::PLAN)).ok().and_then(|text| serde_json::from_slice(&text).ok())
     {
-        entry.plan(&plan);
+        entry.fill_from_plan(&plan);
     }
     entry
 }
 
-fn said(error: StoreError) -> String {
-    visible(&shorten(&error.to_string(), REASON_CHARS)).into_owned()
+fn error_note(error: StoreError) -> String {
+    visible(&shorten(&error.to_string(), MAX_REASON_CHARS)).into_owned()
 }
 
 /// `2026-11-21 00:56:08` out of `20261121T005608Z-7`.
-fn when(name: &str) -> Option<String> {
+fn start_time(name: &str) -> Option<String> {
     let stamp = name.get(..16).filter(|stamp| stamp.is_ascii() && stamp.ends_with('Z'))?;
     let part = |from: usize, to: usize| &stamp[from..to];
     Some(format!(
@@ -223,7 +223,7 @@ fn when(name: &str) -> Option<String> {
 }
 
 impl Entry {
-    fn plan(&mut self, plan: &Value) {
+    fn fill_from_plan(&mut self, plan: &Value) {
         let text = |field: &str| plan[field].as_str().map(|text| visible(&shorten(text, 100)).into_owned());
         self.target = text("target").unwrap_or_default();
         self.workload = text("workload").unwrap_or_default();
@@ -233,14 +233,14 @@ impl Entry {
             faults.filter_map(|fault| Some(visible(fault.as_str()?).into_owned())).take(20).collect();
     }
 
-    fn tell(&mut self, results: &RunResults) {
-        self.plan(&results.plan);
+    fn fill_from_results(&mut self, results: &RunResults) {
+        self.fill_from_plan(&results.plan);
         let operations = &results.stats.operations;
         let all = &operations.all;
         self.seed = results.seed.map(|seed| seed.to_string()).or(self.seed.take());
         self.verdict = Some(results.verdict);
         self.exit_code = Some(results.exit_code);
-        self.reason = visible(&shorten(&results.reason, REASON_CHARS)).into_owned();
+        self.reason = visible(&shorten(&results.reason, MAX_REASON_CHARS)).into_owned();
         self.anomaly = results.headline.as_ref().map(|headline| headline.anomaly.clone());
         self.detected = results.headline.as_ref().and_then(|headline| Some(headline.time? as f64 / 1e9));
         self.seconds = operations.duration_ms / 1e3;
@@ -256,7 +256,7 @@ mod tests {
     use crate::store::RunName;
 
     #[test]
-    fn runs_are_found_also_of_suites_and_whatever_is_wrong_with_one_is_said() {
+    fn lists_suite_runs_and_reports_damaged_runs() {
         let root = tempfile::tempdir().unwrap();
         let run = |below: &str, seed| {
             let began = SystemTime::UNIX_EPOCH + Duration::from_secs(1_795_222_568 + seed);
@@ -271,10 +271,10 @@ mod tests {
         fs::write(root.path().join("suite-night").join(SUITE), "{}").unwrap();
         let mut catalog = Catalog::new(root.path());
         let listing = catalog.list();
-        let told: Vec<_> =
+        let actual: Vec<_> =
             listing.runs.iter().map(|run| (run.state, run.suite.as_deref(), run.began.as_deref())).collect();
         assert_eq!(
-            told,
+            actual,
             [
                 (State::Running, Some("suite-night"), Some("2026-11-21 00:56:10")),
                 (State::Damaged, None, Some("2026-11-21 00:56:09"))

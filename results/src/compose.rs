@@ -10,6 +10,9 @@ use checkers::Verdict;
 use crate::coverage::{Coverage, CoverageVerdict};
 use crate::run_results::{CheckerResults, Recovery};
 
+#[doc(hidden)]
+pub use crate::compat::compose::*;
+
 /// What the program exits with, by meaning.
 pub mod exit_code {
     /// Every checker valid, coverage sufficient.
@@ -30,7 +33,7 @@ pub mod exit_code {
 
 /// What went wrong with us, as opposed to the system under test.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Trouble {
+pub enum RunError {
     /// Nothing.
     None,
     /// Somebody stopped the run.
@@ -55,12 +58,13 @@ const FAILED: &str = "The harness failed: ";
 /// Separates a violation from a later failure of the harness.
 const FAILED_LATER: &str = " The harness failed later: ";
 /// Separates a failure from a violation in the results of earlier versions.
-const UP_TO_THERE: &str = " Up to there a checker found a violation: ";
+const LEGACY_VIOLATION: &str = " Up to there a checker found a violation: ";
 
 /// What went wrong with us, from the reason that [`compose`] made of it.
-pub fn trouble_told(reason: &str) -> &str {
-    let reason = reason.rsplit_once(FAILED_LATER).map_or(reason, |(_, why)| why).trim_start_matches(FAILED);
-    reason.split_once(UP_TO_THERE).map_or(reason, |(why, _)| why)
+pub(crate) fn parse_failure(reason: &str) -> &str {
+    let reason =
+        reason.rsplit_once(FAILED_LATER).map_or(reason, |(_, cause)| cause).trim_start_matches(FAILED);
+    reason.split_once(LEGACY_VIOLATION).map_or(reason, |(cause, _)| cause)
 }
 
 /// The verdict that these add up to.
@@ -68,7 +72,7 @@ pub fn compose(
     checkers: &CheckerResults,
     coverage: &Coverage,
     recovery: &Recovery,
-    trouble: &Trouble,
+    error: &RunError,
 ) -> Overall {
     use CoverageVerdict::{Sufficient, Thin};
     use Verdict::{Invalid, Unknown, Valid};
@@ -76,51 +80,53 @@ pub fn compose(
     // Nothing judged is nothing shown.
     let worst = checkers.0.iter().map(|(_, result)| result.verdict).max().unwrap_or(Unknown);
     let finding = finding(checkers, worst);
-    let (verdict, exit_code, reason) = match (trouble, worst, coverage.verdict, recovery.recovered) {
-        (Trouble::Failed(why), Invalid, _, _) => {
-            (Invalid, exit_code::INVALID, format!("{finding}{FAILED_LATER}{}", sentence(why)))
+    let (verdict, exit_code, reason) = match (error, worst, coverage.verdict, recovery.recovered) {
+        (RunError::Failed(cause), Invalid, _, _) => {
+            (Invalid, exit_code::INVALID, format!("{finding}{FAILED_LATER}{}", sentence(cause)))
         }
-        (Trouble::Failed(why), Unknown | Valid, _, _) => {
-            (Unknown, exit_code::HARNESS_FAILURE, format!("{FAILED}{}", sentence(why)))
+        (RunError::Failed(cause), Unknown | Valid, _, _) => {
+            (Unknown, exit_code::HARNESS_FAILURE, format!("{FAILED}{}", sentence(cause)))
         }
         // What was violated in a prefix is violated, whatever would have followed.
-        (Trouble::Interrupted, Invalid, _, _) => (
+        (RunError::Interrupted, Invalid, _, _) => (
             Invalid,
             exit_code::INTERRUPTED,
             format!(
                 "The run was interrupted, and what was recorded up to there shows a violation: {finding}"
             ),
         ),
-        (Trouble::Interrupted, Unknown | Valid, _, _) => (
+        (RunError::Interrupted, Unknown | Valid, _, _) => (
             Unknown,
             exit_code::INTERRUPTED,
             "The run was interrupted; what was recorded up to there can be judged with `check`.".to_owned(),
         ),
-        (Trouble::None, Invalid, _, _) => (Invalid, exit_code::INVALID, finding),
-        (Trouble::None, Unknown, _, Some(false)) => {
-            (Unknown, exit_code::UNKNOWN, format!("{finding} Nor did the system recover: {}", lost(recovery)))
-        }
-        (Trouble::None, Unknown, _, Some(true) | None) => (Unknown, exit_code::UNKNOWN, finding),
-        (Trouble::None, Valid, Thin, Some(false)) => (
+        (RunError::None, Invalid, _, _) => (Invalid, exit_code::INVALID, finding),
+        (RunError::None, Unknown, _, Some(false)) => (
+            Unknown,
+            exit_code::UNKNOWN,
+            format!("{finding} Nor did the system recover: {}", recovery_failure(recovery)),
+        ),
+        (RunError::None, Unknown, _, Some(true) | None) => (Unknown, exit_code::UNKNOWN, finding),
+        (RunError::None, Valid, Thin, Some(false)) => (
             Unknown,
             exit_code::UNKNOWN,
             format!(
                 "Nothing was violated, but the run tried too little: {} Nor did the system recover: {}",
                 coverage.reason,
-                lost(recovery)
+                recovery_failure(recovery)
             ),
         ),
-        (Trouble::None, Valid, Thin, Some(true) | None) => (
+        (RunError::None, Valid, Thin, Some(true) | None) => (
             Unknown,
             exit_code::UNKNOWN,
             format!("Nothing was violated, but the run tried too little: {}", coverage.reason),
         ),
-        (Trouble::None, Valid, Sufficient, Some(false)) => (
+        (RunError::None, Valid, Sufficient, Some(false)) => (
             Valid,
             exit_code::NOT_RECOVERED,
-            format!("Safety held, but the system did not recover: {}", lost(recovery)),
+            format!("Safety held, but the system did not recover: {}", recovery_failure(recovery)),
         ),
-        (Trouble::None, Valid, Sufficient, Some(true) | None) => {
+        (RunError::None, Valid, Sufficient, Some(true) | None) => {
             (Valid, exit_code::VALID, format!("Every promise checked was kept: {}", coverage.reason))
         }
     };
@@ -136,7 +142,7 @@ fn finding(checkers: &CheckerResults, verdict: Verdict) -> String {
     }
 }
 
-fn lost(recovery: &Recovery) -> String {
+fn recovery_failure(recovery: &Recovery) -> String {
     match (recovery.reason.as_str(), recovery.seconds) {
         ("", Some(seconds)) => format!("it did not serve within {seconds:.1} s after the last heal."),
         ("", None) => "it did not serve again after the last heal.".to_owned(),
@@ -161,7 +167,7 @@ mod tests {
     use crate::coverage::OperationCounts;
     use crate::run_results::CheckerResult;
 
-    fn answer(verdict: Verdict) -> CheckResult {
+    fn check_result(verdict: Verdict) -> CheckResult {
         match verdict {
             Verdict::Valid => CheckResult::valid("a"),
             Verdict::Unknown => CheckResult::unknown("a", "out of steps"),
@@ -181,12 +187,12 @@ mod tests {
         verdicts: &[Verdict],
         coverage: CoverageVerdict,
         recovered: Option<bool>,
-        trouble: &Trouble,
+        error: &RunError,
     ) -> Overall {
         let checkers = verdicts
             .iter()
             .enumerate()
-            .map(|(n, v)| (format!("c{n}"), CheckerResult::new(answer(*v), Duration::ZERO)))
+            .map(|(n, v)| (format!("c{n}"), CheckerResult::new(check_result(*v), Duration::ZERO)))
             .collect();
         let coverage = Coverage {
             verdict: coverage,
@@ -195,16 +201,16 @@ mod tests {
             faults: Vec::new(),
         };
         let recovery = Recovery { recovered, seconds: Some(30.0), reason: String::new() };
-        compose(&checkers, &coverage, &recovery, trouble)
+        compose(&checkers, &coverage, &recovery, error)
     }
 
     #[test]
-    fn verdicts_compose_by_this_table() {
+    fn composes_verdict_exit_code_and_reason() {
         use CoverageVerdict::{Sufficient, Thin};
-        use Trouble::{Interrupted, None as Fine};
+        use RunError::{Interrupted, None as Fine};
         use Verdict::{Invalid, Unknown, Valid};
-        let failed = Trouble::Failed("node n1 did not start".to_owned());
-        type Row<'a> = (&'a [Verdict], CoverageVerdict, Option<bool>, &'a Trouble, Verdict, u8, &'a str);
+        let failed = RunError::Failed("node n1 did not start".to_owned());
+        type Row<'a> = (&'a [Verdict], CoverageVerdict, Option<bool>, &'a RunError, Verdict, u8, &'a str);
         #[rustfmt::skip]
         let table: [Row<'_>; 17] = [
             (&[Valid, Valid],   Sufficient, Some(true),  &Fine, Valid,   0, "Every promise checked was kept: COVERAGE."),
@@ -225,10 +231,10 @@ mod tests {
             (&[],               Thin,       None,        &failed, Unknown, 255, "The harness failed: node n1 did not start."),
             (&[Invalid],        Sufficient, Some(true),  &failed, Invalid, 1, "c0: element 1 was lost. The harness failed later: node n1 did not start."),
         ];
-        for (verdicts, coverage, recovered, trouble, verdict, exit_code, reason) in table {
-            let overall = composed(verdicts, coverage, recovered, trouble);
+        for (verdicts, coverage, recovered, error, verdict, exit_code, reason) in table {
+            let overall = composed(verdicts, coverage, recovered, error);
             let expected = Overall { verdict, exit_code, reason: reason.to_owned() };
-            assert_eq!(overall, expected, "{verdicts:?} {coverage:?} {recovered:?} {trouble:?}");
+            assert_eq!(overall, expected, "{verdicts:?} {coverage:?} {recovered:?} {error:?}");
         }
     }
 }

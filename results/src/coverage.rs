@@ -8,8 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::nemesis::{Attempt, NemesisLog, Outcome};
 
+#[doc(hidden)]
+pub use crate::compat::coverage::*;
+
 /// Reasons kept for each fault class; the rest repeat them.
-const REASONS_KEPT: usize = 8;
+const MAX_REASONS: usize = 8;
 
 /// Whether a valid history means anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,7 +80,7 @@ pub struct FaultCoverage {
 
 /// What a run must have done for a valid history to count.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Demands {
+pub struct Requirements {
     /// Fault classes that the plan asked for.
     pub faults: Vec<String>,
     /// Fewest operations that must have succeeded.
@@ -86,15 +89,19 @@ pub struct Demands {
     pub ok_share: f64,
 }
 
-impl Demands {
+impl Requirements {
     /// What is demanded of a run of ours with these fault classes.
     pub fn of_run(faults: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        Demands { faults: faults.into_iter().map(Into::into).collect(), ok_operations: 20, ok_share: 0.01 }
+        Requirements {
+            faults: faults.into_iter().map(Into::into).collect(),
+            ok_operations: 20,
+            ok_share: 0.01,
+        }
     }
 
     /// What is demanded of a history that somebody hands us: that there is something in it.
     pub fn of_file() -> Self {
-        Demands { faults: Vec::new(), ok_operations: 1, ok_share: 0.0 }
+        Requirements { faults: Vec::new(), ok_operations: 1, ok_share: 0.0 }
     }
 }
 
@@ -113,14 +120,14 @@ pub struct Coverage {
 
 impl Coverage {
     /// Computes it from what was recorded and what was asked for.
-    pub fn of(history: &History, demands: &Demands) -> Self {
+    pub fn of(history: &History, requirements: &Requirements) -> Self {
         let operations = OperationCounts::of(history);
-        let faults = faults(&NemesisLog::of(history), &demands.faults);
-        let lacks = lacks(operations, &faults, demands);
-        let (verdict, reason) = if lacks.is_empty() {
-            (CoverageVerdict::Sufficient, tried(operations, &faults))
+        let faults = faults(&NemesisLog::of(history), &requirements.faults);
+        let shortfalls = shortfalls(operations, &faults, requirements);
+        let (verdict, reason) = if shortfalls.is_empty() {
+            (CoverageVerdict::Sufficient, describe(operations, &faults))
         } else {
-            (CoverageVerdict::Thin, format!("{}.", lacks.join("; ")))
+            (CoverageVerdict::Thin, format!("{}.", shortfalls.join("; ")))
         };
         Coverage { verdict, reason, operations, faults }
     }
@@ -178,7 +185,7 @@ impl FaultCoverage {
 
     fn note(&mut self, reason: Option<&str>) {
         if let Some(reason) = reason
-            && self.reasons.len() < REASONS_KEPT
+            && self.reasons.len() < MAX_REASONS
             && !self.reasons.iter().any(|known| known == reason)
         {
             self.reasons.push(reason.to_owned());
@@ -187,33 +194,37 @@ impl FaultCoverage {
 }
 
 /// What is missing, a clause for each.
-fn lacks(operations: OperationCounts, faults: &[FaultCoverage], demands: &Demands) -> Vec<String> {
-    let mut lacks = Vec::new();
+fn shortfalls(
+    operations: OperationCounts,
+    faults: &[FaultCoverage],
+    requirements: &Requirements,
+) -> Vec<String> {
+    let mut shortfalls = Vec::new();
     let OperationCounts { ok, .. } = operations;
     let total = operations.total();
     if total == 0 {
-        lacks.push("no client operation was recorded".to_owned());
+        shortfalls.push("no client operation was recorded".to_owned());
     } else if ok == 0 {
-        lacks.push(format!("none of the {total} client operations succeeded"));
-    } else if ok < demands.ok_operations {
-        lacks.push(format!(
+        shortfalls.push(format!("none of the {total} client operations succeeded"));
+    } else if ok < requirements.ok_operations {
+        shortfalls.push(format!(
             "only {ok} of {total} client operations succeeded; at least {} must",
-            demands.ok_operations
+            requirements.ok_operations
         ));
-    } else if (ok as f64) < demands.ok_share * total as f64 {
-        lacks.push(format!(
+    } else if (ok as f64) < requirements.ok_share * total as f64 {
+        shortfalls.push(format!(
             "only {:.2} % of {total} client operations succeeded; at least {} % must",
             100.0 * ok as f64 / total as f64,
-            100.0 * demands.ok_share
+            100.0 * requirements.ok_share
         ));
     }
     for fault in faults.iter().filter(|fault| fault.requested && fault.installed == 0) {
-        lacks.push(never_installed(fault));
+        shortfalls.push(never_installed(fault));
     }
-    if let Some(first) = lacks.first_mut() {
+    if let Some(first) = shortfalls.first_mut() {
         *first = capitalized(first);
     }
-    lacks
+    shortfalls
 }
 
 pub(crate) fn capitalized(text: &str) -> String {
@@ -230,7 +241,7 @@ fn never_installed(fault: &FaultCoverage) -> String {
     }
 }
 
-fn tried(operations: OperationCounts, faults: &[FaultCoverage]) -> String {
+fn describe(operations: OperationCounts, faults: &[FaultCoverage]) -> String {
     format!("{} of {} operations succeeded under {}.", operations.ok, operations.total(), installed(faults))
 }
 
@@ -256,11 +267,11 @@ mod tests {
     }
 
     #[test]
-    fn thinness_is_said_in_a_sentence() {
+    fn reason_explains_insufficient_coverage() {
         use CoverageVerdict::{Sufficient, Thin};
         let end = 1_000_000_000_000;
         let skipped = fault(end, "clock", 1, "install", "skipped", r#"{"reason":"no time namespace"}"#);
-        let doubtful = fault(end, "clock", 1, "install", "indeterminate", "{}");
+        let indeterminate = fault(end, "clock", 1, "install", "indeterminate", "{}");
         let cases: [(String, &[&str], CoverageVerdict, &str); 8] = [
             (String::new(), &[], Thin, "No client operation was recorded."),
             (writes(0, 3, 2), &[], Thin, "None of the 5 client operations succeeded."),
@@ -279,7 +290,7 @@ mod tests {
                 "The fault `clock` was requested but never took effect: skipped (no time namespace).",
             ),
             (
-                writes(30, 0, 0) + &doubtful,
+                writes(30, 0, 0) + &indeterminate,
                 &["clock"],
                 Thin,
                 "The fault `clock` was requested but never seen to take effect.",
@@ -287,17 +298,17 @@ mod tests {
             (writes(30, 1, 1), &[], Sufficient, "30 of 32 operations succeeded under no faults."),
         ];
         for (lines, requested, verdict, reason) in cases {
-            let coverage = Coverage::of(&history(&lines), &Demands::of_run(requested.iter().copied()));
+            let coverage = Coverage::of(&history(&lines), &Requirements::of_run(requested.iter().copied()));
             assert_eq!((coverage.verdict, coverage.reason.as_str()), (verdict, reason));
         }
     }
 
     #[test]
-    fn a_file_of_somebody_else_needs_only_something_to_judge() {
-        let coverage = Coverage::of(&history(&writes(2, 9, 0)), &Demands::of_file());
+    fn imported_history_needs_only_one_success() {
+        let coverage = Coverage::of(&history(&writes(2, 9, 0)), &Requirements::of_file());
         assert_eq!(coverage.verdict, CoverageVerdict::Sufficient);
         assert_eq!(
-            Coverage::of(&history(&writes(0, 9, 0)), &Demands::of_file()).verdict,
+            Coverage::of(&history(&writes(0, 9, 0)), &Requirements::of_file()).verdict,
             CoverageVerdict::Thin
         );
     }
@@ -312,7 +323,7 @@ mod tests {
             + &fault(end, "kill", 3, "install", "skipped", r#"{"reason":"already dead"}"#)
             + &fault(end, "partition", 4, "install", "installed", r#"{"dropped":12}"#)
             + &fault(end, "partition", 4, "heal", "indeterminate", r#"{"reason":"no answer"}"#);
-        let coverage = Coverage::of(&history(&lines), &Demands::of_run(["partition", "kill"]));
+        let coverage = Coverage::of(&history(&lines), &Requirements::of_run(["partition", "kill"]));
         let [partition, kill] = &coverage.faults[..] else { panic!("two classes: {:?}", coverage.faults) };
         assert_eq!((partition.class.as_str(), partition.installed, partition.healed), ("partition", 1, 0));
         assert_eq!(partition.reasons, ["no answer"]);

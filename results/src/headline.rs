@@ -15,9 +15,9 @@ pub const SYMPTOMS: &str = "symptoms";
 /// What a violation is called that has no other name.
 pub const NOT_LINEARIZABLE: &str = "not-linearizable";
 /// What is wrong if there is no word for it.
-const BROKEN: &str = "the system broke its promise";
+const GENERIC_MEANING: &str = "the system broke its promise";
 /// A fault that ended so shortly before may still be the reason, ns.
-const AFTERMATH: u64 = 2_000_000_000;
+const FAULT_LOOKBACK: u64 = 2_000_000_000;
 
 /// The first violation in a few words.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -61,7 +61,7 @@ impl Headline {
         let Some(evidence) = result.evidence.first() else {
             return Some(Headline {
                 anomaly: "invalid".to_owned(),
-                meaning: BROKEN.to_owned(),
+                meaning: GENERIC_MEANING.to_owned(),
                 checker: checker.clone(),
                 sentence: result.reason.clone(),
                 ..Headline::default()
@@ -73,7 +73,7 @@ impl Headline {
         let since = others.filter_map(|operation| operation.ret_time).filter(|at| Some(*at) <= time).max();
         Some(Headline {
             anomaly: anomaly(evidence).to_owned(),
-            meaning: anomaly_summary(anomaly(evidence)).unwrap_or(BROKEN).to_owned(),
+            meaning: anomaly_summary(anomaly(evidence)).unwrap_or(GENERIC_MEANING).to_owned(),
             checker: checker.clone(),
             sentence: evidence.sentence().to_owned(),
             key: key(evidence).cloned(),
@@ -85,7 +85,7 @@ impl Headline {
                 _ => None,
             },
             extent: extent(result, anomaly(evidence)),
-            faults: time.map(|time| in_force(log, since.unwrap_or(time), time)).unwrap_or_default(),
+            faults: time.map(|time| active_faults(log, since.unwrap_or(time), time)).unwrap_or_default(),
         })
     }
 }
@@ -143,20 +143,20 @@ fn last_event(evidence: &Evidence) -> Option<usize> {
 }
 
 /// The names of the faults in force between two times, or shortly before.
-fn in_force(log: &NemesisLog, since: u64, time: u64) -> Vec<String> {
+fn active_faults(log: &NemesisLog, since: u64, time: u64) -> Vec<String> {
     let mut named = BTreeSet::new();
     let relevant = log.attempts.iter().filter(|attempt| {
         let healed = attempt.heal.as_ref().filter(|heal| heal.healed);
-        let end = healed.map_or(u64::MAX, |heal| heal.time.saturating_add(AFTERMATH));
+        let end = healed.map_or(u64::MAX, |heal| heal.time.saturating_add(FAULT_LOOKBACK));
         attempt.outcome != Outcome::Skipped && attempt.time <= time && since <= end
     });
-    let told = relevant
+    let labels = relevant
         .map(|attempt| match attempt.outcome {
             Outcome::Indeterminate => format!("{} (in doubt)", attempt.label()),
             _ => attempt.label(),
         })
         .filter(|label| named.insert(label.clone()));
-    told.collect()
+    labels.collect()
 }
 
 #[cfg(test)]
@@ -170,7 +170,7 @@ mod tests {
     use crate::testing::history;
 
     #[test]
-    fn it_says_what_when_where_and_under_which_faults() {
+    fn reports_anomaly_time_key_and_active_faults() {
         let history = history(
             r#"
 {"time":1,"process":"nemesis","type":"info","f":"pause","value":{"id":1,"action":"install","nodes":["n1"]},"outcome":"installed"}
@@ -182,9 +182,9 @@ mod tests {
         );
         let finding = Finding::new(&history, "stale-read", "it was old".to_owned(), &[3]);
         let finding = finding.about(&history, "k".into(), true);
-        let judgement = CheckResult::invalid("a", vec![Evidence::Finding(finding)]);
+        let check_result = CheckResult::invalid("a", vec![Evidence::Finding(finding)]);
         let valid = CheckerResult::new(CheckResult::valid("a"), Duration::ZERO);
-        let invalid = CheckerResult::new(judgement, Duration::ZERO);
+        let invalid = CheckerResult::new(check_result, Duration::ZERO);
         let checkers =
             CheckerResults(vec![("stats".to_owned(), valid), ("linearizable".to_owned(), invalid)]);
         let log = NemesisLog::of(&history);

@@ -35,7 +35,7 @@ pub fn impacts(history: &History, log: &NemesisLog) -> Vec<Impact> {
     if faults.is_empty() {
         return Vec::new();
     }
-    let served = Served::of(history);
+    let completions = Completions::of(history);
     let of = |attempt: &&Attempt| {
         let to = attempt.heal.as_ref().filter(|heal| heal.healed).map(|heal| heal.time);
         let others = || log.attempts.iter().filter(|other| other.position != attempt.position);
@@ -45,12 +45,12 @@ pub fn impacts(history: &History, log: &NemesisLog) -> Vec<Impact> {
             position: attempt.position,
             from: attempt.time,
             to,
-            completed: between(&served.completed, attempt.time, end).len(),
-            ok: between(&served.ok, attempt.time, end).len(),
-            longest_gap_ms: served.longest_gap(attempt.time, end.min(served.end)) as f64 / 1e6,
+            completed: between(&completions.completed, attempt.time, end).len(),
+            ok: between(&completions.ok, attempt.time, end).len(),
+            longest_gap_ms: completions.longest_gap(attempt.time, end.min(completions.end)) as f64 / 1e6,
             recovery_ms: to
-                .and_then(|to| Some((to, served.again(attempt.time, to)?)))
-                .filter(|(from, until)| !others().any(|other| is_in_force(other, *from, *until)))
+                .and_then(|to| Some((to, completions.recovered_at(attempt.time, to)?)))
+                .filter(|(from, until)| !others().any(|other| is_active(other, *from, *until)))
                 .map(|(from, until)| (until - from) as f64 / 1e6),
         }
     };
@@ -58,13 +58,13 @@ pub fn impacts(history: &History, log: &NemesisLog) -> Vec<Impact> {
 }
 
 /// Whether a fault may have been in force at some moment between two.
-fn is_in_force(attempt: &Attempt, from: u64, until: u64) -> bool {
+fn is_active(attempt: &Attempt, from: u64, until: u64) -> bool {
     let end = attempt.heal.as_ref().filter(|heal| heal.healed).map_or(u64::MAX, |heal| heal.time);
     attempt.outcome != Outcome::Skipped && attempt.time <= until && from < end
 }
 
 /// Times of completions, in order.
-struct Served {
+struct Completions {
     completed: Vec<u64>,
     ok: Vec<u64>,
     /// The same by client.
@@ -74,30 +74,31 @@ struct Served {
     end: u64,
 }
 
-impl Served {
+impl Completions {
     fn of(history: &History) -> Self {
         let lanes = Lanes::new(history);
         let by_client = vec![Vec::new(); lanes.count() as usize];
-        let mut served = Served { completed: Vec::new(), ok: Vec::new(), by_client, begin: u64::MAX, end: 0 };
+        let mut completions =
+            Completions { completed: Vec::new(), ok: Vec::new(), by_client, begin: u64::MAX, end: 0 };
         for operation in history.operations() {
-            served.begin = served.begin.min(operation.invocation.time);
-            served.end = served.end.max(operation.invocation.time);
+            completions.begin = completions.begin.min(operation.invocation.time);
+            completions.end = completions.end.max(operation.invocation.time);
             let Some(completion) = operation.completion_event() else { continue };
-            served.end = served.end.max(completion.time);
-            served.completed.push(completion.time);
+            completions.end = completions.end.max(completion.time);
+            completions.completed.push(completion.time);
             if operation.status() != OpStatus::Ok {
                 continue;
             }
-            served.ok.push(completion.time);
+            completions.ok.push(completion.time);
             let lane = operation.process().number().map_or(0, |process| lanes.of(process));
-            if let Some(times) = served.by_client.get_mut(lane as usize) {
+            if let Some(times) = completions.by_client.get_mut(lane as usize) {
                 times.push(completion.time);
             }
         }
-        served.completed.sort_unstable();
-        served.ok.sort_unstable();
-        served.by_client.iter_mut().for_each(|times| times.sort_unstable());
-        served
+        completions.completed.sort_unstable();
+        completions.ok.sort_unstable();
+        completions.by_client.iter_mut().for_each(|times| times.sort_unstable());
+        completions
     }
 
     /// The longest time without an `ok` that touches the time between `from` and `to`, ns.
@@ -112,7 +113,7 @@ impl Served {
     }
 
     /// When everybody was served after `healed` who had been before the fault.
-    fn again(&self, began: u64, healed: u64) -> Option<u64> {
+    fn recovered_at(&self, began: u64, healed: u64) -> Option<u64> {
         let after = |times: &[u64]| times.get(times.partition_point(|time| *time < healed)).copied();
         let before = |times: &Vec<u64>| times.first().is_some_and(|first| *first < began);
         let clients = self.by_client.iter().filter(|times| before(times));
@@ -130,11 +131,11 @@ mod tests {
     use super::*;
     use crate::testing::history;
 
-    fn operation(from: u64, to: u64, fate: &str, client: u32) -> String {
+    fn operation(from: u64, to: u64, status: &str, client: u32) -> String {
         let ms = 1_000_000;
         format!(
             "{{\"time\":{},\"process\":{client},\"type\":\"invoke\",\"f\":\"read\",\"value\":null}}\n\
-             {{\"time\":{},\"process\":{client},\"type\":\"{fate}\",\"f\":\"read\",\"value\":null}}\n",
+             {{\"time\":{},\"process\":{client},\"type\":\"{status}\",\"f\":\"read\",\"value\":null}}\n",
             from * ms,
             to * ms
         )
@@ -149,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn recovery_is_over_when_every_client_is_served_again_and_is_unknown_if_the_next_fault_comes_first() {
+    fn recovery_waits_for_all_clients_and_is_unknown_if_faults_overlap() {
         let lines = [
             operation(1, 10, "ok", 1),
             operation(11, 20, "ok", 2),
@@ -167,12 +168,12 @@ mod tests {
         .concat();
         let history = history(&lines);
         let impacts = impacts(&history, &NemesisLog::of(&history));
-        let told: Vec<_> = impacts
+        let actual: Vec<_> = impacts
             .iter()
             .map(|i| (i.fault.as_str(), i.completed, i.ok, i.longest_gap_ms, i.recovery_ms))
             .collect();
         assert_eq!(
-            told,
+            actual,
             [
                 ("kill: n1", 2, 1, 160.0, Some(50.0)),
                 ("kill: n1", 0, 0, 160.0, None),

@@ -52,8 +52,8 @@ impl Lanes {
         let mut order: Vec<usize> = (0..first.len()).collect();
         order.sort_unstable_by_key(|lane| first[*lane]);
         let mut rank = vec![0; order.len()];
-        for (place, lane) in order.into_iter().enumerate() {
-            rank[lane] = place as u64;
+        for (index, lane) in order.into_iter().enumerate() {
+            rank[lane] = index as u64;
         }
         self.of.values_mut().for_each(|lane| *lane = rank[*lane as usize]);
     }
@@ -65,7 +65,7 @@ mod tests {
     use crate::testing::history;
 
     #[test]
-    fn a_dead_process_makes_room_for_the_next() {
+    fn new_process_reuses_lane_after_info() {
         let lines = r#"
 {"time":1,"process":1,"type":"invoke","f":"read","value":null}
 {"time":2,"process":0,"type":"invoke","f":"read","value":null}

@@ -26,8 +26,8 @@
 //! use std::time::Duration;
 //!
 //! use checkers::{CheckResult, jsonl::{self, TornTail}};
-//! use results::compose::{Trouble, compose};
-//! use results::coverage::{Coverage, Demands};
+//! use results::compose::{RunError, compose};
+//! use results::coverage::{Coverage, Requirements};
 //! use results::report::{ReportInput, render};
 //! use results::run_results::{CheckerResult, CheckerResults, Recovery, RunFindings, RunResults};
 //! use results::stats::Stats;
@@ -38,12 +38,12 @@
 //! "#;
 //! let history = jsonl::read(&lines[..], TornTail::Refuse)?.history;
 //!
-//! let judgement = CheckerResult::new(CheckResult::valid("wgl"), Duration::from_millis(3));
-//! let checkers = CheckerResults(vec![("linearizable".to_owned(), judgement)]);
-//! let coverage = Coverage::of(&history, &Demands::of_file());
+//! let check_result = CheckerResult::new(CheckResult::valid("wgl"), Duration::from_millis(3));
+//! let checkers = CheckerResults(vec![("linearizable".to_owned(), check_result)]);
+//! let coverage = Coverage::of(&history, &Requirements::of_file());
 //! let recovery = Recovery::default();
 //! let results = RunResults::from(RunFindings {
-//!     overall: compose(&checkers, &coverage, &recovery, &Trouble::None),
+//!     overall: compose(&checkers, &coverage, &recovery, &RunError::None),
 //!     stats: Stats::of(&history),
 //!     seed: None,
 //!     plan: serde_json::Value::Null,
@@ -62,6 +62,7 @@
 //! ```
 
 pub mod catalog;
+mod compat;
 pub mod compose;
 pub mod coverage;
 pub mod headline;

@@ -19,6 +19,9 @@
 use checkers::{Event, History, Value};
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use crate::compat::nemesis::*;
+
 /// The field of a healing's evidence that says why the fault had no effect although it was in force. Such a
 /// fault counts as skipped.
 pub const NO_EFFECT: &str = "no_effect";
@@ -138,7 +141,7 @@ pub struct Traffic {
 
 /// What the harness itself took while the load was on: whether it was what limited the system.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Effort {
+pub struct HarnessCpu {
     /// Processor time, without that of servers, s.
     pub cpu_seconds: f64,
     /// How long that was, s.
@@ -147,7 +150,7 @@ pub struct Effort {
     pub cores: u32,
 }
 
-impl Effort {
+impl HarnessCpu {
     /// The part of all processors that it took, from 0 to 1.
     pub fn share(&self) -> f64 {
         self.cpu_seconds / (self.seconds * f64::from(self.cores)).max(f64::EPSILON)
@@ -183,7 +186,7 @@ pub struct NemesisLog {
     /// What went over the network, where it was counted.
     pub traffic: Option<Traffic>,
     /// What the harness took, where it was measured.
-    pub effort: Option<Effort>,
+    pub effort: Option<HarnessCpu>,
     /// The rest.
     pub marks: Vec<Mark>,
 }
@@ -192,12 +195,12 @@ impl Attempt {
     /// Which fault it is, in words: `clock (strobe): n2`, `partition (primaries): n1 cut off`.
     pub fn label(&self) -> String {
         let kind = self.kind.as_ref().map_or(String::new(), |kind| format!(" ({kind})"));
-        let whom = match self.nodes.join(" ") {
+        let affected = match self.nodes.join(" ") {
             nodes if nodes.is_empty() => nodes,
             nodes if self.class == "partition" => format!(": {nodes} cut off"),
             nodes => format!(": {nodes}"),
         };
-        format!("{}{kind}{whom}", self.class)
+        format!("{}{kind}{affected}", self.class)
     }
 }
 
@@ -279,7 +282,7 @@ impl NemesisLog {
         attempt.heal = Some(Heal {
             position,
             time: event.time,
-            healed: outcome_word(event) == Some("healed"),
+            healed: outcome_name(event) == Some("healed"),
             reason: reason(event),
             evidence: evidence(event),
         });
@@ -287,12 +290,12 @@ impl NemesisLog {
     }
 }
 
-fn outcome_word(event: &Event) -> Option<&str> {
+fn outcome_name(event: &Event) -> Option<&str> {
     event.extra.as_ref()?.outcome.as_deref()
 }
 
 fn outcome(event: &Event) -> Outcome {
-    match outcome_word(event) {
+    match outcome_name(event) {
         Some("installed") => Outcome::Installed,
         Some("skipped") => Outcome::Skipped,
         _ => Outcome::Indeterminate,
@@ -335,10 +338,10 @@ fn nodes(value: &Value) -> Vec<String> {
 
 /// Of a partition the nodes that were cut off from more others than the rest; none if all are alike.
 fn cut_off(value: &Value) -> Vec<String> {
-    let grudge = value.get("grudge").map(|grudge| serde_json::json!(grudge)).unwrap_or_default();
-    let refused = |others: &serde_json::Value| others.as_array().map_or(0, Vec::len);
+    let partition = value.get("grudge").map(|partition| serde_json::json!(partition)).unwrap_or_default();
+    let cut_links = |others: &serde_json::Value| others.as_array().map_or(0, Vec::len);
     let sides: Vec<(&String, usize)> =
-        grudge.as_object().into_iter().flatten().map(|(node, others)| (node, refused(others))).collect();
+        partition.as_object().into_iter().flatten().map(|(node, others)| (node, cut_links(others))).collect();
     let most = sides.iter().map(|(_, count)| *count).max().unwrap_or(0);
     let side: Vec<String> =
         sides.iter().filter(|(_, count)| *count == most).map(|(node, _)| (*node).clone()).collect();
@@ -351,7 +354,7 @@ mod tests {
     use crate::testing::history;
 
     #[test]
-    fn a_heal_ends_the_fault_of_its_id_and_foreign_events_are_kept() {
+    fn matches_heals_by_id_and_keeps_unknown_events() {
         let log = NemesisLog::of(&history(
             r#"
 {"time":1,"process":"nemesis","type":"info","f":"phase","value":{"phase":"load"}}
@@ -395,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_without_an_outcome_is_in_doubt() {
+    fn fault_without_outcome_is_indeterminate() {
         let log = NemesisLog::of(&history(
             r#"{"time":2,"process":"nemesis","type":"info","f":"kill","value":{"id":1,"action":"install"}}"#,
         ));

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::text::{escape_html, visible};
 
-const FRAME: &str = include_str!("../report/page.html");
+const TEMPLATE: &str = include_str!("../report/page.html");
 const STYLE: &str = concat!(include_str!("../report/style.css"), "\n", include_str!("../report/plots.css"));
 
 /// What a page is made of.
@@ -21,7 +21,7 @@ pub(crate) struct Page<'a> {
     /// Its scripts, in their order.
     pub(crate) scripts: &'a [&'a str],
     /// Whether it may ask the server that it came from.
-    pub(crate) asks_its_server: bool,
+    pub(crate) allows_fetch: bool,
 }
 
 impl Page<'_> {
@@ -33,10 +33,10 @@ impl Page<'_> {
         let parts: Vec<(&str, &str)> = parts
             .iter()
             .map(|(name, text)| (*name, text.as_str()))
-            .chain([("connect", if self.asks_its_server { "'self'" } else { "'none'" })])
+            .chain([("connect", if self.allows_fetch { "'self'" } else { "'none'" })])
             .chain([("style", STYLE), ("data", self.data), ("scripts", &scripts)])
             .collect();
-        fill(FRAME, &parts)
+        fill(TEMPLATE, &parts)
     }
 }
 
@@ -65,15 +65,15 @@ pub(crate) fn script_json(value: &Value) -> String {
     while let Some(at) = rest.find(['<', '>', '&', '\u{2028}', '\u{2029}']) {
         let (before, after) = rest.split_at(at);
         out.push_str(before);
-        let mut letters = after.chars();
-        out.push_str(match letters.next() {
+        let mut chars = after.chars();
+        out.push_str(match chars.next() {
             Some('<') => "\\u003c",
             Some('>') => "\\u003e",
             Some('&') => "\\u0026",
             Some('\u{2028}') => "\\u2028",
             _ => "\\u2029",
         });
-        rest = letters.as_str();
+        rest = chars.as_str();
     }
     out.push_str(rest);
     out
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_ends_the_script() {
+    fn escapes_characters_that_could_close_the_script() {
         let value = json!({"</script>": "<!-- & \u{2028}\u{2029}"});
         let text = script_json(&value);
         assert_eq!(text, "{\"\\u003c/script\\u003e\":\"\\u003c!-- \\u0026 \\u2028\\u2029\"}");

@@ -8,10 +8,13 @@ use checkers::{CheckResult, Evidence, Verdict};
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
-use crate::compose::{Overall, exit_code, trouble_told};
+use crate::compose::{Overall, exit_code, parse_failure};
 use crate::coverage::Coverage;
 use crate::headline::Headline;
 use crate::stats::Stats;
+
+#[doc(hidden)]
+pub use crate::compat::run_results::*;
 
 /// The version of the formats that this crate writes, and the newest that it reads.
 pub const FORMAT: u32 = 1;
@@ -118,7 +121,7 @@ impl RunResults {
     /// Why the harness failed, if it did. A run that had proven a violation by then is still `invalid`.
     pub fn harness_failure(&self) -> Option<&str> {
         match self.exit_code {
-            exit_code::HARNESS_FAILURE => Some(trouble_told(&self.reason)),
+            exit_code::HARNESS_FAILURE => Some(parse_failure(&self.reason)),
             _ => self.checker(HARNESS).map(|result| result.reason.as_str()),
         }
     }
@@ -150,7 +153,7 @@ pub struct CheckerResult {
     pub evidence: Vec<Evidence>,
     /// The smallest part of the history that is still a violation, where one was looked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub smallest: Option<SmallestPart>,
+    pub smallest: Option<Counterexample>,
     /// Whatever else was measured.
     #[serde(default)]
     pub details: serde_json::Map<String, serde_json::Value>,
@@ -158,7 +161,7 @@ pub struct CheckerResult {
 
 /// A few operations that no order explains, though all else may have happened or not.
 #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
-pub struct SmallestPart {
+pub struct Counterexample {
     /// The operations that a person has to look at, in the order of the history.
     pub operations: Vec<QuotedOperation>,
     /// Those of them whose answers are needed, by the positions of their invocations. The others may have happened or not.
@@ -172,8 +175,8 @@ pub struct SmallestPart {
 
 impl CheckerResult {
     /// A judgement and the time that it took.
-    pub fn new(judgement: CheckResult, took: Duration) -> Self {
-        let CheckResult { verdict, algorithm, reason, evidence, details } = judgement;
+    pub fn new(check_result: CheckResult, took: Duration) -> Self {
+        let CheckResult { verdict, algorithm, reason, evidence, details } = check_result;
         let millis = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
         let details = details.iter().map(|(name, value)| (name.clone(), serde_json::json!(value))).collect();
         CheckerResult {
@@ -244,12 +247,12 @@ pub struct Recovery {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compose::{Trouble, compose};
-    use crate::coverage::Demands;
+    use crate::compose::{RunError, compose};
+    use crate::coverage::Requirements;
     use crate::testing::{history, writes};
 
     #[test]
-    fn the_file_has_these_fields_and_keeps_the_checkers_order() {
+    fn serializes_expected_fields_and_keeps_checker_order() {
         let history = history(&writes(30, 0, 0));
         let checkers: CheckerResults = ["zebra", "aardvark"]
             .map(|name| {
@@ -257,10 +260,10 @@ mod tests {
             })
             .into_iter()
             .collect();
-        let coverage = Coverage::of(&history, &Demands::of_run([] as [&str; 0]));
+        let coverage = Coverage::of(&history, &Requirements::of_run([] as [&str; 0]));
         let recovery = Recovery::default();
         let results = RunResults::from(RunFindings {
-            overall: compose(&checkers, &coverage, &recovery, &Trouble::None),
+            overall: compose(&checkers, &coverage, &recovery, &RunError::None),
             headline: None,
             checkers,
             coverage,

@@ -13,12 +13,15 @@ use checkers::{CheckResult, History};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use crate::coverage::{Coverage, CoverageVerdict, Demands, capitalized, installed};
+use crate::coverage::{Coverage, CoverageVerdict, Requirements, capitalized, installed};
 use crate::nemesis::NemesisLog;
 use crate::run_results::RunResults;
-pub use measure::Measure;
+pub use measure::ProgressMeasure;
 use successes::{Load, Success};
 use windows::Window;
+
+#[doc(hidden)]
+pub use crate::compat::service::*;
 
 /// The name of this judgement among the checkers of a run.
 pub const SERVICE: &str = "service";
@@ -28,9 +31,9 @@ const SECOND: u64 = 1_000_000_000;
 /// A system may pause for this long, or for one operation timeout, when a fault removes its leader.
 const FAILOVER: u64 = 2 * SECOND;
 /// After this much time with an untouched majority, failovers excluded, a change must have succeeded.
-const LONG_ENOUGH: u64 = 3 * SECOND;
+const PROGRESS_DEADLINE: u64 = 3 * SECOND;
 /// A fault hit a working system if a change succeeded at most this long before it.
-const RECENTLY: u64 = 5 * SECOND;
+const RECENT_PROGRESS: u64 = 5 * SECOND;
 
 /// Successful operations in some part of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,12 +63,12 @@ pub struct Service {
     under_faults: Served,
     by_fault: BTreeMap<String, Served>,
     /// Why it is too little for `valid`.
-    gap: Option<String>,
+    shortfall: Option<String>,
 }
 
 impl Service {
     /// Measures the history of a run; `None` if the load never began. `plan` is the content of `plan.json`.
-    pub fn of(history: &History, log: &NemesisLog, demands: &Demands, plan: &Json) -> Option<Self> {
+    pub fn of(history: &History, log: &NemesisLog, requirements: &Requirements, plan: &Json) -> Option<Self> {
         let load = Load::of(history, log)?;
         let windows = Window::all(history, log, load.end);
         let under = |class: Option<&str>| {
@@ -76,21 +79,27 @@ impl Service {
         for window in windows.iter().filter(|window| window.is_installed) {
             by_fault.entry(window.class().to_owned()).or_insert_with(|| under(Some(window.class())));
         }
-        let gap = too_few(&load, demands).or_else(|| untested(&load, &windows, demands, plan));
-        let gap = gap.map(|gap| match load.most_frequent_error(history) {
-            Some(error) => format!("{gap} (most frequent error: {error})"),
-            None => gap,
+        let shortfall =
+            too_few(&load, requirements).or_else(|| untested(&load, &windows, requirements, plan));
+        let shortfall = shortfall.map(|shortfall| match load.most_frequent_error(history) {
+            Some(error) => format!("{shortfall} (most frequent error: {error})"),
+            None => shortfall,
         });
-        Some(Service { load: Served::count(load.successes.iter()), under_faults: under(None), by_fault, gap })
+        Some(Service {
+            load: Served::count(load.successes.iter()),
+            under_faults: under(None),
+            by_fault,
+            shortfall,
+        })
     }
 
     /// `valid` or `unknown`, with the counts as details.
-    pub fn judgement(&self) -> CheckResult {
-        let judgement = match &self.gap {
-            Some(gap) => CheckResult::unknown("counting", gap),
+    pub fn check_result(&self) -> CheckResult {
+        let check_result = match &self.shortfall {
+            Some(shortfall) => CheckResult::unknown("counting", shortfall),
             None => CheckResult::valid("counting"),
         };
-        judgement
+        check_result
             .with("load", self.load)
             .with("under_faults", self.under_faults)
             .with(BY_FAULT, &self.by_fault)
@@ -98,10 +107,10 @@ impl Service {
 
     /// Corrects a coverage that was computed from the totals of the whole history.
     pub fn refine(&self, coverage: &mut Coverage) {
-        match (coverage.verdict, &self.gap) {
-            (CoverageVerdict::Sufficient, Some(gap)) => {
+        match (coverage.verdict, &self.shortfall) {
+            (CoverageVerdict::Sufficient, Some(shortfall)) => {
                 coverage.verdict = CoverageVerdict::Thin;
-                coverage.reason = format!("{}.", capitalized(gap));
+                coverage.reason = format!("{}.", capitalized(shortfall));
             }
             (CoverageVerdict::Sufficient, None) if !self.by_fault.is_empty() => {
                 coverage.reason = format!(
@@ -118,20 +127,20 @@ impl Service {
 }
 
 /// Successes of the recovery and of the final reads must not make up for a load that failed.
-fn too_few(load: &Load, demands: &Demands) -> Option<String> {
+fn too_few(load: &Load, requirements: &Requirements) -> Option<String> {
     let noun = load.noun();
     if load.progress().next().is_none() {
         return Some(format!("no {noun} succeeded during the load"));
     }
     let (ok, tried) = load.success_ratio();
-    ((ok as f64) < demands.ok_share * tried as f64).then(|| {
-        let percent = 100.0 * demands.ok_share;
+    ((ok as f64) < requirements.ok_share * tried as f64).then(|| {
+        let percent = 100.0 * requirements.ok_share;
         format!("only {ok} of {tried} {noun}s succeeded during the load; at least {percent} % must")
     })
 }
 
 /// Why the faults did not test the system, if so.
-fn untested(load: &Load, windows: &[Window<'_>], demands: &Demands, plan: &Json) -> Option<String> {
+fn untested(load: &Load, windows: &[Window<'_>], requirements: &Requirements, plan: &Json) -> Option<String> {
     let noun = load.noun();
     let faults: Vec<&Window<'_>> = windows.iter().filter(|window| window.is_installed).collect();
     let first_fault = faults.iter().map(|fault| fault.span.start).min()?;
@@ -156,9 +165,9 @@ fn untested(load: &Load, windows: &[Window<'_>], demands: &Demands, plan: &Json)
         let nodes: Vec<&str> =
             plan["nodes"].as_array().into_iter().flatten().filter_map(Json::as_str).collect();
         let failover = FAILOVER.max(plan["op_timeout_ms"].as_u64().unwrap_or(0).saturating_mul(1_000_000));
-        let stretches = windows::with_untouched_majority(windows, &nodes);
-        if stretches.iter().map(|length| length.saturating_sub(failover)).sum::<u64>() >= LONG_ENOUGH {
-            let seconds = stretches.iter().sum::<u64>() as f64 / 1e9;
+        let intervals = windows::with_untouched_majority(windows, &nodes);
+        if intervals.iter().map(|length| length.saturating_sub(failover)).sum::<u64>() >= PROGRESS_DEADLINE {
+            let seconds = intervals.iter().sum::<u64>() as f64 / 1e9;
             return Some(format!(
                 "no {noun} succeeded while faults were in force, although they left a majority of the nodes \
                  untouched for {seconds:.1} s"
@@ -169,9 +178,9 @@ fn untested(load: &Load, windows: &[Window<'_>], demands: &Demands, plan: &Json)
     // The load may end under the only fault of a class. Recovery and final reads then show what that fault did.
     let hit_working_system = |fault: &Window<'_>| {
         let before = &completions[..completions.partition_point(|time| *time <= fault.span.start)];
-        before.last().is_some_and(|time| fault.span.start - time <= RECENTLY)
+        before.last().is_some_and(|time| fault.span.start - time <= RECENT_PROGRESS)
     };
-    let class = demands.faults.iter().find(|class| {
+    let class = requirements.faults.iter().find(|class| {
         let mut of_class = faults.iter().filter(|fault| fault.class() == *class).peekable();
         of_class.peek().is_some()
             && !of_class.any(|fault| served_under(fault) || served_around(fault) || hit_working_system(fault))

@@ -21,7 +21,7 @@ pub fn page() -> String {
         summary: "All runs in a table.",
         data: "null",
         scripts: &SCRIPTS,
-        asks_its_server: true,
+        allows_fetch: true,
     }
     .render()
 }

@@ -6,7 +6,7 @@ use checkers::stats::Latency;
 use serde::{Deserialize, Serialize};
 
 use crate::impact::{Impact, impacts};
-use crate::nemesis::{Effort, NemesisLog, Traffic};
+use crate::nemesis::{HarnessCpu, NemesisLog, Traffic};
 
 /// The numbers of a run; in `results.json` one object.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -21,7 +21,7 @@ pub struct Stats {
     pub traffic: Option<Traffic>,
     /// What the harness itself took under load, where that was measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub effort: Option<Effort>,
+    pub effort: Option<HarnessCpu>,
     /// What each fault did to the clients.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub impacts: Vec<Impact>,
@@ -59,7 +59,7 @@ mod tests {
     use crate::testing::{history, writes};
 
     #[test]
-    fn they_are_one_object_that_can_be_read_back() {
+    fn round_trips_as_one_json_object() {
         let reads = r#"
 {"time":1000000000,"process":7,"type":"invoke","f":"read","value":null}
 {"time":1500000000,"process":7,"type":"info","f":"read","value":null,"error":["timeout",5],"node":"n1"}

@@ -15,7 +15,7 @@ const WIDTH: usize = 100;
 /// Where the second column begins.
 const INDENT: usize = 13;
 /// Checkers told one by one, and fault classes.
-const LISTED: usize = 5;
+const MAX_LISTED: usize = 5;
 /// Lines shown of a log that the reason quotes.
 const QUOTED_LINES: usize = 5;
 
@@ -107,28 +107,28 @@ impl Summary<'_> {
             add("harness", format!("failed: {}", failure.reason), RowKind::Prose(2));
         }
         let checkers: Vec<_> = results.checkers.0.iter().filter(|(name, _)| name != HARNESS).collect();
-        for (n, (name, result)) in checkers.iter().take(LISTED).enumerate() {
+        for (n, (name, result)) in checkers.iter().take(MAX_LISTED).enumerate() {
             add(if n == 0 { "checkers" } else { "" }, checker_line(name, result), RowKind::Prose(1));
         }
-        if checkers.len() > LISTED {
-            add("", format!("… and {} more", checkers.len() - LISTED), RowKind::Prose(1));
+        if checkers.len() > MAX_LISTED {
+            add("", format!("… and {} more", checkers.len() - MAX_LISTED), RowKind::Prose(1));
         }
         let mut notes = checkers.iter().filter_map(|(_, result)| result.details.get("note")?.as_str());
         if let Some(note) = notes.find(|note| !results.reason.contains(note)) {
             add("note", note.to_owned(), RowKind::Prose(2));
         }
         let coverage = &results.coverage;
-        let thin = coverage.verdict == CoverageVerdict::Thin;
+        let insufficient = coverage.verdict == CoverageVerdict::Thin;
         add(
             "coverage",
-            if thin { format!("thin: {}", coverage.reason) } else { "sufficient".to_owned() },
-            RowKind::Prose(if thin { 2 } else { 1 }),
+            if insufficient { format!("thin: {}", coverage.reason) } else { "sufficient".to_owned() },
+            RowKind::Prose(if insufficient { 2 } else { 1 }),
         );
-        for fault in coverage.faults.iter().take(LISTED) {
+        for fault in coverage.faults.iter().take(MAX_LISTED) {
             add("", fault_line(fault, Served::under(&fault.class, results)), RowKind::Prose(1));
         }
-        if coverage.faults.len() > LISTED {
-            add("", format!("… and {} more", coverage.faults.len() - LISTED), RowKind::Prose(1));
+        if coverage.faults.len() > MAX_LISTED {
+            add("", format!("… and {} more", coverage.faults.len() - MAX_LISTED), RowKind::Prose(1));
         }
         add("operations", self.operations_line(), RowKind::Prose(1));
         if let Some(effort) = results.stats.effort {
@@ -268,7 +268,7 @@ impl Summary<'_> {
 impl Row {
     fn write(&self, out: &mut String) {
         let lines = match self.kind {
-            RowKind::Prose(most) => wrap(&self.text, WIDTH - INDENT, most),
+            RowKind::Prose(max_lines) => wrap(&self.text, WIDTH - INDENT, max_lines),
             RowKind::Command => wrap_command(&self.text),
             RowKind::Path => vec![self.text.clone()],
         };
@@ -309,10 +309,10 @@ fn fault_line(fault: &FaultCoverage, served: Option<Served>) -> String {
     line
 }
 
-/// Lines of at most `width` characters, at most `most` of them; an ellipsis says that there is more.
-fn wrap(text: &str, width: usize, most: usize) -> Vec<String> {
+/// Lines of at most `width` characters, at most `max_lines` of them; an ellipsis says that there is more.
+fn wrap(text: &str, width: usize, max_lines: usize) -> Vec<String> {
     // What cannot be shown need not be wrapped either.
-    let head: String = text.chars().take(width * (most + 1)).collect();
+    let head: String = text.chars().take(width * (max_lines + 1)).collect();
     let text = visible(&head);
     let mut lines = vec![String::new()];
     for word in text.split(' ').filter(|word| !word.is_empty()) {
@@ -333,8 +333,8 @@ fn wrap(text: &str, width: usize, most: usize) -> Vec<String> {
             }
         }
     }
-    if lines.len() > most {
-        lines.truncate(most);
+    if lines.len() > max_lines {
+        lines.truncate(max_lines);
         if let Some(last) = lines.last_mut() {
             *last = last.chars().take(width - 2).collect::<String>() + " …";
         }

@@ -14,11 +14,11 @@ pub(crate) fn history(lines: &str) -> History {
 pub(crate) fn writes(ok: usize, fail: usize, info: usize) -> String {
     let mut lines = String::new();
     let mut time = 0u64;
-    let mut add = |process: usize, fate: &str| {
+    let mut add = |process: usize, status: &str| {
         let head = format!(r#""process":{process},"f":"write","value":["k",1]"#);
         lines += &format!("{{\"time\":{time},\"type\":\"invoke\",{head}}}\n");
         time += 1_000_000;
-        lines += &format!("{{\"time\":{time},\"type\":\"{fate}\",{head}}}\n");
+        lines += &format!("{{\"time\":{time},\"type\":\"{status}\",{head}}}\n");
     };
     (0..ok).for_each(|_| add(0, "ok"));
     (0..fail).for_each(|_| add(1, "fail"));

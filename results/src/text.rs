@@ -64,13 +64,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_invisible_gets_through() {
+    fn escapes_invisible_characters() {
         assert_eq!(visible("a\x1b[31mb\0c\nd\u{202e}e\u{9b}ü"), "a\\x1b[31mb\\x00c\\nd\\u{202e}e\\x9bü");
         assert_eq!(visible_lines("a\tb\x1b\r\nc\n"), "a\tb\\x1b\nc\n");
     }
 
     #[test]
-    fn long_text_is_cut_between_characters() {
+    fn truncates_at_character_boundaries() {
         assert_eq!(shorten("äöü", 3), "äöü");
         assert_eq!(shorten(&"ä".repeat(1 << 20), 2), "ää… (1048576 characters)");
     }

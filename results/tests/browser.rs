@@ -12,15 +12,15 @@ use std::time::{Duration, Instant};
 
 use checkers::jsonl::{self, TornTail};
 use checkers::{CheckResult, Checker, Event, EventType, History, Process};
-use results::compose::{Trouble, compose};
-use results::coverage::{Coverage, Demands};
+use results::compose::{RunError, compose};
+use results::coverage::{Coverage, Requirements};
 use results::report::{Log, ReportInput, render};
 use results::run_results::{CheckerResult, CheckerResults, Recovery, RunFindings, RunResults};
 use results::stats::Stats;
 use results::suite::{CaseResult, SuiteResults, SuiteRun};
 use serde_json::json;
 
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 fn browser() -> Option<PathBuf> {
     if let Some(named) = std::env::var_os("STORMGLASS_BROWSER") {
@@ -28,19 +28,19 @@ fn browser() -> Option<PathBuf> {
     }
     let path = std::env::var_os("PATH")?;
     let names = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
-    std::env::split_paths(&path).flat_map(|folder| names.map(|n| folder.join(n))).find(|file| file.is_file())
+    std::env::split_paths(&path).flat_map(|dir| names.map(|n| dir.join(n))).find(|file| file.is_file())
 }
 
 /// The page after its scripts have run, as the browser writes it out.
-fn dump(browser: &Path, folder: &Path, name: &str, page: &str, hash: &str) -> String {
-    let file = folder.join(format!("{name}.html"));
-    let out = folder.join(format!("{name}.dom"));
+fn dump(browser: &Path, dir: &Path, name: &str, page: &str, hash: &str) -> String {
+    let file = dir.join(format!("{name}.html"));
+    let out = dir.join(format!("{name}.dom"));
     fs::write(&file, page).expect("the page can be written");
     let mut child = Command::new(browser)
         .args(["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"])
         .args(["--disable-background-networking", "--disable-component-update", "--disable-sync"])
         .args(["--no-first-run", "--window-size=1400,3000", "--dump-dom"])
-        .arg(format!("--user-data-dir={}", folder.join(format!("{name}.profile")).display()))
+        .arg(format!("--user-data-dir={}", dir.join(format!("{name}.profile")).display()))
         .arg(format!("file://{}{hash}", file.display()))
         .stdout(File::create(&out).expect("a file for the page"))
         .stderr(Stdio::null())
@@ -48,9 +48,9 @@ fn dump(browser: &Path, folder: &Path, name: &str, page: &str, hash: &str) -> St
         .expect("the browser starts");
     let began = Instant::now();
     while child.try_wait().expect("the browser is ours").is_none() {
-        if began.elapsed() > PATIENCE {
+        if began.elapsed() > TIMEOUT {
             child.kill().expect("the browser is ours");
-            panic!("the browser did not finish {name} within {PATIENCE:?}");
+            panic!("the browser did not finish {name} within {TIMEOUT:?}");
         }
         std::thread::sleep(Duration::from_millis(50));
     }
@@ -59,19 +59,19 @@ fn dump(browser: &Path, folder: &Path, name: &str, page: &str, hash: &str) -> St
 
 fn results(
     history: &History,
-    judgement: CheckResult,
-    demands: &Demands,
+    check_result: CheckResult,
+    requirements: &Requirements,
     plan: serde_json::Value,
 ) -> RunResults {
     let checkers: CheckerResults =
-        [("linearizable".to_owned(), CheckerResult::new(judgement, Duration::from_millis(5)))]
+        [("linearizable".to_owned(), CheckerResult::new(check_result, Duration::from_millis(5)))]
             .into_iter()
             .collect();
-    let coverage = Coverage::of(history, demands);
+    let coverage = Coverage::of(history, requirements);
     let recovery = Recovery { recovered: Some(true), seconds: Some(1.5), reason: String::new() };
     RunResults::from(RunFindings {
         headline: None,
-        overall: compose(&checkers, &coverage, &recovery, &Trouble::None),
+        overall: compose(&checkers, &coverage, &recovery, &RunError::None),
         checkers,
         coverage,
         stats: Stats::of(history),
@@ -86,7 +86,7 @@ fn root(dom: &str) -> &str {
     dom.split('>').find(|tag| tag.contains("<html")).unwrap_or_default()
 }
 
-fn sound(name: &str, dom: &str) {
+fn assert_rendered(name: &str, dom: &str) {
     assert!(root(dom).contains("data-ready"), "{name}: the page did not come to its end: {}", root(dom));
     assert!(!root(dom).contains("data-errors"), "{name}: {}", root(dom));
     // The page's scripts are in the dump as well; what was built comes before the data.
@@ -102,7 +102,7 @@ fn sound(name: &str, dom: &str) {
 }
 
 /// The page with a script of ours at its end, which uses it as a person would, and writes down what it sees.
-fn used(page: &str, script: &str) -> String {
+fn with_script(page: &str, script: &str) -> String {
     let script =
         format!("<script>document.documentElement.dataset.seen = (() => {{ {script} }})();</script></body>");
     page.replacen("</body>", &script, 1)
@@ -110,43 +110,43 @@ fn used(page: &str, script: &str) -> String {
 
 /// What such a script has seen.
 #[track_caller]
-fn seen(dom: &str) -> String {
-    let seen = root(dom).split("data-seen=\"").nth(1).and_then(|rest| rest.split('"').next());
-    seen.unwrap_or_else(|| panic!("nothing was seen: {}", root(dom))).to_owned()
+fn script_result(dom: &str) -> String {
+    let script_result = root(dom).split("data-seen=\"").nth(1).and_then(|rest| rest.split('"').next());
+    script_result.unwrap_or_else(|| panic!("nothing was seen: {}", root(dom))).to_owned()
 }
 
 /// Filters, keys, links and logs.
-const USE: &str = r#"
-const {timeline, logs, data} = window.stormglass, told = [];
+const INTERACTIONS: &str = r#"
+const {timeline, logs, data} = window.stormglass, steps = [];
 const shown = () => timeline.shown.reduce((sum, one) => sum + one, 0);
 const all = shown(), errors = document.querySelector("select.errors");
 errors.value = "any"; errors.dispatchEvent(new Event("change"));
-told.push("errors " + (shown() > 0 && shown() < all));
+steps.push("errors " + (shown() > 0 && shown() < all));
 errors.value = ""; errors.dispatchEvent(new Event("change"));
-told.push("all again " + (shown() === all));
+steps.push("all again " + (shown() === all));
 const span = timeline.to - timeline.from;
 timeline.canvas.dispatchEvent(new KeyboardEvent("keydown", {key: "+"}));
-told.push("zoom " + (timeline.to - timeline.from < span));
+steps.push("zoom " + (timeline.to - timeline.from < span));
 timeline.canvas.dispatchEvent(new KeyboardEvent("keydown", {key: "Home"}));
-told.push("home " + (timeline.from <= data.first && timeline.to >= data.last));
+steps.push("home " + (timeline.from <= data.first && timeline.to >= data.last));
 logs.showTime(2);
-told.push("logs " + [...document.querySelectorAll(".log-row span")].map(row => row.textContent).join(","));
+steps.push("logs " + [...document.querySelectorAll(".log-row span")].map(row => row.textContent).join(","));
 logs.filter("second", [true, true]);
-told.push("filtered " + logs.lines.length);
-told.push("csv " + operationsCsv(data).split("\n").length);
-return told.join("; ");
+steps.push("filtered " + logs.lines.length);
+steps.push("csv " + operationsCsv(data).split("\n").length);
+return steps.join("; ");
 "#;
 
 #[test]
-fn a_report_can_be_used() {
+fn report_controls_work() {
     let Some(browser) = browser() else {
         println!("skipped: no Chromium found in PATH");
         return;
     };
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a folder");
     let sample = sample_run::sample(2_000, 3);
-    let judgement = CheckResult::invalid("wgl", vec![sample.evidence]);
-    let found = results(&sample.history, judgement, &Demands::of_run(["kill"]), json!(null));
+    let check_result = CheckResult::invalid("wgl", vec![sample.evidence]);
+    let found = results(&sample.history, check_result, &Requirements::of_run(["kill"]), json!(null));
     let log = |node: &str, lines: [&str; 2], times| Log {
         node: node.to_owned(),
         file: format!("nodes/{node}/server.log"),
@@ -160,23 +160,23 @@ fn a_report_can_be_used() {
         log("n2", ["second", "fourth"], vec![2_000_000_000, 4_000_000_000]),
     ];
     let page = render(&input);
-    let dom = dump(&browser, folder.path(), "used", &used(&page, USE), "");
-    sound("used", &dom);
+    let dom = dump(&browser, dir.path(), "used", &with_script(&page, INTERACTIONS), "");
+    assert_rendered("used", &dom);
     let operations = sample.history.operations().count();
     let expected = format!(
         "errors true; all again true; zoom true; home true; logs first,second,third,fourth; filtered 1; csv {}",
         operations + 2
     );
-    assert_eq!(seen(&dom), expected);
+    assert_eq!(script_result(&dom), expected);
 }
 
 #[test]
-fn a_cycle_of_transactions_is_drawn_with_what_each_arrow_means() {
+fn draws_transaction_cycle_with_edge_labels() {
     let Some(browser) = browser() else {
         println!("skipped: no Chromium found in PATH");
         return;
     };
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a folder");
     // The second transaction began when the first had ended, and missed its append.
     let lines = r#"{"time":0,"process":0,"type":"invoke","f":"txn","value":[["append","x",1]]}
 {"time":1,"process":0,"type":"ok","f":"txn","value":[["append","x",1]]}
@@ -186,12 +186,12 @@ fn a_cycle_of_transactions_is_drawn_with_what_each_arrow_means() {
 {"time":5,"process":1,"type":"ok","f":"txn","value":[["r","x",[1]]]}
 "#;
     let history = jsonl::read(lines.as_bytes(), TornTail::Refuse).expect("a history").history;
-    let judgement =
+    let check_result =
         checkers::transactions::ListAppend::default().check(&history, &checkers::Budget::default());
-    let found = results(&history, judgement, &Demands::of_file(), json!(null));
+    let found = results(&history, check_result, &Requirements::of_file(), json!(null));
     let page = render(&ReportInput::of_history(&found, &history));
-    let dom = dump(&browser, folder.path(), "cycle", &page, "");
-    sound("cycle", &dom);
+    let dom = dump(&browser, dir.path(), "cycle", &page, "");
+    assert_rendered("cycle", &dom);
     for text in [
         "class=\"cycle\"",
         "class=\"edge edge-rw\"",
@@ -204,12 +204,12 @@ fn a_cycle_of_transactions_is_drawn_with_what_each_arrow_means() {
 }
 
 #[test]
-fn the_page_of_a_suite_works_in_a_browser() {
+fn suite_page_works_in_a_browser() {
     let Some(browser) = browser() else {
         println!("skipped: no Chromium found in PATH");
         return;
     };
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a folder");
     let evil = "</script><img src=x onerror=\"document.documentElement.dataset.owned=1\">";
     let run = |seed, exit_code| SuiteRun {
         seed,
@@ -226,9 +226,9 @@ fn the_page_of_a_suite_works_in_a_browser() {
     let suite = SuiteResults { title: evil.to_owned(), cases: vec![case], ..SuiteResults::default() };
     let open =
         "document.querySelector('details').open = true; return document.querySelectorAll('a.cell').length";
-    let dom = dump(&browser, folder.path(), "suite", &used(&suite.page(), open), "");
-    sound("suite", &dom);
-    assert_eq!(seen(&dom), "2");
+    let dom = dump(&browser, dir.path(), "suite", &with_script(&suite.page(), open), "");
+    assert_rendered("suite", &dom);
+    assert_eq!(script_result(&dom), "2");
     assert!(!root(&dom).contains("data-owned") && !dom.contains("<img"), "a string became markup");
     assert!(dom.contains("href=\"runs/a%20b/1/report.html\""));
 }
@@ -239,20 +239,20 @@ fn reports_work_in_a_browser() {
         println!("skipped: no Chromium found in PATH");
         return;
     };
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a folder");
     let load = |name: &str, results: &RunResults, history: &History, hash: &str| {
         let page = render(&ReportInput::of_history(results, history));
-        let dom = dump(&browser, folder.path(), name, &page, hash);
-        sound(name, &dom);
+        let dom = dump(&browser, dir.path(), name, &page, hash);
+        assert_rendered(name, &dom);
         dom
     };
 
     let sample = sample_run::sample(5_000, 3);
-    let judgement = CheckResult::invalid("wgl", vec![sample.evidence]);
-    let demands = Demands::of_run(["partition", "kill"]);
+    let check_result = CheckResult::invalid("wgl", vec![sample.evidence]);
+    let requirements = Requirements::of_run(["partition", "kill"]);
     let plan =
         json!({"target": "raft-kv", "workload": "register", "rerun": "stormglass run raft-kv --seed 7"});
-    let found = results(&sample.history, judgement, &demands, plan);
+    let found = results(&sample.history, check_result, &requirements, plan);
     let dom = load("sample", &found, &sample.history, "#op=1000");
     for text in [
         "Invalid: the system broke its promise",
@@ -285,11 +285,12 @@ fn reports_work_in_a_browser() {
         History::new(vec![event(1, EventType::Invoke), event(2, EventType::Fail)]).expect("a history");
     let plan =
         json!({"target": evil, "rerun": evil, "__proto__": evil, "versions": {evil: evil}, evil: [evil]});
-    let found = results(&history, CheckResult::unknown("a", evil), &Demands::of_run([evil]), plan);
+    let found = results(&history, CheckResult::unknown("a", evil), &Requirements::of_run([evil]), plan);
     let dom = load("hostile", &found, &history, "#op=0");
     assert!(!root(&dom).contains("data-owned") && !dom.contains("<img"), "a string became markup");
 
-    let nothing = results(&History::default(), CheckResult::valid("a"), &Demands::of_file(), json!(null));
+    let nothing =
+        results(&History::default(), CheckResult::valid("a"), &Requirements::of_file(), json!(null));
     let dom = load("empty", &nothing, &History::default(), "#t=1s");
     assert!(dom.contains("Unknown: the run tried too little") && !dom.contains("id=\"timeline\""));
 
@@ -299,7 +300,7 @@ fn reports_work_in_a_browser() {
 {"time":0,"process":1,"type":"invoke","f":"txn","value":[["r",1,null]]}
 "#;
     let history = jsonl::read(lines.as_bytes(), TornTail::Refuse).expect("a history").history;
-    let untimed = results(&history, CheckResult::valid("a"), &Demands::of_file(), json!(null));
+    let untimed = results(&history, CheckResult::valid("a"), &Requirements::of_file(), json!(null));
     let dom = load("untimed", &untimed, &history, "#op=3");
     assert!(dom.contains("never answered") && !dom.contains("id=\"charts\""));
 }

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
 use checkers::{CheckResult, jsonl};
-use results::compose::{Trouble, compose};
-use results::coverage::{Coverage, Demands};
+use results::compose::{RunError, compose};
+use results::coverage::{Coverage, Requirements};
 use results::report;
 use results::run_results::{CheckerResult, CheckerResults, Recovery, RunFindings, RunResults};
 use results::stats::Stats;
@@ -55,10 +55,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         ),
         ("no-crash", CheckResult::valid("scan"), 3),
     ]
-    .map(|(name, judgement, ms)| (name.to_owned(), CheckerResult::new(judgement, Duration::from_millis(ms))))
+    .map(|(name, check_result, ms)| {
+        (name.to_owned(), CheckerResult::new(check_result, Duration::from_millis(ms)))
+    })
     .into_iter()
     .collect();
-    let coverage = Coverage::of(&sample.history, &Demands::of_run(["partition", "kill", "pause", "clock"]));
+    let coverage =
+        Coverage::of(&sample.history, &Requirements::of_run(["partition", "kill", "pause", "clock"]));
     let recovery = Recovery {
         recovered: Some(true),
         seconds: Some(1.24),
@@ -66,7 +69,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     };
     let results = RunResults::from(RunFindings {
         headline: None,
-        overall: compose(&checkers, &coverage, &recovery, &Trouble::None),
+        overall: compose(&checkers, &coverage, &recovery, &RunError::None),
         checkers,
         coverage,
         stats: Stats::of(&sample.history),

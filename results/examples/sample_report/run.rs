@@ -191,9 +191,9 @@ fn invoke(
     };
     *next_value += i64::from(function != "read");
     let node = format!("n{}", worker % 5 + 1);
-    let storm = faults.iter().filter(|f| f.outcome == "installed" && (f.from..f.to).contains(&now));
-    let hit = storm.clone().any(|fault| fault.nodes.contains(&node.as_str()));
-    let slow = if storm.count() > 0 { 4.0 } else { 1.0 };
+    let active = faults.iter().filter(|f| f.outcome == "installed" && (f.from..f.to).contains(&now));
+    let hit = active.clone().any(|fault| fault.nodes.contains(&node.as_str()));
+    let slow = if active.count() > 0 { 4.0 } else { 1.0 };
     // Sums of uniform numbers are near enough to the logarithm of a latency.
     let spread: f64 = (0..6).map(|_| rng.random_range(0.0..1.0)).sum::<f64>() - 3.0;
     let latency = (1.6e6 * slow * (spread * 1.1).exp()) as u64;
@@ -311,9 +311,9 @@ fn result(op: &QuotedOperation) -> Value {
 fn quote(op: &Operation<'_>) -> QuotedOperation {
     let half =
         |event: EventRef<'_>| event.value.as_pair().map(|(_, value)| value.to_value()).unwrap_or_default();
-    let fate = op.status().as_str();
+    let status = op.status().as_str();
     let input = half(op.invocation);
-    let output = op.completion_event().filter(|_| fate == "ok").map(half);
+    let output = op.completion_event().filter(|_| status == "ok").map(half);
     let process = op.process();
     let f = op.invocation.f.as_str();
     QuotedOperation {
@@ -323,12 +323,12 @@ fn quote(op: &Operation<'_>) -> QuotedOperation {
         f: f.to_owned(),
         text: match &output {
             Some(found) if f == "read" => format!("process {process} reads {found}"),
-            _ => format!("process {process}: {f} {input} ({fate})"),
+            _ => format!("process {process}: {f} {input} ({status})"),
         },
         input,
         output,
-        fate: fate.to_owned(),
+        fate: status.to_owned(),
         call_time: op.invocation.time,
-        ret_time: op.completion_event().filter(|_| fate != "info").map(|end| end.time),
+        ret_time: op.completion_event().filter(|_| status != "info").map(|end| end.time),
     }
 }

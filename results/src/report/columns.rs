@@ -20,7 +20,7 @@ impl Column {
     }
 
     /// Adds a number that is at least the one before, as the difference.
-    pub(super) fn push_rising(&mut self, number: u64) {
+    pub(super) fn push_delta(&mut self, number: u64) {
         self.push(number.saturating_sub(self.previous));
         self.previous = self.previous.max(number);
     }
@@ -58,7 +58,7 @@ mod tests {
         // printf '\xac\x02\x00\x7f' | base64
         assert_eq!(column.base64(), "rAIAfw==");
         let mut rising = Column::default();
-        [5, 5, 9].into_iter().for_each(|n| rising.push_rising(n));
+        [5, 5, 9].into_iter().for_each(|n| rising.push_delta(n));
         assert_eq!(rising.bytes, [5, 0, 4]);
         assert_eq!(rising.base64(), "BQAE");
     }

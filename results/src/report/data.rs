@@ -6,7 +6,7 @@ use checkers::{Evidence, History, OpStatus, Operation};
 use serde_json::{Value, json};
 
 use super::ReportInput;
-use super::operations::{Clock, table};
+use super::operations::{TimeScale, table};
 use super::trim::{Limits, last_lines, trimmed, trimmed_text};
 use crate::nemesis::{Attempt, NemesisLog};
 use crate::page::script_json;
@@ -36,9 +36,9 @@ pub(super) fn json(input: &ReportInput<'_>) -> String {
 
 fn value(input: &ReportInput<'_>) -> Value {
     let ReportInput { results, history, .. } = input;
-    let clock = Clock::of(history);
+    let scale = TimeScale::of(history);
     let log = NemesisLog::of(history);
-    let ticks = |position: usize| clock.ticks(history, position);
+    let ticks = |position: usize| scale.ticks(history, position);
     let evidence: Vec<&Evidence> = results.evidence().map(|(_, evidence)| evidence).collect();
     let last = history.len().checked_sub(1).map_or(0, ticks);
     let first = if history.is_empty() { 0 } else { ticks(0) };
@@ -67,9 +67,9 @@ fn value(input: &ReportInput<'_>) -> Value {
         "stats": statistics(&results.stats),
         "plan": trimmed(&results.plan, PROSE),
         "schedule": input.schedule.map(|schedule| trimmed(schedule, PROSE)),
-        "clock": {"tick_ns": clock.tick_ns, "timed": clock.timed, "first": first, "last": last},
+        "clock": {"tick_ns": scale.tick_ns, "timed": scale.timed, "first": first, "last": last},
         "events": history.len(),
-        "operations": table(history, &evidence, clock),
+        "operations": table(history, &evidence, scale),
         "bands": bands,
     });
     data["phases"] = log
@@ -130,7 +130,7 @@ fn value(input: &ReportInput<'_>) -> Value {
     let pacing =
         log.marks.iter().find(|mark| mark.f == "pacing").and_then(|mark| mark.value.get("notes")?.as_list());
     data["pacing"] = trimmed(&json!(pacing.unwrap_or_default()), SMALL);
-    data["logs"] = input.logs.iter().map(|log| log.json(clock)).collect();
+    data["logs"] = input.logs.iter().map(|log| log.json(scale)).collect();
     data["files"] = input.files.iter().map(|file| json!(file)).collect();
     data
 }
@@ -220,8 +220,8 @@ fn shown_evidence(evidence: &Evidence, history: &History) -> Value {
             let window: HashSet<usize> = found.window.iter().map(|operation| operation.call).collect();
             let before: Vec<usize> =
                 found.prefix.iter().copied().filter(|call| !window.contains(call)).collect();
-            let room = DRAWN_WITH_CONTEXT.saturating_sub(window.len());
-            let context = &before[before.len().saturating_sub(room)..];
+            let budget = DRAWN_WITH_CONTEXT.saturating_sub(window.len());
+            let context = &before[before.len().saturating_sub(budget)..];
             let mut short = found.clone();
             short.prefix.retain(|call| window.contains(call) || context.contains(call));
             let mut shown = json!(Evidence::Linearizability(short));
@@ -246,11 +246,11 @@ fn quoted(history: &History, call: usize, keyed: bool) -> Option<Value> {
         Some((_, inner)) if keyed => inner.to_value(),
         _ => value.to_value(),
     };
-    let fate = operation.status();
+    let status = operation.status();
     let input = unkeyed(invocation.value);
-    let output = completion.filter(|_| fate == OpStatus::Ok).map(|(_, event)| unkeyed(event.value));
-    let told = output.as_ref().unwrap_or(&input);
-    let text = format!("process {}: {} {told}", invocation.process, invocation.f);
+    let output = completion.filter(|_| status == OpStatus::Ok).map(|(_, event)| unkeyed(event.value));
+    let shown = output.as_ref().unwrap_or(&input);
+    let text = format!("process {}: {} {shown}", invocation.process, invocation.f);
     Some(json!({
         "call": call,
         "ret": operation.ret(),
@@ -259,7 +259,7 @@ fn quoted(history: &History, call: usize, keyed: bool) -> Option<Value> {
         "text": text,
         "input": input,
         "output": output,
-        "fate": fate.as_str(),
+        "fate": status.as_str(),
         "call_time": invocation.time,
         "ret_time": operation.ret().map(|ret| history.event(ret).time),
     }))

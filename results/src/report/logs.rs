@@ -10,18 +10,18 @@ use std::io::{Read, Seek, SeekFrom};
 use serde::Deserialize;
 
 use super::columns::Column;
-use super::operations::Clock;
+use super::operations::TimeScale;
 use crate::store::{RunDir, file};
 use crate::text::{shorten, visible};
 
 /// How much of all logs together is shown.
-const SHOWN_BYTES: u64 = 2 << 20;
+const MAX_TOTAL_BYTES: u64 = 2 << 20;
 /// The least that is shown of one.
-const LEAST_BYTES: u64 = 24 << 10;
+const MIN_BYTES: u64 = 24 << 10;
 /// How many logs are shown.
-const LOGS_SHOWN: usize = 40;
+const MAX_LOGS: usize = 40;
 /// How long a line may be.
-const LINE_CHARS: usize = 1000;
+const MAX_LINE_CHARS: usize = 1000;
 
 /// A part of a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ struct Length {
 type Lengths = HashMap<String, Vec<Length>>;
 
 #[derive(Deserialize)]
-struct Measured {
+struct LengthRecord {
     time: u64,
     bytes: HashMap<String, u64>,
 }
@@ -57,28 +57,28 @@ struct Measured {
 /// The logs at these paths, relative to the run. Of one that is too long, the part around a time is read, or the end.
 pub(super) fn read(run: &RunDir, paths: &[String], around: Option<u64>) -> Vec<Log> {
     let lengths = lengths(&fs::read_to_string(run.join(file::LOG_TIMES)).unwrap_or_default());
-    let paths = &paths[..paths.len().min(LOGS_SHOWN)];
-    let room = (SHOWN_BYTES / paths.len().max(1) as u64).max(LEAST_BYTES);
-    paths.iter().filter_map(|path| one(run, path, &lengths, room, around)).collect()
+    let paths = &paths[..paths.len().min(MAX_LOGS)];
+    let budget = (MAX_TOTAL_BYTES / paths.len().max(1) as u64).max(MIN_BYTES);
+    paths.iter().filter_map(|path| read_log(run, path, &lengths, budget, around)).collect()
 }
 
 /// Reads what was measured. The last line of a run that was killed may be torn.
 fn lengths(text: &str) -> Lengths {
     let mut lengths = Lengths::new();
-    for measured in text.lines().filter_map(|line| serde_json::from_str::<Measured>(line).ok()) {
-        for (node, bytes) in measured.bytes {
+    for record in text.lines().filter_map(|line| serde_json::from_str::<LengthRecord>(line).ok()) {
+        for (node, bytes) in record.bytes {
             let known = lengths.entry(node).or_default();
             // What was there before a file was made anew is gone.
             if known.last().is_some_and(|last| last.bytes > bytes) {
                 known.clear();
             }
-            known.push(Length { bytes, time: measured.time });
+            known.push(Length { bytes, time: record.time });
         }
     }
     lengths
 }
 
-fn one(run: &RunDir, path: &str, lengths: &Lengths, room: u64, around: Option<u64>) -> Option<Log> {
+fn read_log(run: &RunDir, path: &str, lengths: &Lengths, budget: u64, around: Option<u64>) -> Option<Log> {
     let node = path.split('/').nth(1).unwrap_or_default().to_owned();
     let is_measured = path.ends_with("/server.log");
     let lengths = lengths.get(&node).filter(|_| is_measured).map_or(&[][..], Vec::as_slice);
@@ -87,12 +87,12 @@ fn one(run: &RunDir, path: &str, lengths: &Lengths, room: u64, around: Option<u6
     let end = match around.filter(|_| !lengths.is_empty()) {
         Some(time) => {
             let written = lengths.partition_point(|length| length.time <= time);
-            let there = written.checked_sub(1).map_or(0, |at| lengths[at].bytes);
-            (there + room / 2).clamp(room.min(length), length)
+            let offset = written.checked_sub(1).map_or(0, |at| lengths[at].bytes);
+            (offset + budget / 2).clamp(budget.min(length), length)
         }
         None => length,
     };
-    let from = end.saturating_sub(room);
+    let from = end.saturating_sub(budget);
     log.seek(SeekFrom::Start(from)).ok()?;
     let mut bytes = Vec::new();
     log.take(end - from).read_to_end(&mut bytes).ok()?;
@@ -108,33 +108,33 @@ fn one(run: &RunDir, path: &str, lengths: &Lengths, room: u64, around: Option<u6
         }
         let text = String::from_utf8_lossy(line);
         let text = text.trim_end_matches(['\n', '\r']).replace('\t', "    ");
-        found.lines.push(visible(&shorten(&text, LINE_CHARS)).into_owned());
+        found.lines.push(visible(&shorten(&text, MAX_LINE_CHARS)).into_owned());
         found.times.extend(time_of(lengths, begins));
     }
     (!found.lines.is_empty()).then_some(found)
 }
 
 /// When the byte at this place was written; `None` if nothing was measured.
-fn time_of(lengths: &[Length], place: u64) -> Option<u64> {
-    let after = lengths.partition_point(|length| length.bytes <= place);
+fn time_of(lengths: &[Length], offset: u64) -> Option<u64> {
+    let after = lengths.partition_point(|length| length.bytes <= offset);
     let Some(seen) = lengths.get(after) else { return lengths.last().map(|last| last.time) };
     let Some(before) = after.checked_sub(1).map(|at| lengths[at]) else { return Some(seen.time) };
     // Several lines between two measurements are spread over the time between them.
-    let share = (place - before.bytes) as f64 / (seen.bytes - before.bytes) as f64;
+    let share = (offset - before.bytes) as f64 / (seen.bytes - before.bytes) as f64;
     let between = seen.time.saturating_sub(before.time) as f64 * share;
     Some(before.time.saturating_add(between as u64))
 }
 
 impl Log {
     /// As the page reads it.
-    pub(super) fn json(&self, clock: Clock) -> serde_json::Value {
+    pub(super) fn json(&self, scale: TimeScale) -> serde_json::Value {
         let mut at = Column::default();
-        self.times.iter().for_each(|time| at.push_rising(time / clock.tick_ns));
+        self.times.iter().for_each(|time| at.push_delta(time / scale.tick_ns));
         serde_json::json!({
             "node": visible(&self.node),
             "file": self.file,
             "lines": self.lines,
-            "at": (self.times.len() == self.lines.len() && clock.timed).then(|| at.base64()),
+            "at": (self.times.len() == self.lines.len() && scale.timed).then(|| at.base64()),
             "cut": self.cut,
         })
     }
@@ -145,18 +145,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_place_of_a_line_tells_when_it_was_written() {
-        let measured = r#"{"time":100,"bytes":{"n1":10,"n2":5}}
+    fn byte_offset_determines_line_time() {
+        let record = r#"{"time":100,"bytes":{"n1":10,"n2":5}}
 {"time":200,"bytes":{"n1":30}}
 {"time":300,"bytes":{"n1":4}}
 {"time":500,"bytes":{"n1":14}}
 {"time":7"#;
-        let lengths = lengths(measured);
+        let lengths = lengths(record);
         assert_eq!(lengths["n2"], [Length { bytes: 5, time: 100 }]);
         // The file was made anew at 300.
         let n1 = &lengths["n1"];
-        let told = [0, 4, 9, 14, 99].map(|place| time_of(n1, place));
-        assert_eq!(told, [Some(300), Some(300), Some(400), Some(500), Some(500)]);
+        let times = [0, 4, 9, 14, 99].map(|offset| time_of(n1, offset));
+        assert_eq!(times, [Some(300), Some(300), Some(400), Some(500), Some(500)]);
         assert_eq!(time_of(&[], 3), None);
     }
 }

@@ -20,7 +20,7 @@ use crate::store::{RunDir, StoreError, file};
 pub use logs::Log;
 
 /// How many files are linked to.
-const FILES_LINKED: usize = 200;
+const MAX_LINKED_FILES: usize = 200;
 
 const SCRIPTS: [&str; 15] = [
     include_str!("../../report/errors.js"),
@@ -70,7 +70,7 @@ pub fn render(input: &ReportInput<'_>) -> String {
         summary: &crate::text::shorten(&results.reason, 2000),
         data: &data::json(input),
         scripts: &SCRIPTS,
-        asks_its_server: false,
+        allows_fetch: false,
     }
     .render()
 }
@@ -95,8 +95,8 @@ pub fn write(run: &RunDir, results: &RunResults, history: &History) -> Result<()
             files.push(name.to_owned());
         }
     }
-    let room = FILES_LINKED.saturating_sub(files.len());
-    files.extend(node_files(run).into_iter().take(room));
+    let budget = MAX_LINKED_FILES.saturating_sub(files.len());
+    files.extend(node_files(run).into_iter().take(budget));
     run.write_file(file::REPORT, render_run(run, results, history, files).as_bytes())
 }
 
@@ -115,8 +115,8 @@ fn render_run(run: &RunDir, results: &RunResults, history: &History, files: Vec<
 
 /// Files under `nodes/<name>/`, relative to the run, two floors deep, in order.
 fn node_files(run: &RunDir) -> Vec<String> {
-    let list = |folder: &Path| {
-        let mut names: Vec<String> = fs::read_dir(folder)
+    let list = |dir: &Path| {
+        let mut names: Vec<String> = fs::read_dir(dir)
             .into_iter()
             .flatten()
             .filter_map(|entry| entry.ok()?.file_name().into_string().ok())

@@ -11,7 +11,7 @@ use crate::lanes::Lanes;
 use crate::nemesis::plain;
 
 /// Above this many operations a sample is drawn.
-pub(super) const DRAWN: usize = 300_000;
+pub(super) const MAX_DRAWN: usize = 300_000;
 /// Windows of evidence are kept whole as long as they have no more operations than this together.
 const WINDOW_KEPT: usize = 50_000;
 /// How many kinds of errors are told apart.
@@ -23,19 +23,22 @@ const VALUES_BUDGET: usize = 4_000_000;
 
 /// How time is told in the page.
 #[derive(Clone, Copy)]
-pub(super) struct Clock {
+pub(super) struct TimeScale {
     /// Nanoseconds per tick.
     pub(super) tick_ns: u64,
     /// Whether the history has times at all; if not, positions stand for them.
     pub(super) timed: bool,
 }
 
-impl Clock {
+impl TimeScale {
     /// Microseconds, or nanoseconds for histories that last no longer than a few milliseconds.
     pub(super) fn of(history: &History) -> Self {
         let time = |event: Option<checkers::EventRef<'_>>| event.map_or(0, |event| event.time);
         let (first, last) = (time(history.events().next()), time(history.events().next_back()));
-        Clock { tick_ns: if last < 10_000_000 { 1 } else { 1000 }, timed: first < last || history.len() < 2 }
+        TimeScale {
+            tick_ns: if last < 10_000_000 { 1 } else { 1000 },
+            timed: first < last || history.len() < 2,
+        }
     }
 
     /// The time of the event at this position, in ticks.
@@ -45,17 +48,17 @@ impl Clock {
 }
 
 /// The table of operations as the page reads it.
-pub(super) fn table(history: &History, evidence: &[&Evidence], clock: Clock) -> serde_json::Value {
+pub(super) fn table(history: &History, evidence: &[&Evidence], scale: TimeScale) -> serde_json::Value {
     let total = history.operations().count();
-    let chosen = Chosen::new(history, evidence, total);
+    let selection = Selection::new(history, evidence, total);
     let lanes = Lanes::new(history);
     let keyed = is_keyed(history);
-    let shown = total.clamp(1, DRAWN);
+    let shown = total.clamp(1, MAX_DRAWN);
     let mut columns = Columns::new((VALUES_BUDGET / shown).clamp(24, 240), keyed);
     let mut kept = 0u64;
     for (number, operation) in history.operations().enumerate() {
-        if chosen.contains(number, &operation) {
-            columns.take(history, &operation, lanes.of(number_of(&operation)), clock);
+        if selection.contains(number, &operation) {
+            columns.take(history, &operation, lanes.of(number_of(&operation)), scale);
             kept += 1;
         }
     }
@@ -65,7 +68,7 @@ pub(super) fn table(history: &History, evidence: &[&Evidence], clock: Clock) -> 
         "sampled": (kept as usize) < total,
         "lanes": lanes.count(),
         "keyed": keyed,
-        "rates": ((kept as usize) < total && clock.timed).then(|| rates(history)),
+        "rates": ((kept as usize) < total && scale.timed).then(|| rates(history)),
     }))
 }
 
@@ -81,7 +84,7 @@ fn rates(history: &History) -> serde_json::Value {
         counts[interval][operation.status() as usize] += 1;
     }
     [OpStatus::Ok, OpStatus::Fail, OpStatus::Info]
-        .map(|fate| counts.iter().map(|c| c[fate as usize]).collect::<Vec<_>>())
+        .map(|status| counts.iter().map(|c| c[status as usize]).collect::<Vec<_>>())
         .into_iter()
         .collect()
 }
@@ -105,29 +108,32 @@ fn is_keyed(history: &History) -> bool {
 }
 
 /// Which operations are drawn.
-struct Chosen {
+struct Selection {
     share: f64,
     quoted: HashSet<usize>,
     windows: Vec<(usize, usize)>,
 }
 
-impl Chosen {
+impl Selection {
     fn new(history: &History, evidence: &[&Evidence], total: usize) -> Self {
-        let mut chosen =
-            Chosen { share: DRAWN as f64 / total.max(1) as f64, quoted: HashSet::new(), windows: Vec::new() };
-        let mut room = 2 * WINDOW_KEPT;
+        let mut selection = Selection {
+            share: MAX_DRAWN as f64 / total.max(1) as f64,
+            quoted: HashSet::new(),
+            windows: Vec::new(),
+        };
+        let mut budget = 2 * WINDOW_KEPT;
         for evidence in evidence {
             let positions = evidence.positions();
             let end = |call: &usize| history.partner(*call).unwrap_or(*call);
             if let (Some(first), Some(last)) = (positions.iter().min(), positions.iter().map(end).max())
-                && last - first <= room
+                && last - first <= budget
             {
-                room -= last - first;
-                chosen.windows.push((*first, last));
+                budget -= last - first;
+                selection.windows.push((*first, last));
             }
-            chosen.quoted.extend(positions);
+            selection.quoted.extend(positions);
         }
-        chosen
+        selection
     }
 
     fn contains(&self, number: usize, operation: &Operation<'_>) -> bool {
@@ -187,11 +193,11 @@ impl Columns {
         Columns { value_length, keyed, ..Columns::default() }
     }
 
-    fn take(&mut self, history: &History, operation: &Operation<'_>, lane: u64, clock: Clock) {
+    fn take(&mut self, history: &History, operation: &Operation<'_>, lane: u64, scale: TimeScale) {
         let invocation = operation.invocation;
         let ret = operation.completion.map(|(at, _)| at);
-        let start = clock.ticks(history, operation.call);
-        self.call.push_rising(operation.call as u64);
+        let start = scale.ticks(history, operation.call);
+        self.call.push_delta(operation.call as u64);
         self.ret.push_option(ret.map(|ret| (ret - operation.call) as u64));
         self.process.push(u64::from(number_of(operation)));
         self.lane.push(lane);
@@ -201,8 +207,8 @@ impl Columns {
             OpStatus::Fail => 1,
             OpStatus::Info => 2,
         });
-        self.start.push_rising(start);
-        self.duration.push_option(ret.map(|ret| clock.ticks(history, ret).saturating_sub(start)));
+        self.start.push_delta(start);
+        self.duration.push_option(ret.map(|ret| scale.ticks(history, ret).saturating_sub(start)));
 
         let (key, input) = self.split(&invocation.value.to_value());
         self.key.push_option(key);
@@ -289,14 +295,14 @@ mod tests {
     }
 
     #[test]
-    fn a_history_without_times_is_told_by_position() {
+    fn untimed_history_uses_positions_as_times() {
         let lines = r#"
 {"time":0,"process":0,"type":"invoke","f":"read","value":null}
 {"time":0,"process":0,"type":"ok","f":"read","value":3}
 "#;
         let history = history(lines);
-        let clock = Clock::of(&history);
-        assert!(!clock.timed);
-        assert_eq!(clock.ticks(&history, 1), 1);
+        let scale = TimeScale::of(&history);
+        assert!(!scale.timed);
+        assert_eq!(scale.ticks(&history, 1), 1);
     }
 }

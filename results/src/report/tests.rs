@@ -4,22 +4,22 @@ use checkers::{CheckResult, Event, EventType, Evidence, Process, Value};
 use serde_json::json;
 
 use super::*;
-use crate::compose::{Trouble, compose};
-use crate::coverage::{Coverage, Demands};
+use crate::compose::{RunError, compose};
+use crate::coverage::{Coverage, Requirements};
 use crate::run_results::{CheckerResult, CheckerResults, Recovery, RunFindings};
 use crate::stats::Stats;
 use crate::testing::{history, writes};
 
-fn results(history: &History, judgement: CheckResult, plan: serde_json::Value) -> RunResults {
+fn results(history: &History, check_result: CheckResult, plan: serde_json::Value) -> RunResults {
     let checkers: CheckerResults =
-        [("linearizable".to_owned(), CheckerResult::new(judgement, Duration::from_millis(5)))]
+        [("linearizable".to_owned(), CheckerResult::new(check_result, Duration::from_millis(5)))]
             .into_iter()
             .collect();
-    let coverage = Coverage::of(history, &Demands::of_file());
+    let coverage = Coverage::of(history, &Requirements::of_file());
     let recovery = Recovery::default();
     RunResults::from(RunFindings {
         headline: None,
-        overall: compose(&checkers, &coverage, &recovery, &Trouble::None),
+        overall: compose(&checkers, &coverage, &recovery, &RunError::None),
         checkers,
         coverage,
         stats: Stats::of(history),
@@ -51,7 +51,7 @@ fn linearizability(call: usize, prefix: Vec<usize>) -> Evidence {
 }
 
 #[test]
-fn no_string_of_a_run_becomes_markup() {
+fn run_data_is_never_markup() {
     let evil = "</script><script>alert(1)</script><!--\u{2028}{{scripts}}\0\x1b[31m";
     let operation = |time, event_type| {
         let mut event = Event::new(time, Process::client(0).unwrap(), event_type, evil, evil);
@@ -73,7 +73,7 @@ fn no_string_of_a_run_becomes_markup() {
 }
 
 #[test]
-fn a_huge_value_is_cut_for_display() {
+fn shortens_huge_values() {
     let huge =
         format!(r#"{{"time":1,"process":0,"type":"invoke","f":"write","value":"{}"}}"#, "x".repeat(1 << 20));
     let history = history(&huge);
@@ -84,7 +84,7 @@ fn a_huge_value_is_cut_for_display() {
 }
 
 #[test]
-fn long_lists_of_numbers_stay_lists_of_rows() {
+fn truncated_statistics_contain_only_rows() {
     let completed = |n: u64, f: &str, node: &str| {
         let process = Process::client(0).unwrap();
         let completion = Event::new(n, process, EventType::Ok, f, Value::Nil);
@@ -110,7 +110,7 @@ fn long_lists_of_numbers_stay_lists_of_rows() {
 }
 
 #[test]
-fn of_a_long_prefix_only_the_window_and_what_precedes_it_is_kept() {
+fn long_prefix_is_cut_to_window_and_context() {
     let history = history(&writes(1000, 0, 1));
     let evidence = linearizability(2000, (0..=2000).step_by(2).collect());
     let results = results(&history, CheckResult::invalid("wgl", vec![evidence]), json!(null));
@@ -123,8 +123,8 @@ fn of_a_long_prefix_only_the_window_and_what_precedes_it_is_kept() {
 }
 
 #[test]
-fn above_the_limit_a_sample_is_drawn_and_what_is_quoted_stays() {
-    let total = operations::DRAWN * 4 / 3;
+fn sampling_keeps_quoted_operations() {
+    let total = operations::MAX_DRAWN * 4 / 3;
     let process = Process::client(0).unwrap();
     let mut events = Vec::with_capacity(2 * total);
     for n in 0..total as u64 {
@@ -133,19 +133,19 @@ fn above_the_limit_a_sample_is_drawn_and_what_is_quoted_stays() {
     }
     let history = History::new(events).unwrap();
     let table = |evidence: &[&Evidence]| {
-        operations::table(&history, evidence, operations::Clock { tick_ns: 1, timed: true })
+        operations::table(&history, evidence, operations::TimeScale { tick_ns: 1, timed: true })
     };
     let plain = table(&[]);
     assert_eq!((&plain["sampled"], &plain["total"]), (&json!(true), &json!(total)));
-    assert_eq!(plain["count"], json!(operations::DRAWN));
+    assert_eq!(plain["count"], json!(operations::MAX_DRAWN));
     // Every fourth is left out; of four neighbours exactly one is brought back.
     let quoted: Vec<Evidence> = (0..4).map(|n| linearizability(2000 + 2 * n, vec![])).collect();
     let quoted: Vec<&Evidence> = quoted.iter().collect();
-    assert_eq!(table(&quoted)["count"], json!(operations::DRAWN + 1));
+    assert_eq!(table(&quoted)["count"], json!(operations::MAX_DRAWN + 1));
 }
 
 #[test]
-fn the_files_of_a_run_are_found() {
+fn links_run_files_and_embeds_logs() {
     let root = tempfile::tempdir().unwrap();
     let name = crate::store::RunName {
         target: "t",

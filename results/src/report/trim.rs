@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 use crate::text::{shorten, visible, visible_lines};
 
 /// Up to here JavaScript knows every whole number.
-const EXACT: u64 = 1 << 53;
+const MAX_EXACT_INTEGER: u64 = 1 << 53;
 
 /// How much is kept.
 #[derive(Clone, Copy)]
@@ -22,8 +22,8 @@ pub(super) fn trimmed(value: &Value, limits: Limits) -> Value {
         Value::String(text) => Value::String(trimmed_text(text, limits.characters)),
         // A reader would round it, and two ids would look the same.
         Value::Number(number)
-            if number.as_i64().is_some_and(|n| n.unsigned_abs() > EXACT)
-                || number.as_u64().is_some_and(|n| n > EXACT) =>
+            if number.as_i64().is_some_and(|n| n.unsigned_abs() > MAX_EXACT_INTEGER)
+                || number.as_u64().is_some_and(|n| n > MAX_EXACT_INTEGER) =>
         {
             Value::String(number.to_string())
         }
@@ -71,7 +71,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn long_things_say_how_much_is_missing() {
+    fn truncation_reports_omitted_size() {
         let value = json!({"a": "x".repeat(1 << 20), "b": [1, 2, 3, 4], "c": "\u{1b}[31m\0", "d": 1});
         let trimmed = trimmed(&value, Limits { characters: 3, elements: 3 });
         assert_eq!(

@@ -7,7 +7,7 @@ use checkers::{History, Value};
 /// What counts as progress in a workload. Values are passed as closures because few operations need theirs decoded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Measure {
+pub enum ProgressMeasure {
     /// Operations that change the state.
     #[default]
     Changes,
@@ -17,21 +17,21 @@ pub enum Measure {
     Leaders,
 }
 
-impl Measure {
+impl ProgressMeasure {
     /// The measure after an operation `f` has shown what kind of workload this is.
     #[must_use]
     pub fn after(self, f: &str) -> Self {
         match f {
-            "acquire" => Measure::Grants,
-            "leader" => Measure::Leaders,
+            "acquire" => ProgressMeasure::Grants,
+            "leader" => ProgressMeasure::Leaders,
             _ => self,
         }
     }
 
     pub(super) fn of(history: &History) -> Self {
-        history
-            .operations()
-            .fold(Measure::default(), |measure, operation| measure.after(operation.invocation.f.as_str()))
+        history.operations().fold(ProgressMeasure::default(), |measure, operation| {
+            measure.after(operation.invocation.f.as_str())
+        })
     }
 
     /// Whether an `ok` with this answer is progress.
@@ -47,7 +47,7 @@ impl Measure {
     pub(super) fn is_attempt<V: Borrow<Value>>(self, f: &str, request: impl Fn() -> V) -> bool {
         let writes = |step: &Value| step.as_list().and_then(|step| step.first()?.as_str()) != Some("r");
         match (self, f) {
-            (Measure::Grants, _) => matches!(f, "acquire" | "renew"),
+            (ProgressMeasure::Grants, _) => matches!(f, "acquire" | "renew"),
             (_, "read" | "final-read" | "watch") => false,
             (_, "txn") => request().borrow().as_list().is_some_and(|steps| steps.iter().any(writes)),
             _ => true,

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use checkers::{History, OpStatus, Operation};
 
-use super::Measure;
+use super::ProgressMeasure;
 use crate::nemesis::{NemesisLog, plain};
 use crate::text::shorten;
 
@@ -22,7 +22,7 @@ pub(super) struct Success {
     pub(super) is_progress: bool,
 }
 
-fn is_attempt(measure: Measure, operation: &Operation<'_>) -> bool {
+fn is_attempt(measure: ProgressMeasure, operation: &Operation<'_>) -> bool {
     measure.is_attempt(operation.invocation.f.as_str(), || operation.invocation.value.to_value())
 }
 
@@ -33,7 +33,7 @@ pub(super) struct Load {
     /// When the last operation of the load was invoked or completed, ns.
     pub(super) end: u64,
     positions: Range<usize>,
-    measure: Measure,
+    measure: ProgressMeasure,
     attempts: usize,
 }
 
@@ -42,19 +42,19 @@ impl Load {
         let mut phases = log.phases.iter().skip_while(|phase| phase.name != "load");
         let begin = phases.next()?;
         let positions = begin.position..phases.next().map_or(history.len(), |phase| phase.position);
-        let measure = Measure::of(history);
+        let measure = ProgressMeasure::of(history);
         let (mut successes, mut attempts, mut end) = (Vec::new(), 0, begin.time);
         for operation in history.operations().filter(|operation| positions.contains(&operation.call)) {
             let last = operation.completion_event().unwrap_or(operation.invocation);
             end = end.max(last.time);
             // Refusing a lock that is held is correct service, and the usual answer among many clients.
-            let is_contended = measure == Measure::Grants && operation.status() == OpStatus::Fail;
+            let is_contended = measure == ProgressMeasure::Grants && operation.status() == OpStatus::Fail;
             attempts += usize::from(!is_contended && is_attempt(measure, &operation));
             if operation.status() != OpStatus::Ok {
                 continue;
             }
             let is_progress = measure.is_progress(last.f.as_str(), || last.value.to_value());
-            let is_change = is_progress && measure != Measure::Leaders;
+            let is_change = is_progress && measure != ProgressMeasure::Leaders;
             let (invoked, completed) = (operation.invocation.time, last.time);
             successes.push(Success { invoked, completed, is_change, is_progress });
         }
@@ -64,9 +64,9 @@ impl Load {
     /// What messages call an operation that counts as progress.
     pub(super) fn noun(&self) -> &'static str {
         match self.measure {
-            Measure::Changes => "change",
-            Measure::Grants => "lock request",
-            Measure::Leaders => "leader lookup",
+            ProgressMeasure::Changes => "change",
+            ProgressMeasure::Grants => "lock request",
+            ProgressMeasure::Leaders => "leader lookup",
         }
     }
 

@@ -39,9 +39,9 @@ fn run_with(other: (&str, Json), seconds: &str, faults: &[Vec<Json>]) -> Service
     }
     events.sort_by_key(|event| event["time"].as_u64());
     let history = history(&events.iter().map(Json::to_string).collect::<Vec<_>>().join("\n"));
-    let (demands, plan) =
-        (Demands::of_run(["kill", "partition", "pause"]), json!({"nodes": ["n1", "n2", "n3"]}));
-    Service::of(&history, &NemesisLog::of(&history), &demands, &plan).unwrap()
+    let (requirements, plan) =
+        (Requirements::of_run(["kill", "partition", "pause"]), json!({"nodes": ["n1", "n2", "n3"]}));
+    Service::of(&history, &NemesisLog::of(&history), &requirements, &plan).unwrap()
 }
 
 fn run(seconds: &str, faults: &[Vec<Json>]) -> Service {
@@ -49,15 +49,15 @@ fn run(seconds: &str, faults: &[Vec<Json>]) -> Service {
 }
 
 #[test]
-fn a_run_counts_only_if_its_faults_met_a_working_system() {
+fn faults_must_hit_a_working_system() {
     let (one, two) = (&["n1"][..], &["n1", "n2"][..]);
-    let cut = |grudge: Json| fault("partition", 1, 7, json!({"grudge": grudge}));
+    let cut = |partition: Json| fault("partition", 1, 7, json!({"grudge": partition}));
     let pause = |from, to| fault("pause", from, to, json!({"nodes": ["n2"]}));
-    let mostly_refused = format!("w{}", "-".repeat(200));
+    let mostly_rejected = format!("w{}", "-".repeat(200));
     let table = [
         ("wwww", vec![], None),
         ("r-r-", vec![], Some("no change succeeded during the load (most frequent error: OOM)")),
-        (mostly_refused.as_str(), vec![], Some("only 1 of 201 changes")),
+        (mostly_rejected.as_str(), vec![], Some("only 1 of 201 changes")),
         ("-ww-", vec![kill(1, 3, one)], None),
         ("----ww", vec![kill(1, 3, two)], Some("before the first fault or while")),
         ("wrrr--", vec![kill(1, 3, two)], Some("between the first fault and the end")),
@@ -73,9 +73,11 @@ fn a_run_counts_only_if_its_faults_met_a_working_system() {
         ("ww----------", vec![kill(1, 2, one), pause(9, 10)], Some("`pause` tested nothing")),
     ];
     for (seconds, faults, expected) in table {
-        let gap = run(seconds, &faults).gap;
-        let fits = expected.map_or(gap.is_none(), |part| gap.as_ref().is_some_and(|gap| gap.contains(part)));
-        assert!(fits, "{seconds} {faults:?}: {gap:?}, not {expected:?}");
+        let shortfall = run(seconds, &faults).shortfall;
+        let fits = expected.map_or(shortfall.is_none(), |part| {
+            shortfall.as_ref().is_some_and(|shortfall| shortfall.contains(part))
+        });
+        assert!(fits, "{seconds} {faults:?}: {shortfall:?}, not {expected:?}");
     }
 }
 
@@ -83,7 +85,7 @@ fn a_run_counts_only_if_its_faults_met_a_working_system() {
 fn successes_are_counted_by_class_and_not_during_healing() {
     let service = run("wwrwww", &[kill(1, 3, &["n1"]), fault("pause", 2, 4, json!({"nodes": ["n2"]}))]);
     assert_eq!(
-        json!(service.judgement().details),
+        json!(service.check_result().details),
         json!({
             "load": {"ok": 6, "changes": 5},
             "under_faults": {"ok": 3, "changes": 2},
@@ -93,7 +95,7 @@ fn successes_are_counted_by_class_and_not_during_healing() {
 }
 
 #[test]
-fn each_workload_has_its_own_sign_of_progress() {
+fn progress_depends_on_workload() {
     for (f, value, counts) in [
         ("txn", json!([["r", "a", null]]), false),
         ("txn", json!([["r", "a", null], ["append", "a", 1]]), true),
@@ -103,6 +105,6 @@ fn each_workload_has_its_own_sign_of_progress() {
         ("leader", json!({"leader": null, "term": 1}), false),
         ("leader", json!({"leader": "n1", "term": 1}), true),
     ] {
-        assert_eq!(run_with((f, value.clone()), "xx", &[]).gap.is_none(), counts, "{f} {value}");
+        assert_eq!(run_with((f, value.clone()), "xx", &[]).shortfall.is_none(), counts, "{f} {value}");
     }
 }

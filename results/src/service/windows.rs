@@ -44,12 +44,13 @@ impl<'a> Window<'a> {
     /// The nodes without which the others do not notice the fault; all of them if that is unknown.
     fn touched<'n>(&self, nodes: &[&'n str]) -> Vec<&'n str> {
         let Attempt { value, kind, nodes: named, .. } = self.attempt;
-        let grudge =
-            value.get("grudge").and_then(|grudge| serde_json::from_value(serde_json::json!(grudge)).ok());
-        match grudge {
+        let partition = value
+            .get("grudge")
+            .and_then(|partition| serde_json::from_value(serde_json::json!(partition)).ok());
+        match partition {
             // It follows every new primary.
             Some(_) if kind.as_deref() == Some("rolling") => nodes.to_vec(),
-            Some(grudge) => cover(&grudge, nodes),
+            Some(partition) => cover(&partition, nodes),
             None if named.is_empty() => nodes.to_vec(),
             None => nodes.iter().copied().filter(|node| named.iter().any(|name| name == node)).collect(),
         }
@@ -57,8 +58,8 @@ impl<'a> Window<'a> {
 }
 
 /// Nodes that between them have an end of every cut link. A greedy choice may name too many, which demands less.
-fn cover<'n>(grudge: &BTreeMap<String, Vec<String>>, nodes: &[&'n str]) -> Vec<&'n str> {
-    let mut cuts: Vec<[&str; 2]> = grudge
+fn cover<'n>(partition: &BTreeMap<String, Vec<String>>, nodes: &[&'n str]) -> Vec<&'n str> {
+    let mut cuts: Vec<[&str; 2]> = partition
         .iter()
         .flat_map(|(one, others)| others.iter().map(move |other| [one.as_str(), other.as_str()]))
         .collect();
@@ -93,6 +94,6 @@ pub(super) fn with_untouched_majority(windows: &[Window<'_>], nodes: &[&str]) ->
         let touched: BTreeSet<&&str> = active.flat_map(|(_, nodes)| nodes).collect();
         2 * touched.len() < nodes.len() && windows.iter().any(|w| w.is_installed && w.span.contains(time))
     };
-    let stretches = moments.iter().zip(moments.iter().skip(1));
-    stretches.filter(|(from, _)| is_tolerable(from)).map(|(from, to)| to - from).collect()
+    let intervals = moments.iter().zip(moments.iter().skip(1));
+    intervals.filter(|(from, _)| is_tolerable(from)).map(|(from, to)| to - from).collect()
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use super::error::{At, StoreError};
+use super::error::{IoContext, StoreError};
 
 /// A name beside `path` that nobody else uses.
 fn temporary(path: &Path) -> PathBuf {
@@ -18,41 +18,43 @@ fn temporary(path: &Path) -> PathBuf {
     path.with_file_name(format!(".{name}.{now:x}-{}-{number}.tmp", std::process::id()))
 }
 
-/// Writes `contents` to `folder/name`, whole or not at all: temporary name, fsync, rename, fsync of the folder.
+/// Writes `contents` to `dir/name`, whole or not at all: temporary name, fsync, rename, fsync of the folder.
 ///
 /// # Errors
 /// What the operating system says, with the path.
-pub fn write_whole(folder: &Path, name: &str, contents: &[u8]) -> Result<(), StoreError> {
-    let path = folder.join(name);
-    let draft = temporary(&path);
-    let written = File::create(&draft)
+pub fn write_atomic(dir: &Path, name: &str, contents: &[u8]) -> Result<(), StoreError> {
+    let path = dir.join(name);
+    let temp_path = temporary(&path);
+    let written = File::create(&temp_path)
         .and_then(|mut file| {
             file.write_all(contents)?;
             file.sync_all()
         })
-        .and_then(|()| fs::rename(&draft, &path));
+        .and_then(|()| fs::rename(&temp_path, &path));
     if written.is_err() {
         // The disk may be full; what is of no use must not fill it further.
-        let _ = fs::remove_file(&draft);
+        let _ = fs::remove_file(&temp_path);
     }
     written.at("write", &path)?;
-    sync_dir(folder)
+    sync_dir(dir)
 }
 
 /// Makes the names in a folder durable.
-pub(super) fn sync_dir(folder: &Path) -> Result<(), StoreError> {
-    File::open(folder).and_then(|folder| folder.sync_all()).at("sync the folder", folder)
+pub(super) fn sync_dir(dir: &Path) -> Result<(), StoreError> {
+    File::open(dir).and_then(|dir| dir.sync_all()).at("sync the folder", dir)
 }
 
 /// Points the symbolic link `link` at `to`, replacing the one there is. A file or folder of that
 /// name is somebody's, and stays.
 pub(super) fn replace_link(link: &Path, to: &Path) -> Result<(), StoreError> {
-    let draft = temporary(link);
-    std::os::unix::fs::symlink(to, &draft).at("create the link", &draft)?;
+    let temp_path = temporary(link);
+    std::os::unix::fs::symlink(to, &temp_path).at("create the link", &temp_path)?;
     let occupied = fs::symlink_metadata(link).is_ok_and(|found| !found.file_type().is_symlink());
     if occupied {
-        let _ = fs::remove_file(&draft);
+        let _ = fs::remove_file(&temp_path);
         return Ok(());
     }
-    fs::rename(&draft, link).inspect_err(|_| drop(fs::remove_file(&draft))).at("create the link", link)
+    fs::rename(&temp_path, link)
+        .inspect_err(|_| drop(fs::remove_file(&temp_path)))
+        .at("create the link", link)
 }

@@ -13,7 +13,7 @@ pub enum StoreError {
     /// The operating system refused.
     #[error("cannot {action} {}: {source}{}", path.display(), hint(source))]
     Io {
-        /// What was tried: `write`, `create the folder`.
+        /// What was tried: `write`, `create the dir`.
         action: &'static str,
         /// With which file.
         path: PathBuf,
@@ -79,11 +79,11 @@ pub(super) fn at(action: &'static str, path: &Path, source: io::Error) -> StoreE
 }
 
 /// Adds to an error of the operating system what was tried with which file.
-pub(super) trait At<T> {
+pub(super) trait IoContext<T> {
     fn at(self, action: &'static str, path: &Path) -> Result<T, StoreError>;
 }
 
-impl<T> At<T> for io::Result<T> {
+impl<T> IoContext<T> for io::Result<T> {
     fn at(self, action: &'static str, path: &Path) -> Result<T, StoreError> {
         self.map_err(|source| at(action, path, source))
     }

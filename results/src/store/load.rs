@@ -7,7 +7,7 @@ use std::path::Path;
 use checkers::History;
 use checkers::jsonl::{self, TornTail};
 
-use super::error::{At, StoreError};
+use super::error::{IoContext, StoreError};
 use super::{RunDir, file};
 use crate::run_results::{FORMAT, RunResults};
 
@@ -90,7 +90,7 @@ impl RunDir {
     /// # Errors
     /// Of a file that is there and cannot be read, is damaged, or is of a newer format.
     pub fn load(&self) -> Result<StoredRun, StoreError> {
-        let (run, unreadable) = self.load_for_judging()?;
+        let (run, unreadable) = self.load_for_check()?;
         unreadable.into_iter().next().map_or(Ok(run), Err)
     }
 
@@ -99,7 +99,7 @@ impl RunDir {
     ///
     /// # Errors
     /// The history or the plan cannot be read, or a file is of a newer format.
-    pub fn load_for_judging(&self) -> Result<(StoredRun, Vec<StoreError>), StoreError> {
+    pub fn load_for_check(&self) -> Result<(StoredRun, Vec<StoreError>), StoreError> {
         let (history, torn_bytes) = self.read_history()?.map_or((None, 0), |(h, torn)| (Some(h), torn));
         let mut unreadable = Vec::new();
         let run = StoredRun {

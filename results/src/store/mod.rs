@@ -21,13 +21,16 @@ use std::time::SystemTime;
 
 use crate::run_results::RunResults;
 
-pub use atomic::write_whole;
+pub use atomic::write_atomic;
 pub use error::StoreError;
 pub use load::{StoredRun, read_file};
 pub(crate) use time::day;
 
 use atomic::replace_link;
-use error::{At, at};
+use error::{IoContext, at};
+
+#[doc(hidden)]
+pub use crate::compat::store::*;
 
 /// The names of the files of a run.
 pub mod file {
@@ -58,7 +61,7 @@ pub mod file {
 }
 
 /// How often another name is tried when runs with one seed start in the same second.
-const NAMES_TRIED: u32 = 1000;
+const MAX_NAME_ATTEMPTS: u32 = 1000;
 
 /// The folder of one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,11 +93,11 @@ impl RunDir {
         let parent = root.join(&kind);
         fs::create_dir_all(&parent).at("create the folder", &parent)?;
         let stem = format!("{}-{}", time::stamp(name.began), name.seed);
-        let (folder, path) = claim(&parent, &stem)?;
+        let (dir, path) = create_unique_dir(&parent, &stem)?;
         let nodes = path.join(file::NODES);
         fs::create_dir(&nodes).at("create the folder", &nodes)?;
-        replace_link(&parent.join(file::LATEST), Path::new(&folder))?;
-        replace_link(&root.join(file::LATEST), &Path::new(&kind).join(&folder))?;
+        replace_link(&parent.join(file::LATEST), Path::new(&dir))?;
+        replace_link(&root.join(file::LATEST), &Path::new(&kind).join(&dir))?;
         Ok(RunDir { path })
     }
 
@@ -158,7 +161,7 @@ impl RunDir {
     pub fn create_check(&self, now: SystemTime) -> Result<PathBuf, StoreError> {
         let parent = self.join(file::CHECKS);
         fs::create_dir_all(&parent).at("create the folder", &parent)?;
-        Ok(claim(&parent, &time::stamp(now))?.1)
+        Ok(create_unique_dir(&parent, &time::stamp(now))?.1)
     }
 
     /// Writes `plan.json`.
@@ -190,7 +193,7 @@ impl RunDir {
     /// # Errors
     /// What the operating system says, with the path.
     pub fn write_file(&self, name: &str, contents: &[u8]) -> Result<(), StoreError> {
-        write_whole(&self.path, name, contents)
+        write_atomic(&self.path, name, contents)
     }
 
     fn write_json(&self, name: &str, value: &impl serde::Serialize) -> Result<(), StoreError> {
@@ -202,12 +205,12 @@ impl RunDir {
 }
 
 /// Takes the first free name of `stem`, `stem-2`, `stem-3`, …
-fn claim(parent: &Path, stem: &str) -> Result<(String, PathBuf), StoreError> {
-    for attempt in 1..=NAMES_TRIED {
-        let folder = if attempt == 1 { stem.to_owned() } else { format!("{stem}-{attempt}") };
-        let path = parent.join(&folder);
+fn create_unique_dir(parent: &Path, stem: &str) -> Result<(String, PathBuf), StoreError> {
+    for attempt in 1..=MAX_NAME_ATTEMPTS {
+        let dir = if attempt == 1 { stem.to_owned() } else { format!("{stem}-{attempt}") };
+        let path = parent.join(&dir);
         match fs::create_dir(&path) {
-            Ok(()) => return Ok((folder, path)),
+            Ok(()) => return Ok((dir, path)),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             Err(error) => return Err(at("create the folder", &path, error)),
         }

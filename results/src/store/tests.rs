@@ -17,7 +17,7 @@ fn create(root: &Path) -> RunDir {
 }
 
 #[test]
-fn runs_that_start_in_the_same_second_get_folders_of_their_own() {
+fn runs_in_the_same_second_get_distinct_directories() {
     let root = tempfile::tempdir().unwrap();
     let (first, second) = (create(root.path()), create(root.path()));
     assert_eq!(first.path(), root.path().join("raft-kv-register/20261121T005608Z-42"));
@@ -30,7 +30,7 @@ fn runs_that_start_in_the_same_second_get_folders_of_their_own() {
 }
 
 #[test]
-fn names_cannot_climb_out_of_the_root() {
+fn names_cannot_escape_the_root() {
     let root = tempfile::tempdir().unwrap();
     let name = RunName { target: "../../etc", workload: "a/b\0c", seed: 1, began: began() };
     let run = RunDir::create(root.path(), name).unwrap();
@@ -39,7 +39,7 @@ fn names_cannot_climb_out_of_the_root() {
 }
 
 #[test]
-fn a_folder_called_latest_is_somebody_elses() {
+fn keeps_existing_directory_named_latest() {
     let root = tempfile::tempdir().unwrap();
     fs::create_dir(root.path().join("latest")).unwrap();
     let run = create(root.path());
@@ -48,7 +48,7 @@ fn a_folder_called_latest_is_somebody_elses() {
 }
 
 #[test]
-fn an_incomplete_run_says_what_is_missing() {
+fn incomplete_run_lists_missing_parts() {
     let root = tempfile::tempdir().unwrap();
     let run = create(root.path());
     assert!(RunDir::open(run.path()).unwrap_err().to_string().contains("is not the folder of a run"));
@@ -70,7 +70,7 @@ fn an_incomplete_run_says_what_is_missing() {
 }
 
 #[test]
-fn newer_formats_are_refused_and_damage_is_named() {
+fn rejects_newer_formats_and_damaged_files() {
     let root = tempfile::tempdir().unwrap();
     let run = create(root.path());
     run.write_file(file::PLAN, b"{\"format\":2}").unwrap();
@@ -84,7 +84,7 @@ fn newer_formats_are_refused_and_damage_is_named() {
 }
 
 #[test]
-fn files_are_replaced_whole_and_leave_no_drafts() {
+fn atomic_writes_leave_no_temporary_files() {
     let root = tempfile::tempdir().unwrap();
     let run = create(root.path());
     run.write_file("a.txt", b"one").unwrap();
@@ -99,7 +99,7 @@ fn files_are_replaced_whole_and_leave_no_drafts() {
 }
 
 #[test]
-fn a_full_disk_is_named_with_a_way_out() {
+fn full_disk_error_suggests_a_remedy() {
     // ENOSPC is 28 on every Linux.
     let error = error::at("write", Path::new("/runs/x/results.json"), io::Error::from_raw_os_error(28));
     assert_eq!(

@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_cannot_be_expected_is_refused_with_what_can() {
+    fn parse_error_lists_valid_expectations() {
         for bad in ["", "invald", "valid:lost", "invalid:", "invalid:a||b"] {
             assert!(bad.parse::<Expectation>().unwrap_err().contains("invalid:ANOMALY"), "{bad}");
         }

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestRerun, TestSuite};
 
-use super::{CaseResult, Skipped, Standing, SuiteResults, SuiteRun};
+use super::{CaseResult, RunOutcome, Skipped, SuiteResults, SuiteRun};
 use crate::text::{shorten, visible};
 
 /// How long a message may be.
-const MESSAGE_CHARS: usize = 2000;
+const MAX_MESSAGE_CHARS: usize = 2000;
 
 impl SuiteResults {
     /// The XML.
@@ -19,24 +19,24 @@ impl SuiteResults {
     /// # Errors
     /// Never with what a suite contains; the writer's own errors.
     pub fn junit(&self) -> Result<String, quick_junit::SerializeError> {
-        let mut report = Report::new(clean(&self.title));
-        let mut whole = 0.0;
+        let mut report = Report::new(sanitize(&self.title));
+        let mut total = 0.0;
         for case in &self.cases {
-            let mut suite = TestSuite::new(clean(&case.name));
-            suite.add_property(Property::new("command", clean(&case.command)));
+            let mut suite = TestSuite::new(sanitize(&case.name));
+            suite.add_property(Property::new("command", sanitize(&case.command)));
             suite.add_property(Property::new("expected", case.expected.to_string()));
             let took: f64 = case.runs.iter().chain(&case.controls).map(|run| run.took).sum();
             suite.set_time(seconds(took));
-            whole += took;
+            total += took;
             suite.add_test_cases(case.runs.iter().map(|run| of_run(case, run)));
             suite.add_test_cases(case.controls.iter().map(|run| of_control(case, run)));
-            suite.add_test_cases(case.vanished().filter(|known| known.always).map(|known| {
+            suite.add_test_cases(case.missing_known_issues().filter(|known| known.always).map(|known| {
                 let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
-                status.set_type("vanished").set_message(clean(&format!(
+                status.set_type("vanished").set_message(sanitize(&format!(
                     "the known issue {} is not there any more ({})",
                     known.anomaly, known.link
                 )));
-                named(case, &format!("known issue {}", known.anomaly), status)
+                test_case(case, &format!("known issue {}", known.anomaly), status)
             }));
             if let Some(skipped) = &case.skipped {
                 let (mut status, kind) = match skipped {
@@ -44,8 +44,8 @@ impl SuiteResults {
                     Skipped::Budget => (TestCaseStatus::skipped(), "budget"),
                     Skipped::CutOff => (TestCaseStatus::non_success(NonSuccessKind::Error), "cut-off"),
                 };
-                status.set_type(kind).set_message(clean(skipped.reason()));
-                suite.add_test_case(named(case, "all runs that are left", status));
+                status.set_type(kind).set_message(sanitize(skipped.reason()));
+                suite.add_test_case(test_case(case, "all runs that are left", status));
             }
             report.add_test_suite(suite);
         }
@@ -58,44 +58,46 @@ impl SuiteResults {
             }));
             report.add_test_suite(suite);
         }
-        report.set_time(seconds(whole));
+        report.set_time(seconds(total));
         report.to_string()
     }
 }
 
 fn of_run(case: &CaseResult, run: &SuiteRun) -> TestCase {
-    let standing = case.standing(run);
+    let outcome = case.outcome(run);
     // Of some cases not every run has to show what is expected.
-    let allowed = case.is_shown() && case.forgives(standing);
-    let mut status = match standing {
-        Standing::Expected | Standing::Known => TestCaseStatus::success(),
-        Standing::Violation | Standing::Absent | Standing::NotRecovered if allowed => {
+    let allowed = case.meets_minimum() && case.tolerates(outcome);
+    let mut status = match outcome {
+        RunOutcome::Expected | RunOutcome::Known => TestCaseStatus::success(),
+        RunOutcome::Violation | RunOutcome::Absent | RunOutcome::NotRecovered if allowed => {
             TestCaseStatus::success()
         }
-        Standing::Unknown => TestCaseStatus::skipped(),
-        Standing::Harness => TestCaseStatus::non_success(NonSuccessKind::Error),
-        Standing::Violation | Standing::Absent | Standing::NotRecovered => {
+        RunOutcome::Unknown => TestCaseStatus::skipped(),
+        RunOutcome::Harness => TestCaseStatus::non_success(NonSuccessKind::Error),
+        RunOutcome::Violation | RunOutcome::Absent | RunOutcome::NotRecovered => {
             TestCaseStatus::non_success(NonSuccessKind::Failure)
         }
     };
-    let kind = match standing {
-        Standing::Violation => run.anomalies.first().map_or("invalid", String::as_str),
-        Standing::Absent => "absent",
-        Standing::NotRecovered => "not-recovered",
-        Standing::Unknown => "unknown",
-        Standing::Harness if run.crashed => "crash",
-        Standing::Harness => "harness",
-        Standing::Expected | Standing::Known => "",
+    let kind = match outcome {
+        RunOutcome::Violation => run.anomalies.first().map_or("invalid", String::as_str),
+        RunOutcome::Absent => "absent",
+        RunOutcome::NotRecovered => "not-recovered",
+        RunOutcome::Unknown => "unknown",
+        RunOutcome::Harness if run.crashed => "crash",
+        RunOutcome::Harness => "harness",
+        RunOutcome::Expected | RunOutcome::Known => "",
     };
-    told(
+    set_reason(
         &mut status,
         kind,
-        &match standing {
-            Standing::Absent => format!("expected {}, and nothing was wrong: {}", case.expected, run.reason),
+        &match outcome {
+            RunOutcome::Absent => {
+                format!("expected {}, and nothing was wrong: {}", case.expected, run.reason)
+            }
             _ => run.reason.clone(),
         },
     );
-    with_facts(named(case, &run.name(), status), run)
+    with_properties(test_case(case, &run.name(), status), run)
 }
 
 fn of_control(case: &CaseResult, run: &SuiteRun) -> TestCase {
@@ -105,38 +107,38 @@ fn of_control(case: &CaseResult, run: &SuiteRun) -> TestCase {
         2 => TestCaseStatus::skipped(),
         _ => TestCaseStatus::non_success(NonSuccessKind::Error),
     };
-    told(&mut status, "control", &run.reason);
-    with_facts(named(case, &format!("control, {}", run.name()), status), run)
+    set_reason(&mut status, "control", &run.reason);
+    with_properties(test_case(case, &format!("control, {}", run.name()), status), run)
 }
 
 /// Adds why, to whatever has a place for it.
-fn told(status: &mut TestCaseStatus, kind: &str, reason: &str) {
+fn set_reason(status: &mut TestCaseStatus, kind: &str, reason: &str) {
     if !matches!(status, TestCaseStatus::Success { .. }) {
-        status.set_type(clean(kind)).set_message(clean(reason));
+        status.set_type(sanitize(kind)).set_message(sanitize(reason));
     }
 }
 
-fn named(case: &CaseResult, name: &str, status: TestCaseStatus) -> TestCase {
-    let mut test = TestCase::new(clean(name), status);
-    test.set_classname(clean(&case.name));
+fn test_case(case: &CaseResult, name: &str, status: TestCaseStatus) -> TestCase {
+    let mut test = TestCase::new(sanitize(name), status);
+    test.set_classname(sanitize(&case.name));
     test
 }
 
-fn with_facts(mut test: TestCase, run: &SuiteRun) -> TestCase {
+fn with_properties(mut test: TestCase, run: &SuiteRun) -> TestCase {
     test.set_time(seconds(run.took));
     test.add_property(Property::new("seed", run.seed.to_string()));
     test.add_property(Property::new("exit-code", run.exit_code.to_string()));
     for (program, version) in &run.versions {
-        test.add_property(Property::new(clean(&format!("version.{program}")), clean(version)));
+        test.add_property(Property::new(sanitize(&format!("version.{program}")), sanitize(version)));
     }
     for (name, value) in [("rerun", Some(&run.rerun)), ("files", run.folder.as_ref())] {
         if let Some(value) = value.filter(|value| !value.is_empty()) {
-            test.add_property(Property::new(name, clean(value)));
+            test.add_property(Property::new(name, sanitize(value)));
         }
     }
     test.status.add_reruns(run.harness_failures.iter().map(|reason| {
         let mut rerun = TestRerun::new(NonSuccessKind::Error);
-        rerun.set_type("harness").set_message(clean(reason));
+        rerun.set_type("harness").set_message(sanitize(reason));
         rerun
     }));
     test
@@ -147,6 +149,6 @@ fn seconds(seconds: f64) -> Duration {
 }
 
 /// Text that a person can read in whatever shows it.
-fn clean(text: &str) -> String {
-    visible(&shorten(text, MESSAGE_CHARS)).into_owned()
+fn sanitize(text: &str) -> String {
+    visible(&shorten(text, MAX_MESSAGE_CHARS)).into_owned()
 }

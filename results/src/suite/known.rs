@@ -44,7 +44,7 @@ impl KnownIssue {
     }
 
     /// Whether a run is excused: all that went wrong in it is known, this among it.
-    pub(super) fn excuses(&self, run: &SuiteRun, all: &[KnownIssue]) -> bool {
+    pub(super) fn accepts(&self, run: &SuiteRun, all: &[KnownIssue]) -> bool {
         let is_known = |name: &String| all.iter().any(|known| known.anomaly == *name && !known.expired);
         !self.expired && run.anomalies.contains(&self.anomaly) && run.anomalies.iter().all(is_known)
     }
@@ -56,7 +56,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn an_excuse_has_an_end() {
+    fn known_issue_expires_after_its_date() {
         let issue = |until: &str| KnownIssue {
             anomaly: "lost".to_owned(),
             link: "https://example.org/7".to_owned(),

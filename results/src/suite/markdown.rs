@@ -2,18 +2,18 @@
 
 use std::fmt::Write as _;
 
-use super::{CaseResult, Skipped, Standing, SuiteResults, SuiteRun};
+use super::{CaseResult, RunOutcome, Skipped, SuiteResults, SuiteRun};
 use crate::text::{shorten, visible};
 
 /// How much of a reason stands in a table.
-const REASON_CHARS: usize = 160;
+const MAX_REASON_CHARS: usize = 160;
 /// How many runs are told of that were not as they should be.
-const NOTES: usize = 100;
+const MAX_NOTES: usize = 100;
 
 impl SuiteResults {
     /// A table, with what was not as it should be below it.
     pub fn markdown(&self) -> String {
-        let mut out = format!("# {}\n\n{}\n\n", cell(&self.title), self.in_a_line());
+        let mut out = format!("# {}\n\n{}\n\n", cell(&self.title), self.summary_line());
         out.push_str(
             "| | case | as expected | median s to detection | found | control |\n|---|---|---|---|---|---|\n",
         );
@@ -22,29 +22,29 @@ impl SuiteResults {
         }
         let notes = self.cases.iter().flat_map(CaseResult::notes).collect::<Vec<_>>();
         if !notes.is_empty() {
-            let _ = write!(out, "\n{}\n", notes[..notes.len().min(NOTES)].join("\n"));
+            let _ = write!(out, "\n{}\n", notes[..notes.len().min(MAX_NOTES)].join("\n"));
         }
-        if notes.len() > NOTES {
-            let _ = writeln!(out, "- and {} more, in results.json", notes.len() - NOTES);
+        if notes.len() > MAX_NOTES {
+            let _ = writeln!(out, "- and {} more, in results.json", notes.len() - MAX_NOTES);
         }
         out
     }
 
     /// `3 runs: 2 as expected, 1 violation`.
-    pub fn in_a_line(&self) -> String {
+    pub fn summary_line(&self) -> String {
         let runs: usize = self.cases.iter().map(|case| case.runs.len()).sum();
         let counts = [
-            (Standing::Expected, "as expected"),
-            (Standing::Known, "known"),
-            (Standing::Violation, "violated a promise"),
-            (Standing::Absent, "lacked what was expected"),
-            (Standing::NotRecovered, "did not recover"),
-            (Standing::Unknown, "unknown"),
-            (Standing::Harness, "harness failures"),
+            (RunOutcome::Expected, "as expected"),
+            (RunOutcome::Known, "known"),
+            (RunOutcome::Violation, "violated a promise"),
+            (RunOutcome::Absent, "lacked what was expected"),
+            (RunOutcome::NotRecovered, "did not recover"),
+            (RunOutcome::Unknown, "unknown"),
+            (RunOutcome::Harness, "harness failures"),
         ];
-        let counts = counts.map(|(standing, words)| (self.count(standing), words));
+        let counts = counts.map(|(outcome, label)| (self.count(outcome), label));
         let counts = counts.into_iter().filter(|(count, _)| *count > 0);
-        let mut parts: Vec<String> = counts.map(|(count, words)| format!("{count} {words}")).collect();
+        let mut parts: Vec<String> = counts.map(|(count, label)| format!("{count} {label}")).collect();
         let skipped = self.cases.iter().filter(|case| case.skipped.is_some()).count();
         parts.extend((skipped > 0).then(|| format!("{skipped} cases skipped or cut short")));
         parts.extend((self.retried() > 0).then(|| format!("{} harness failures retried", self.retried())));
@@ -71,7 +71,7 @@ impl CaseResult {
         let control = match self.controls.len() {
             0 if self.planned_controls > 0 => "not run".to_owned(),
             0 => "–".to_owned(),
-            all => format!("valid {} of {all}", self.clean()),
+            all => format!("valid {} of {all}", self.valid_controls()),
         };
         let cut = if self.runs.len() < self.planned && self.skipped.is_some() {
             format!(" ({} planned)", self.planned)
@@ -88,11 +88,11 @@ impl CaseResult {
 
     /// What was not as it should be, run by run, and what is known.
     fn notes(&self) -> Vec<String> {
-        let odd = self.runs.iter().filter(|run| !run.meets(&self.expected)).map(|run| ("", run));
+        let unexpected = self.runs.iter().filter(|run| !run.meets(&self.expected)).map(|run| ("", run));
         let controls = self.controls.iter().filter(|run| run.exit_code != 0).map(|run| ("control, ", run));
         let note = |(what, run): (&str, &SuiteRun)| {
-            let known = match self.standing(run) {
-                Standing::Known if what.is_empty() => " (known)",
+            let known = match self.outcome(run) {
+                RunOutcome::Known if what.is_empty() => " (known)",
                 _ => "",
             };
             let SuiteRun { exit_code, reason, .. } = run;
@@ -103,7 +103,7 @@ impl CaseResult {
                 cell(reason)
             )
         };
-        let mut notes: Vec<String> = odd.chain(controls).map(note).collect();
+        let mut notes: Vec<String> = unexpected.chain(controls).map(note).collect();
         let about = |known: &super::KnownIssue, text: &str| {
             format!(
                 "- `{}`, known issue {}: {text} ({})",
@@ -112,7 +112,7 @@ impl CaseResult {
                 cell(&known.link)
             )
         };
-        notes.extend(self.vanished().map(|known| {
+        notes.extend(self.missing_known_issues().map(|known| {
             about(known, "no run shows it any more; if it is mended, take it out of the suite")
         }));
         let expired = self.known.iter().filter(|known| known.expired);
@@ -134,7 +134,7 @@ impl Skipped {
 
 /// Text that stays in its cell and is no markup.
 fn cell(text: &str) -> String {
-    let text = visible(&shorten(text, REASON_CHARS)).replace('|', "\\|");
+    let text = visible(&shorten(text, MAX_REASON_CHARS)).replace('|', "\\|");
     text.replace('<', "&lt;")
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use thiserror::Error;
 
-use super::{CaseResult, Standing, SuiteResults, SuiteRun};
+use super::{CaseResult, RunOutcome, SuiteResults, SuiteRun};
 
 /// Why results do not belong together.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -48,31 +48,31 @@ impl SuiteResults {
     /// They are not of one suite.
     pub fn merge(parts: impl IntoIterator<Item = SuiteResults>) -> Result<Self, MergeError> {
         let mut parts = parts.into_iter();
-        let mut whole = parts.next().ok_or(MergeError::Nothing)?;
-        let mut present = whole.present();
-        whole.shards = whole.shards.or(whole.shard.map(|shard| shard.count));
+        let mut merged = parts.next().ok_or(MergeError::Nothing)?;
+        let mut present = merged.present();
+        merged.shards = merged.shards.or(merged.shard.map(|shard| shard.count));
         for part in parts {
-            if part.title != whole.title {
-                return Err(MergeError::OtherSuite { title: whole.title, other: part.title });
+            if part.title != merged.title {
+                return Err(MergeError::OtherSuite { title: merged.title, other: part.title });
             }
-            match (whole.shards, part.shards.or(part.shard.map(|shard| shard.count))) {
+            match (merged.shards, part.shards.or(part.shard.map(|shard| shard.count))) {
                 (Some(one), Some(other)) if one != other => {
                     return Err(MergeError::OtherCount { one, other });
                 }
-                (one, other) => whole.shards = one.or(other),
+                (one, other) => merged.shards = one.or(other),
             }
             present.extend(part.present());
             for case in part.cases {
-                match whole.cases.iter_mut().find(|known| known.name == case.name) {
-                    None => whole.cases.push(case),
+                match merged.cases.iter_mut().find(|known| known.name == case.name) {
+                    None => merged.cases.push(case),
                     Some(known) => known.join(case)?,
                 }
             }
         }
-        whole.missing_shards =
-            (1..=whole.shards.unwrap_or(0)).filter(|index| !present.contains(index)).collect();
-        whole.shard = None;
-        Ok(whole)
+        merged.missing_shards =
+            (1..=merged.shards.unwrap_or(0)).filter(|index| !present.contains(index)).collect();
+        merged.shard = None;
+        Ok(merged)
     }
 
     /// Which shards these are.
@@ -92,15 +92,15 @@ impl CaseResult {
             let (case, one) = (self.name.clone(), self.command.clone());
             return Err(MergeError::OtherCase { case, one, other: other.command });
         }
-        let badness = |run: &SuiteRun| match self.standing(run) {
-            Standing::Expected => 0,
-            Standing::Known => 1,
-            Standing::Unknown => 2,
-            Standing::NotRecovered => 3,
-            Standing::Violation | Standing::Absent => 4,
-            Standing::Harness => 5,
+        let severity = |run: &SuiteRun| match self.outcome(run) {
+            RunOutcome::Expected => 0,
+            RunOutcome::Known => 1,
+            RunOutcome::Unknown => 2,
+            RunOutcome::NotRecovered => 3,
+            RunOutcome::Violation | RunOutcome::Absent => 4,
+            RunOutcome::Harness => 5,
         };
-        let runs = joined(&self.runs, other.runs, badness);
+        let runs = joined(&self.runs, other.runs, severity);
         let controls = joined(&self.controls, other.controls, |run| {
             [0, 4, 2, 3].get(usize::from(run.exit_code)).copied().unwrap_or(5)
         });
@@ -115,11 +115,11 @@ impl CaseResult {
 }
 
 /// Both lists in one. A shard that ran twice has run twice, and what went wrong once counts.
-fn joined(runs: &[SuiteRun], others: Vec<SuiteRun>, badness: impl Fn(&SuiteRun) -> u8) -> Vec<SuiteRun> {
+fn joined(runs: &[SuiteRun], others: Vec<SuiteRun>, severity: impl Fn(&SuiteRun) -> u8) -> Vec<SuiteRun> {
     let mut all = runs.to_vec();
     for run in others {
         match all.iter_mut().find(|known| (known.seed, known.attempt) == (run.seed, run.attempt)) {
-            Some(known) if badness(&run) > badness(known) => *known = run,
+            Some(known) if severity(&run) > severity(known) => *known = run,
             Some(_) => {}
             None => all.push(run),
         }

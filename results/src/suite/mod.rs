@@ -22,9 +22,12 @@ pub use run::SuiteRun;
 
 use crate::compose::exit_code;
 
+#[doc(hidden)]
+pub use crate::compat::suite::*;
+
 /// How a run stands to what was expected of its case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum RunOutcome {
     /// It came to what was expected.
     Expected,
     /// It broke its promise, in a way that is known.
@@ -41,15 +44,15 @@ pub enum Standing {
     Harness,
 }
 
-impl Standing {
+impl RunOutcome {
     /// What a suite exits with because of it.
     pub fn exit_code(self) -> u8 {
         match self {
-            Standing::Expected | Standing::Known => exit_code::VALID,
-            Standing::Violation | Standing::Absent => exit_code::INVALID,
-            Standing::NotRecovered => exit_code::NOT_RECOVERED,
-            Standing::Unknown => exit_code::UNKNOWN,
-            Standing::Harness => exit_code::HARNESS_FAILURE,
+            RunOutcome::Expected | RunOutcome::Known => exit_code::VALID,
+            RunOutcome::Violation | RunOutcome::Absent => exit_code::INVALID,
+            RunOutcome::NotRecovered => exit_code::NOT_RECOVERED,
+            RunOutcome::Unknown => exit_code::UNKNOWN,
+            RunOutcome::Harness => exit_code::HARNESS_FAILURE,
         }
     }
 }
@@ -104,29 +107,29 @@ pub struct CaseResult {
 
 impl CaseResult {
     /// How a run of this case stands to what was expected.
-    pub fn standing(&self, run: &SuiteRun) -> Standing {
+    pub fn outcome(&self, run: &SuiteRun) -> RunOutcome {
         if run.meets(&self.expected) {
-            return Standing::Expected;
+            return RunOutcome::Expected;
         }
         match run.exit_code {
-            exit_code::INVALID if self.known.iter().any(|known| known.excuses(run, &self.known)) => {
-                Standing::Known
+            exit_code::INVALID if self.known.iter().any(|known| known.accepts(run, &self.known)) => {
+                RunOutcome::Known
             }
-            exit_code::INVALID => Standing::Violation,
-            exit_code::VALID => Standing::Absent,
-            exit_code::NOT_RECOVERED => Standing::NotRecovered,
-            exit_code::UNKNOWN => Standing::Unknown,
-            _ => Standing::Harness,
+            exit_code::INVALID => RunOutcome::Violation,
+            exit_code::VALID => RunOutcome::Absent,
+            exit_code::NOT_RECOVERED => RunOutcome::NotRecovered,
+            exit_code::UNKNOWN => RunOutcome::Unknown,
+            _ => RunOutcome::Harness,
         }
     }
 
     /// How many runs are as expected, or wrong in a way that is known.
     pub fn met(&self) -> usize {
-        self.runs.iter().filter(|run| self.standing(run).exit_code() == exit_code::VALID).count()
+        self.runs.iter().filter(|run| self.outcome(run).exit_code() == exit_code::VALID).count()
     }
 
     /// How many controls are valid.
-    pub fn clean(&self) -> usize {
+    pub fn valid_controls(&self) -> usize {
         self.controls.iter().filter(|run| run.exit_code == exit_code::VALID).count()
     }
 
@@ -136,22 +139,22 @@ impl CaseResult {
     }
 
     /// Whether enough runs came to what was expected.
-    pub fn is_shown(&self) -> bool {
+    pub fn meets_minimum(&self) -> bool {
         self.met() >= self.needed()
     }
 
     /// Whether a run may stand so where enough others are as expected. What a system promised it must keep in each.
-    pub fn forgives(&self, standing: Standing) -> bool {
-        match standing {
-            Standing::Expected | Standing::Known | Standing::Unknown | Standing::Absent => true,
-            Standing::Violation => matches!(self.expected, Expectation::Invalid(_)),
-            Standing::NotRecovered => self.expected != Expectation::Valid,
-            Standing::Harness => false,
+    pub fn tolerates(&self, outcome: RunOutcome) -> bool {
+        match outcome {
+            RunOutcome::Expected | RunOutcome::Known | RunOutcome::Unknown | RunOutcome::Absent => true,
+            RunOutcome::Violation => matches!(self.expected, Expectation::Invalid(_)),
+            RunOutcome::NotRecovered => self.expected != Expectation::Valid,
+            RunOutcome::Harness => false,
         }
     }
 
     /// The known issues that no run has shown.
-    pub fn vanished(&self) -> impl Iterator<Item = &KnownIssue> {
+    pub fn missing_known_issues(&self) -> impl Iterator<Item = &KnownIssue> {
         let shown = |known: &KnownIssue| self.runs.iter().any(|run| run.anomalies.contains(&known.anomaly));
         let whole = self.runs.len() >= self.planned && self.planned > 0;
         self.known.iter().filter(move |known| whole && !shown(known))
@@ -159,21 +162,22 @@ impl CaseResult {
 
     /// What the suite exits with because of this: 0 if all is as it should be, else the code of the worst that is not.
     pub fn exit_code(&self) -> u8 {
-        let standings: Vec<Standing> = self.runs.iter().map(|run| self.standing(run)).collect();
+        let outcomes: Vec<RunOutcome> = self.runs.iter().map(|run| self.outcome(run)).collect();
         let harness = |run: &SuiteRun| run.exit_code > exit_code::NOT_RECOVERED;
-        if standings.contains(&Standing::Harness) || self.controls.iter().any(harness) {
+        if outcomes.contains(&RunOutcome::Harness) || self.controls.iter().any(harness) {
             return exit_code::HARNESS_FAILURE;
         }
-        let counts = |standing: &Standing| !self.is_shown() || !self.forgives(*standing);
-        let runs = standings.iter().filter(|standing| counts(standing)).map(|standing| standing.exit_code());
-        let unproved = self.planned_controls > 0 && self.controls.is_empty() && !self.runs.is_empty();
+        let counts = |outcome: &RunOutcome| !self.meets_minimum() || !self.tolerates(*outcome);
+        let runs = outcomes.iter().filter(|outcome| counts(outcome)).map(|outcome| outcome.exit_code());
+        let lacks_control = self.planned_controls > 0 && self.controls.is_empty() && !self.runs.is_empty();
         // For what there was no time is nobody's fault, and the table says so.
         let cut_off = matches!(self.skipped, Some(Skipped::CutOff | Skipped::Missing(_)))
-            || unproved && self.skipped.is_none();
+            || lacks_control && self.skipped.is_none();
         // A control that is merely thin shows nothing, and breaks nothing.
         let controls = self.controls.iter().map(|run| run.exit_code);
-        let vanished = self.vanished().filter(|known| known.always).map(|_| exit_code::INVALID);
-        worst(runs.chain(controls).chain(vanished).chain(cut_off.then_some(exit_code::UNKNOWN)))
+        let missing_known_issues =
+            self.missing_known_issues().filter(|known| known.always).map(|_| exit_code::INVALID);
+        worst(runs.chain(controls).chain(missing_known_issues).chain(cut_off.then_some(exit_code::UNKNOWN)))
     }
 
     /// The median time to detection of the runs that are as expected, s.
@@ -185,7 +189,7 @@ impl CaseResult {
     }
 
     /// The anomaly that was named most, among those expected if some are.
-    pub fn named(&self) -> Option<String> {
+    pub fn most_frequent_anomaly(&self) -> Option<String> {
         let wanted = match &self.expected {
             Expectation::Invalid(names) if !names.is_empty() => names.clone(),
             _ => Vec::new(),
@@ -207,7 +211,7 @@ impl CaseResult {
             exit_code::NOT_RECOVERED => "not recovered",
             _ => "harness failure",
         };
-        self.named().unwrap_or_else(|| verdict().to_owned())
+        self.most_frequent_anomaly().unwrap_or_else(|| verdict().to_owned())
     }
 }
 
@@ -268,8 +272,8 @@ impl SuiteResults {
     }
 
     /// How many runs there were of each standing, controls apart.
-    pub fn count(&self, standing: Standing) -> usize {
-        let of = |case: &CaseResult| case.runs.iter().filter(|run| case.standing(run) == standing).count();
+    pub fn count(&self, outcome: RunOutcome) -> usize {
+        let of = |case: &CaseResult| case.runs.iter().filter(|run| case.outcome(run) == outcome).count();
         self.cases.iter().map(of).sum()
     }
 

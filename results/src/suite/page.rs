@@ -7,7 +7,7 @@ use crate::page::{Page, script_json};
 use crate::text::{shorten, visible};
 
 /// How much of a reason is shown.
-const REASON_CHARS: usize = 500;
+const MAX_REASON_CHARS: usize = 500;
 
 const SCRIPTS: [&str; 3] = [
     include_str!("../../report/errors.js"),
@@ -21,29 +21,29 @@ impl SuiteResults {
         let cases: Vec<serde_json::Value> = self.cases.iter().map(of_case).collect();
         let data = json!({
             "title": visible(&self.title),
-            "line": self.in_a_line(),
+            "line": self.summary_line(),
             "verdict": self.verdict(),
             "exit_code": self.exit_code(),
             "cases": cases,
         });
         Page {
             title: &format!("{} · {}", self.verdict(), visible(&self.title)),
-            summary: &self.in_a_line(),
+            summary: &self.summary_line(),
             data: &script_json(&data),
             scripts: &SCRIPTS,
-            asks_its_server: false,
+            allows_fetch: false,
         }
         .render()
     }
 }
 
 fn of_case(case: &CaseResult) -> serde_json::Value {
-    let run = |run: &SuiteRun, standing: String| {
+    let run = |run: &SuiteRun, outcome: String| {
         json!({
             "name": run.name(),
-            "standing": standing,
+            "standing": outcome,
             "exit_code": run.exit_code,
-            "reason": visible(&shorten(&run.reason, REASON_CHARS)),
+            "reason": visible(&shorten(&run.reason, MAX_REASON_CHARS)),
             "anomalies": run.anomalies,
             "took": run.took,
             "folder": run.folder,
@@ -66,7 +66,7 @@ fn of_case(case: &CaseResult) -> serde_json::Value {
         "found": if case.runs.is_empty() { String::new() } else { case.found() },
         "skipped": case.skipped.as_ref().map(|skipped| visible(skipped.reason()).into_owned()),
         "known": case.known,
-        "runs": case.runs.iter().map(|of| run(of, format!("{:?}", case.standing(of)))).collect::<Vec<_>>(),
+        "runs": case.runs.iter().map(|of| run(of, format!("{:?}", case.outcome(of)))).collect::<Vec<_>>(),
         "controls": case.controls.iter().map(control).collect::<Vec<_>>(),
     })
 }

@@ -68,7 +68,7 @@ impl From<&RunResults> for SuiteRun {
             exit_code: results.exit_code,
             reason: results.reason.clone(),
             anomalies: anomalies(results),
-            seconds: seen_after(results),
+            seconds: detection_time(results),
             ok_count: results.stats.operations.all.ok.count,
             count: results.stats.operations.all.count,
             rerun: results.rerun().unwrap_or_default().to_owned(),
@@ -131,7 +131,7 @@ fn anomalies(results: &RunResults) -> Vec<String> {
 }
 
 /// When the earliest violation was complete: the end of the last operation that it quotes, s.
-fn seen_after(results: &RunResults) -> Option<f64> {
+fn detection_time(results: &RunResults) -> Option<f64> {
     let ends = results.evidence().filter_map(|(_, evidence)| {
         quoted(evidence).iter().map(|operation| operation.ret_time.unwrap_or(operation.call_time)).max()
     });

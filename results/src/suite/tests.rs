@@ -34,7 +34,7 @@ fn suite(cases: Vec<CaseResult>) -> SuiteResults {
 }
 
 #[test]
-fn a_bug_counts_as_caught_only_by_its_name_and_with_clean_controls() {
+fn bug_is_caught_only_with_expected_anomaly_and_valid_controls() {
     for (expected, runs, controls, code) in [
         ("invalid:lost", &[(1, "lost"), (1, "lost"), (0, "")][..], &[0, 0][..], 0),
         ("invalid:lost", &[(1, "lost"), (1, "stale"), (0, "")], &[0], 1),
@@ -53,7 +53,7 @@ fn a_bug_counts_as_caught_only_by_its_name_and_with_clean_controls() {
 }
 
 #[test]
-fn the_worst_case_is_that_of_the_suite_and_what_was_skipped_is_told() {
+fn suite_takes_worst_exit_code_and_reports_skipped_cases() {
     let missing = Some(Skipped::Missing("no redis".to_owned()));
     let skipped = CaseResult { skipped: missing, ..case("valid", &[], &[]) };
     let fine = case("valid", &[(0, ""), (0, "")], &[]);
@@ -81,7 +81,7 @@ fn known(anomaly: &str, always: bool, expired: bool) -> KnownIssue {
 }
 
 #[test]
-fn a_known_issue_excuses_itself_alone_and_for_a_time() {
+fn known_issue_accepts_only_its_anomaly_until_expiry() {
     let with = |known: KnownIssue, runs: &[(u8, &str)]| CaseResult {
         known: vec![known],
         ..case("valid", runs, &[])
@@ -106,7 +106,7 @@ fn a_known_issue_excuses_itself_alone_and_for_a_time() {
 }
 
 #[test]
-fn a_violation_is_forgiven_by_no_number_and_a_claim_needs_its_control() {
+fn single_violation_fails_and_missing_control_is_unknown() {
     let mostly = [(0, ""), (0, ""), (1, "lost")];
     assert_eq!(case("valid", &mostly, &[]).exit_code(), 1);
     assert_eq!(
@@ -114,12 +114,13 @@ fn a_violation_is_forgiven_by_no_number_and_a_claim_needs_its_control() {
         0,
         "that one is merely in doubt"
     );
-    let unproved = CaseResult { planned_controls: 1, ..case("invalid", &[(1, "lost"), (1, "lost")], &[]) };
-    assert_eq!(unproved.exit_code(), 2);
-    let hurried = CaseResult { skipped: Some(Skipped::Budget), ..unproved };
-    assert!(hurried.exit_code() == 0 && suite(vec![hurried]).markdown().contains("| not run |"));
-    let not_back = [(3, ""), (3, ""), (1, "lost")];
-    assert_eq!(case("not-recovered", &not_back, &[]).exit_code(), 1);
+    let lacks_control =
+        CaseResult { planned_controls: 1, ..case("invalid", &[(1, "lost"), (1, "lost")], &[]) };
+    assert_eq!(lacks_control.exit_code(), 2);
+    let out_of_time = CaseResult { skipped: Some(Skipped::Budget), ..lacks_control };
+    assert!(out_of_time.exit_code() == 0 && suite(vec![out_of_time]).markdown().contains("| not run |"));
+    let not_recovered = [(3, ""), (3, ""), (1, "lost")];
+    assert_eq!(case("not-recovered", &not_recovered, &[]).exit_code(), 1);
     assert_eq!(case("valid", &[(0, ""), (0, ""), (3, "")], &[]).exit_code(), 3);
     let cut = CaseResult { skipped: Some(Skipped::CutOff), ..case("valid", &[(0, ""), (0, "")], &[]) };
     assert_eq!(suite(vec![cut.clone()]).exit_code(), 2);
@@ -127,7 +128,7 @@ fn a_violation_is_forgiven_by_no_number_and_a_claim_needs_its_control() {
 }
 
 #[test]
-fn junit_tells_broken_promises_from_failures_of_ours() {
+fn junit_separates_violations_from_harness_failures() {
     let mut all = case("valid", &[(0, ""), (1, "lost"), (2, ""), (3, ""), (255, "")], &[]);
     all.least = 5;
     all.runs[4].crashed = true;
@@ -149,19 +150,19 @@ fn junit_tells_broken_promises_from_failures_of_ours() {
 }
 
 #[test]
-fn shards_make_one_suite_and_one_that_is_missing_is_named() {
+fn merges_shards_and_lists_missing_ones() {
     let shard = |index, name: &str, seed| {
         let mut case = CaseResult { name: name.to_owned(), least: 1, ..case("valid", &[(0, "")], &[]) };
         case.runs[0].seed = seed;
         SuiteResults { shard: Some(Shard { index, count: 3 }), ..suite(vec![case]) }
     };
-    let whole = SuiteResults::merge([shard(1, "a", 1), shard(3, "b", 1), shard(3, "b", 1)]).unwrap();
-    assert_eq!(whole.cases.iter().map(|case| case.runs.len()).collect::<Vec<_>>(), [1, 1]);
-    assert_eq!((whole.missing_shards.as_slice(), whole.exit_code()), (&[2][..], 2));
-    assert!(whole.junit().unwrap().contains("name=\"shard 2\""));
-    let again = SuiteResults::merge([whole.clone()]).unwrap();
+    let merged = SuiteResults::merge([shard(1, "a", 1), shard(3, "b", 1), shard(3, "b", 1)]).unwrap();
+    assert_eq!(merged.cases.iter().map(|case| case.runs.len()).collect::<Vec<_>>(), [1, 1]);
+    assert_eq!((merged.missing_shards.as_slice(), merged.exit_code()), (&[2][..], 2));
+    assert!(merged.junit().unwrap().contains("name=\"shard 2\""));
+    let again = SuiteResults::merge([merged.clone()]).unwrap();
     assert_eq!(again.missing_shards, [2], "it is still missing");
-    assert!(SuiteResults::merge([whole, shard(2, "c", 1)]).unwrap().missing_shards.is_empty());
+    assert!(SuiteResults::merge([merged, shard(2, "c", 1)]).unwrap().missing_shards.is_empty());
     // What went wrong once counts, whoever comes first.
     let mut worse = shard(1, "a", 1);
     worse.cases[0].runs[0].exit_code = 1;
@@ -177,9 +178,9 @@ fn shards_make_one_suite_and_one_that_is_missing_is_named() {
     let mut absent = shard(2, "a", 1);
     (absent.cases[0].runs, absent.cases[0].skipped) =
         (Vec::new(), Some(Skipped::Missing("no redis".to_owned())));
-    let mut hasty = worse.clone();
-    hasty.cases[0].skipped = Some(Skipped::Budget);
-    assert_eq!(SuiteResults::merge([absent, hasty, shard(3, "b", 1)]).unwrap().exit_code(), 1);
+    let mut out_of_time = worse.clone();
+    out_of_time.cases[0].skipped = Some(Skipped::Budget);
+    assert_eq!(SuiteResults::merge([absent, out_of_time, shard(3, "b", 1)]).unwrap().exit_code(), 1);
     let other = SuiteResults { title: "Other".to_owned(), ..shard(2, "c", 1) };
     let error = SuiteResults::merge([shard(1, "a", 1), other]).unwrap_err();
     assert_eq!(error, MergeError::OtherSuite { title: "All".to_owned(), other: "Other".to_owned() });

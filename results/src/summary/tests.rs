@@ -5,8 +5,8 @@ use checkers::evidence::{Evidence, SetElementEvidence};
 use serde_json::json;
 
 use super::*;
-use crate::compose::{Trouble, compose};
-use crate::coverage::{Coverage, Demands};
+use crate::compose::{RunError, compose};
+use crate::coverage::{Coverage, Requirements};
 use crate::run_results::{CheckerResult, CheckerResults, Recovery, RunFindings};
 use crate::stats::Stats;
 use crate::testing::{history, writes};
@@ -19,16 +19,16 @@ fn results(sentence: &str, plan: serde_json::Value, faults: &[&str]) -> RunResul
         operations: Vec::new(),
     };
     let history = history(&writes(30, 2, 1));
-    let judgement = CheckResult::invalid("set-full", vec![Evidence::SetElement(evidence)]);
+    let check_result = CheckResult::invalid("set-full", vec![Evidence::SetElement(evidence)]);
     let checkers: CheckerResults =
-        [("set".to_owned(), CheckerResult::new(judgement, Duration::from_millis(1234)))]
+        [("set".to_owned(), CheckerResult::new(check_result, Duration::from_millis(1234)))]
             .into_iter()
             .collect();
-    let coverage = Coverage::of(&history, &Demands::of_run(faults.iter().copied()));
+    let coverage = Coverage::of(&history, &Requirements::of_run(faults.iter().copied()));
     let recovery = Recovery { recovered: Some(true), seconds: Some(1.25), reason: String::new() };
     RunResults::from(RunFindings {
         headline: None,
-        overall: compose(&checkers, &coverage, &recovery, &Trouble::None),
+        overall: compose(&checkers, &coverage, &recovery, &RunError::None),
         checkers,
         coverage,
         stats: Stats::of(&history),
@@ -39,7 +39,7 @@ fn results(sentence: &str, plan: serde_json::Value, faults: &[&str]) -> RunResul
 }
 
 #[test]
-fn a_person_reads_this() {
+fn terminal_summary_matches_snapshot() {
     let plan = json!({"target": "raft-kv", "workload": "set", "rerun": "stormglass run raft-kv --seed 7"});
     let results = results("element 7 was acknowledged and never seen again", plan, &["kill"]);
     let summary = Summary { results: &results, report: Some("runs/latest/report.html") };
@@ -61,7 +61,7 @@ fn a_person_reads_this() {
 }
 
 #[test]
-fn hostile_text_stays_inside_the_screen() {
+fn hostile_text_is_escaped_and_truncated() {
     let evil = format!("\x1b[2J<script>|`a`\0\r\n@everyone {}", "x".repeat(1 << 20));
     let rerun = format!("stormglass run {}", "--faults partition,kill ".repeat(12).trim_end());
     let classes: Vec<String> = (0..40).map(|n| format!("{n}{evil}")).collect();
@@ -80,7 +80,7 @@ fn hostile_text_stays_inside_the_screen() {
 }
 
 #[test]
-fn a_long_command_is_broken_as_a_shell_allows() {
+fn wraps_long_command_with_line_continuations() {
     let command = format!("stormglass run {}", ["--faults partition,kill"; 6].join(" "));
     let lines = wrap_command(&command);
     assert_eq!(lines.len(), 3);
