@@ -1,8 +1,8 @@
 // A suite: a row for each case, a cell for each run, which leads to the run's report where it was kept.
 
 const STANDINGS = {
-  Expected: ["✓", "as expected"], Known: ["≈", "violation that is known"], Violation: ["✕", "violation"],
-  Absent: ["○", "should have been a violation"], NotRecovered: ["↯", "did not recover"], Unknown: ["?", "unknown"], Harness: ["!", "the harness failed"],
+  Expected: ["✓", "as expected"], Known: ["≈", "known issue"], Violation: ["✕", "violation"],
+  Absent: ["○", "missed the expected failure"], NotRecovered: ["↯", "did not recover"], Unknown: ["?", "unknown"], Harness: ["!", "the harness failed"],
 };
 
 function runCell(run) {
@@ -17,7 +17,7 @@ function caseDetails(one) {
   return [
     el("pre", {}, one.command),
     one.precedent ? el("p", {class: "small muted"}, one.precedent) : null,
-    one.known.map(known => el("p", {class: "small"}, `known: ${known.anomaly} until ${known.until}` + (known.expired ? ", which has passed: " : ": "), known.link)),
+    one.known.map(known => el("p", {class: "small"}, `Known issue: ${known.anomaly} until ${known.until}` + (known.expired ? " (expired): " : ": "), known.link)),
     odd.slice(0, 20).map(run => el("div", {class: "odd"},
       el("p", {}, runCell(run), " ", el("b", {}, run.name), " ", run.reason), run.rerun ? el("pre", {}, run.rerun) : null)),
     odd.length > 20 ? el("p", {class: "small muted"}, plural(odd.length - 20, "more run") + " in results.json.") : null,
@@ -58,7 +58,7 @@ function campaign() {
     el("main", {},
       el("header", {class: "verdict is-" + word}, el("div", {class: "icon", "aria-hidden": "true"}, {valid: "✓", unknown: "?", invalid: "✕"}[word]),
         el("div", {}, el("div", {class: "class"}, "suite · exit code " + data.exit_code), el("h1", {}, data.title), el("p", {}, data.line))),
-      el("section", {}, el("div", {class: "controls"}, text, el("label", {}, odd, "only what is not as expected")), el("div", {class: "panel"}, box))));
+      el("section", {}, el("div", {class: "controls"}, text, el("label", {}, odd, "only unexpected results")), el("div", {class: "panel"}, box))));
   show();
   document.documentElement.dataset.ready = String(data.cases.length);
 }

@@ -191,10 +191,10 @@ function clockChart(data) {
   const nodes = [...new Set(data.clocks.flatMap(moment => Object.keys(moment.offset_ms)))];
   const largest = Math.max(0, ...data.clocks.flatMap(moment => Object.values(moment.offset_ms).map(Math.abs)));
   if (largest < 1) return null;
-  const canvas = el("canvas", {role: "img", "aria-label": "How far the clock of each node was ahead or behind, over time"});
+  const canvas = el("canvas", {role: "img", "aria-label": "Clock offset of each node over time"});
   const color = n => `var(--band-${n % 8})`;
   const legend = el("span", {class: "legend"}, nodes.map((node, n) => el("span", {}, dot(color(n)), node)));
-  const figure = el("figure", {}, el("figcaption", {}, el("h3", {}, "Clocks, ahead or behind"), legend, el("span", {class: "small muted"}, "logarithmic scale")), canvas);
+  const figure = el("figure", {}, el("figcaption", {}, el("h3", {}, "Clock offsets"), legend, el("span", {class: "small muted"}, "logarithmic scale")), canvas);
   const strength = ms => Math.sign(ms) * Math.log10(1 + Math.abs(ms));
   const top = strength(largest) * 1.08;
   onResize(figure, () => paint(canvas, figure.clientWidth, 150, (context, width, height) => {
@@ -203,7 +203,7 @@ function clockChart(data) {
     const y = ms => middle - strength(ms) / top * (middle - CHART.top);
     for (const ms of [0, largest, -largest]) {
       gridLine(context, y(ms), width);
-      yLabel(context, ms === 0 ? "right" : (ms > 0 ? "+" : "−") + milliseconds(Math.abs(ms)), y(ms));
+      yLabel(context, ms === 0 ? "0" : (ms > 0 ? "+" : "−") + milliseconds(Math.abs(ms)), y(ms));
     }
     nodes.forEach((node, n) => {
       context.strokeStyle = cssColor("--band-" + n % 8);
@@ -227,7 +227,7 @@ function clockChart(data) {
     const wrong = Object.entries(moment ? moment.offset_ms : {}).filter(([, ms]) => Math.abs(ms) >= 1);
     return [el("div", {}, clockText(data, time, 0.01)),
       wrong.length ? wrong.map(([node, ms]) => el("div", {}, node + (ms > 0 ? " ahead by " : " behind by ") + milliseconds(Math.abs(ms))))
-        : el("div", {class: "muted"}, "all clocks right")];
+        : el("div", {class: "muted"}, "no clock offsets")];
   });
   return figure;
 }

@@ -30,11 +30,11 @@ function filesSection(data) {
   return section("files", "Data",
     el("div", {class: "panel"},
       el("div", {class: "controls"},
-        data.ops.count ? saveButton("operations.csv", data.ops.sampled ? "The sampled operations as CSV" : "Operations as CSV", "text/csv", () => operationsCsv(data)) : null,
-        saveButton("run.json", "All that this page holds, as JSON", "application/json", () => document.getElementById("data").textContent)),
-      data.files.length ? [el("p", {class: "small muted"}, "Files of the run, beside this page:"),
+        data.ops.count ? saveButton("operations.csv", data.ops.sampled ? "Download sampled operations (CSV)" : "Download operations (CSV)", "text/csv", () => operationsCsv(data)) : null,
+        saveButton("run.json", "Download page data (JSON)", "application/json", () => document.getElementById("data").textContent)),
+      data.files.length ? [el("p", {class: "small muted"}, "Files in the run directory:"),
         el("ul", {class: "files"}, data.files.map(file => el("li", {class: "small"}, link(file))))] : null),
     untimed.length ? el("div", {class: "panel"}, untimed.map(log => el("details", {},
-      el("summary", {}, log.node + " · " + log.file.split("/").pop() + (log.cut ? " · the end of it" : "")),
+      el("summary", {}, log.node + " · " + log.file.split("/").pop() + (log.cut ? " · last lines" : "")),
       el("pre", {}, log.lines.join("\n")), el("p", {class: "small"}, link(log.file))))) : null);
 }

@@ -12,10 +12,10 @@ function evidenceSection(data) {
       const box = event.target;
       if (box.open && box.children.length === 1) box.append(...evidencePanel(data, evidence));
     }}, el("summary", {}, el("b", {}, anomalyName(evidence)), " ", evidence.sentence || evidence.kind)));
-  return section("evidence", "The evidence",
-    el("p", {class: "lead"}, plural(data.evidence.length, "finding") + ", the most telling first. Bars are operations from invocation to completion, in the order of events; distances are not to scale."),
+  return section("evidence", "Evidence",
+    el("p", {class: "lead"}, plural(data.evidence.length, "violation") + ". Each bar spans an operation from invocation to completion. Bars show the order of events and are not to scale."),
     panels,
-    hidden ? el("p", {class: "muted small"}, plural(hidden, "further finding") + " in results.json.") : null);
+    hidden ? el("p", {class: "muted small"}, plural(hidden, "more violation") + " in results.json.") : null);
 }
 
 function anomalyName(evidence) {
@@ -32,10 +32,10 @@ function smallestNote(data, smallest) {
   const needed = smallest.needed.length || smallest.operations.length;
   const file = data.files.find(name => name.startsWith("counterexample."));
   return el("p", {class: "small muted"},
-    `No order explains the answers of ${needed === smallest.operations.length ? "these" : "the solid"} ${plural(needed, "operation")}`,
-    smallest.open_writes ? `, whether or not the ${plural(smallest.open_writes, "other write")} before them happened` : "",
-    smallest.minimal ? "; with one answer fewer there would be one. " : ". ",
-    file ? [el("a", {href: file}, file), " is this part as a history of its own."] : null);
+    `No valid order exists for the ${plural(needed, "operation")} ${needed === smallest.operations.length ? "shown" : "with a solid outline"}`,
+    smallest.open_writes ? `, whether or not the ${plural(smallest.open_writes, "earlier write")} took effect` : "",
+    smallest.minimal ? ". Removing any one result removes the contradiction. " : ". ",
+    file ? ["Download just these operations: ", el("a", {href: file}, file)] : null);
 }
 
 /** What shows the violation: the last answer, or what cannot be placed. */
@@ -63,16 +63,16 @@ function evidencePanel(data, evidence) {
   return [
     el("p", {class: "small muted"}, [evidence.checker, keyText(evidence), anomalyName(evidence)].filter(Boolean).join(" · ")),
     // The first has been said at the top.
-    data.headline && data.evidence[0] === evidence && !cycle ? null : el("p", {class: "finding"}, cycle ? `${count(evidence.transactions.length)} transactions each had to come before the next, and the last before the first` : evidence.sentence || ""),
+    data.headline && data.evidence[0] === evidence && !cycle ? null : el("p", {class: "finding"}, cycle ? `${count(evidence.transactions.length)} transactions depend on each other in a cycle` : evidence.sentence || ""),
     cycle ? cycleDrawing(evidence) : null,
     operations.length ? laneDrawing(data, operations, culprit, order) : null,
     smallest ? smallestNote(data, smallest) : null,
-    omitted ? el("p", {class: "small muted"}, `${window.length} of the ${count(window.length + omitted)} operations of this window are drawn.`) : null,
+    omitted ? el("p", {class: "small muted"}, `Showing ${window.length} of the ${count(window.length + omitted)} operations in this window.`) : null,
     operations.length ? laneLegend(culprit, operations, order) : null,
     argument(evidence, order, operations),
     rest(evidence),
     operations.length || evidence.blocked !== undefined
-      ? el("p", {class: "small"}, el("a", {href: "#op=" + (evidence.blocked ?? operations[0].call)}, "Show it in the timeline")) : null,
+      ? el("p", {class: "small"}, el("a", {href: "#op=" + (evidence.blocked ?? operations[0].call)}, "Show in timeline")) : null,
   ].filter(Boolean);
 }
 
@@ -92,13 +92,13 @@ function around(operations, blocked) {
 function laneLegend(culprit, operations, order) {
   const fates = new Set(operations.map(op => op.fate));
   return el("div", {class: "legend"},
-    culprit === undefined ? null : el("span", {}, dot("var(--bad)"), "cannot be explained"),
+    culprit === undefined ? null : el("span", {}, dot("var(--bad)"), "violation"),
     fates.has("ok") ? el("span", {}, dot("var(--ok)"), "ok") : null,
-    fates.has("fail") ? el("span", {}, dot("var(--fail)"), "fail: did not happen") : null,
-    fates.has("info") ? el("span", {}, dot("var(--info)"), "info: may have happened, at any later time") : null,
-    operations.some(op => op.context) ? el("span", {}, "pale: what came before the failing window") : null,
-    operations.some(op => op.optional) ? el("span", {}, "dashed: whether it happened makes no difference") : null,
-    order.length ? el("span", {}, "① ② … an order that works, as far as one goes") : null);
+    fates.has("fail") ? el("span", {}, dot("var(--fail)"), "fail: had no effect") : null,
+    fates.has("info") ? el("span", {}, dot("var(--info)"), "info: unknown outcome, may take effect at any later time") : null,
+    operations.some(op => op.context) ? el("span", {}, "pale: operations before the failing window") : null,
+    operations.some(op => op.optional) ? el("span", {}, "dashed: context only") : null,
+    order.length ? el("span", {}, "① ② … longest valid order") : null);
 }
 
 function states(list) {
@@ -109,14 +109,14 @@ function argument(evidence, order, operations) {
   const {window_start_states: start, final_states: final, steps} = evidence;
   const by = new Map(operations.map(op => [op.call, op]));
   const parts = [
-    start && start.length && !operations.some(op => op.context) ? [el("h3", {}, "Where the failing window begins"), el("p", {}, "The state is ", states(start), ".")] : null,
-    order.length ? [el("h3", {}, "An order that works, as far as one goes"),
-      evidence.prefix_length > order.length ? el("p", {class: "small muted"}, `It takes in ${plural(evidence.prefix_length, "operation")}; these are the last of them.`) : null,
+    start && start.length && !operations.some(op => op.context) ? [el("h3", {}, "Start of the failing window"), el("p", {}, "The state is ", states(start), ".")] : null,
+    order.length ? [el("h3", {}, "Longest valid order"),
+      evidence.prefix_length > order.length ? el("p", {class: "small muted"}, `The order has ${plural(evidence.prefix_length, "operation")}; only the last ones are shown.`) : null,
       el("ol", {class: "steps"}, order.map(call => el("li", {}, by.get(call).text)))] : null,
-    final && final.length ? [el("h3", {}, "After that"), el("p", {}, "The state is ", states(final), ".")] : null,
+    final && final.length ? [el("h3", {}, "Resulting state"), el("p", {}, "The state is ", states(final), ".")] : null,
   ].filter(Boolean);
   const why = steps && steps.length
-    ? [el("h3", {}, evidence.kind === "linearizability" ? "Why there is no way on" : "Step by step"), el("ol", {class: "steps"}, steps.map(step => el("li", {}, typeof step === "string" ? step : step.sentence)))] : null;
+    ? [el("h3", {}, evidence.kind === "linearizability" ? "Why no operation can come next" : "Step by step"), el("ol", {class: "steps"}, steps.map(step => el("li", {}, typeof step === "string" ? step : step.sentence)))] : null;
   if (!parts.length && !why) return null;
   return el("div", {class: "proof"}, parts.length ? el("div", {}, parts) : null, why ? el("div", {}, why) : null);
 }

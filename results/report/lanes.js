@@ -71,7 +71,7 @@ function laneDrawing(data, quoted, blocked, order) {
   for (const process of processes) {
     const middle = y(process) + LANE.height / 2;
     const node = nodeOf(data, operations.find(op => op.process === process));
-    names.append(svg("g", {}, svg("title", {}, "process " + process + (node ? ", which spoke to " + node : "")),
+    names.append(svg("g", {}, svg("title", {}, "process " + process + (node ? ", connected to " + node : "")),
       svg("text", {class: "quiet", x: 12, y: middle + 4}, "p" + process + (node ? " " + node : ""))));
     drawing.append(svg("line", {class: "lane-line", x1: LANE.gutter, x2: edge, y1: middle, y2: middle}));
   }
@@ -119,5 +119,5 @@ function laneBar(op, top, isBlocked) {
   return svg("g", {
     class: "op " + op.fate + (isBlocked ? " blocked" : "") + (op.context ? " context" : ""), tabindex: "0", role: "link",
     click: open, keydown: event => { if (event.key === "Enter") open(); },
-  }, svg("title", {}, op.text + " (event " + op.call + ")" + (isBlocked ? ": cannot be explained" : "")), bar, number, label);
+  }, svg("title", {}, op.text + " (event " + op.call + ")" + (isBlocked ? ": violation" : "")), bar, number, label);
 }

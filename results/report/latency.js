@@ -48,10 +48,10 @@ function latencyRange(ops) {
 }
 
 function quantileChart(data, range) {
-  const canvas = el("canvas", {role: "img", "aria-label": "Quantiles of the latency of successful operations over time"});
+  const canvas = el("canvas", {role: "img", "aria-label": "Latency percentiles of successful operations over time"});
   const legend = el("span", {class: "legend"}, QUANTILES.map(([name], n) => el("span", {}, dot(`var(--quantile-${n})`), name)));
   const note = el("span", {class: "small muted"});
-  const figure = el("figure", {}, el("figcaption", {}, el("h3", {}, "Latency of what was ok, by quantile"), legend, note), canvas);
+  const figure = el("figure", {}, el("figcaption", {}, el("h3", {}, "Latency percentiles (successful operations)"), legend, note), canvas);
   let lists = [], seconds = 1;
   requestAnimationFrame(() => onResize(figure, () => paint(canvas, figure.clientWidth, 200, (context, width, height) => {
     seconds = Math.max(binSeconds(data, width), (data.last - data.first) / 120);
@@ -82,7 +82,7 @@ function quantileChart(data, range) {
     const list = lists[bin] || [];
     return [el("div", {class: "muted"}, clockText(data, data.first + bin * seconds, seconds) + ", " + plural(list.length, "operation")),
       ...(list.length ? QUANTILES.map(([name, share], n) => el("div", {}, dot(`var(--quantile-${n})`), name + " " + milliseconds(quantile(list, share) * 1e3)))
-        : [el("div", {}, "nothing was ok")])];
+        : [el("div", {}, "no successful operations")])];
   });
   return figure;
 }
@@ -90,8 +90,8 @@ function quantileChart(data, range) {
 /** How often each latency occurred, in steps of a tenth of a power of ten. */
 function histogramChart(data, range) {
   const {ops} = data;
-  const canvas = el("canvas", {role: "img", "aria-label": "How many operations took how long, by outcome"});
-  const figure = el("figure", {}, el("figcaption", {}, el("h3", {}, "How long operations took"), outcomeLegend(), el("span", {class: "small muted"}, "logarithmic scales" + (ops.sampled ? ", from a sample" : ""))), canvas);
+  const canvas = el("canvas", {role: "img", "aria-label": "Latency distribution by outcome"});
+  const figure = el("figure", {}, el("figcaption", {}, el("h3", {}, "Latency distribution"), outcomeLegend(), el("span", {class: "small muted"}, "logarithmic scales" + (ops.sampled ? ", from a sample" : ""))), canvas);
   const from = Math.floor(Math.log10(range.low) * 10), to = Math.ceil(Math.log10(range.high) * 10) + 1;
   const counts = OUTCOMES.map(() => new Uint32Array(to - from));
   for (let n = 0; n < ops.count; n++) {

@@ -32,7 +32,7 @@ class LogView {
 
   resize() {
     this.sheet.style.height = this.lines.length * LOG_ROW + "px";
-    this.note.textContent = plural(this.lines.length, "line") + (this.data.logs.some(log => log.cut) ? "; long logs are cut, the files have all" : "");
+    this.note.textContent = plural(this.lines.length, "line") + (this.data.logs.some(log => log.cut) ? "; long logs are truncated, see the log files for the rest" : "");
     this.draw();
   }
 
@@ -80,8 +80,8 @@ class LogView {
 function logsSection(data) {
   if (!data.logs.some(log => log.at)) return {section: null, logs: null};
   const logs = new LogView(data);
-  const shown = section("logs", "Logs of the servers",
-    el("p", {class: "lead"}, "All logs by time, which is the run's own and not what the servers took it for. Click a time to see it in the timeline."),
+  const shown = section("logs", "Server logs",
+    el("p", {class: "lead"}, "Sorted by the run's clock, not by the servers' clocks. Click a time to see it in the timeline."),
     el("div", {class: "panel"}, logs.controls(), logs.box));
   return {section: shown, logs};
 }

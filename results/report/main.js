@@ -19,7 +19,7 @@ function follow(timeline, logs) {
     timeline.showTime(number);
     if (logs) logs.showTime(number);
   }
-  else if (!timeline.goTo(number)) timeline.detail.replaceChildren(el("p", {class: "pinned muted"}, `Event ${number} is not an operation drawn here; it is line ${number + 1} of history.jsonl.`));
+  else if (!timeline.goTo(number)) timeline.detail.replaceChildren(el("p", {class: "pinned muted"}, `Event ${number} is not shown in the timeline; see line ${number + 1} of history.jsonl.`));
   timeline.canvas.scrollIntoView({block: "center"});
 }
 

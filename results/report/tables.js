@@ -2,7 +2,7 @@
 
 function word(text) {
   const icon = {valid: "✓ ", sufficient: "✓ ", invalid: "✕ ", unknown: "? ", thin: "! "}[text] || "";
-  return el("b", {class: "word-" + text}, icon + text);
+  return el("b", {class: "word-" + text}, icon + (text === "thin" ? "insufficient" : text));
 }
 
 function checkersSection(data) {
@@ -31,11 +31,11 @@ function coverageSection(data) {
   ]);
   return section("coverage", "Coverage",
     el("p", {class: "lead"}, word(coverage.verdict), ". ", coverage.reason),
-    data.pacing.map(text => el("p", {class: "small"}, "Timing of faults: " + text + ".")),
+    data.pacing.map(text => el("p", {class: "small"}, "Fault timing: " + text + ".")),
     rows.length ? el("div", {class: "panel"}, table([
       {head: "Fault"}, {head: "Requested"}, {head: "Installed", number: true}, {head: "Skipped", number: true},
-      {head: "In doubt", number: true}, {head: "Healed", number: true},
-      {head: "Ok under it", number: true}, {head: "Changes under it", number: true}, {head: "Evidence", wide: true}], rows)) : null,
+      {head: "Indeterminate", number: true}, {head: "Healed", number: true},
+      {head: "Ok while active", number: true}, {head: "Changes while active", number: true}, {head: "Evidence", wide: true}], rows)) : null,
     impactPanel(data));
 }
 
@@ -47,14 +47,14 @@ function impactPanel(data) {
     const from = impact.from / 1e9;
     return [
       el("a", {href: "#t=" + from.toFixed(3) + "s"}, clockText(data, from, 0.01)), impact.fault,
-      impact.to === null ? "to the end" : milliseconds((impact.to - impact.from) / 1e6),
-      impact.completed ? percent(impact.ok, impact.completed) : "nothing was answered", milliseconds(impact.longest_gap_ms),
-      impact.recovery_ms === null ? el("span", {class: "muted"}, impact.to === null ? "" : "unknown: another fault was in force, or the run ended") : milliseconds(impact.recovery_ms),
+      impact.to === null ? "until the end" : milliseconds((impact.to - impact.from) / 1e6),
+      impact.completed ? percent(impact.ok, impact.completed) : "none completed", milliseconds(impact.longest_gap_ms),
+      impact.recovery_ms === null ? el("span", {class: "muted"}, impact.to === null ? "" : "unknown: another fault was active, or the run ended") : milliseconds(impact.recovery_ms),
     ];
   });
-  const list = table([{head: "At", number: true}, {head: "Fault"}, {head: "Lasted", number: true}, {head: "Answered ok", number: true},
-    {head: "Longest time without an ok", number: true}, {head: "Every client served again after", number: true}], rows);
-  return el("div", {class: "panel"}, el("h3", {}, "What each fault did to the clients"),
+  const list = table([{head: "Start", number: true}, {head: "Fault"}, {head: "Duration", number: true}, {head: "Success rate", number: true},
+    {head: "Longest outage", number: true}, {head: "All clients recovered after", number: true}], rows);
+  return el("div", {class: "panel"}, el("h3", {}, "Impact of each fault on clients"),
     rows.length > 12 ? el("details", {}, el("summary", {}, plural(rows.length, "fault")), list) : list,
     note(impacts_omitted, "more fault", " in results.json."));
 }
@@ -64,7 +64,7 @@ function faultNotes(data, fault) {
   const evidence = fault.evidence_sample;
   return [
     fault.reasons.map(reason => el("div", {class: "small"}, reason)),
-    evidence ? el("details", {}, el("summary", {}, "what was seen"), el("pre", {}, asText(evidence))) : null,
+    evidence ? el("details", {}, el("summary", {}, "observations"), el("pre", {}, asText(evidence))) : null,
     attempts.length ? el("details", {toggle: event => {
       const box = event.target;
       if (box.open && box.children.length === 1) box.append(attemptList(data, attempts));
@@ -78,7 +78,7 @@ function attemptList(data, attempts) {
     el("a", {href: "#t=" + band.from.toFixed(3) + "s"}, clockText(data, band.from)), " ",
     el("b", {class: "word-" + band.outcome}, band.outcome), " ",
     [band.kind, band.nodes.join(" ")].filter(Boolean).join(", "),
-    band.outcome === "skipped" ? "" : band.open ? ", never healed" : ", " + (band.healed ? "healed" : "heal in doubt") + " after " + milliseconds((band.to - band.from) * 1e3),
+    band.outcome === "skipped" ? "" : band.open ? ", never healed" : ", " + (band.healed ? "healed" : "heal not confirmed") + " after " + milliseconds((band.to - band.from) * 1e3),
     [band.reason, band.heal_reason].filter(Boolean).map(reason => " (" + reason + ")"),
     band.evidence || band.heal_evidence ? el("details", {}, el("summary", {}, "evidence"), el("pre", {}, asText({installed: band.evidence, healed: band.heal_evidence}))) : null));
   return el("div", {}, el("ol", {class: "steps"}, items),
@@ -88,9 +88,9 @@ function attemptList(data, attempts) {
 function recoverySection(data) {
   const {recovered, seconds, reason} = data.recovery;
   if (recovered === null || recovered === undefined) return null;
-  const took = seconds === null || seconds === undefined ? "" : (recovered ? " It took " : " It was waited for ") + seconds.toFixed(2) + " s.";
+  const took = seconds === null || seconds === undefined ? "" : (recovered ? " Recovery took " : " Stormglass waited ") + seconds.toFixed(2) + " s.";
   return section("recovery", "Recovery", el("div", {class: "panel"},
-    el("p", {}, el("b", {class: recovered ? "word-valid" : "word-invalid"}, recovered ? "✓ The system served again after the last heal." : "✕ The system did not serve again after the last heal."), took),
+    el("p", {}, el("b", {class: recovered ? "word-valid" : "word-invalid"}, recovered ? "✓ The system recovered after the last fault was healed." : "✕ The system did not recover after the last fault was healed."), took),
     reason ? el("p", {class: "muted"}, reason) : null));
 }
 
@@ -107,12 +107,12 @@ function statisticsSection(data) {
   const {served, longest_gap: gap} = availability;
   return section("statistics", "Statistics",
     el("div", {class: "panel tiles"},
-      tile(count(all.count), "operations"), OUTCOMES.map(name => tile(percent(all[name].count, all.count), name)),
+      tile(count(all.count), "operations"), OUTCOMES.map(name => tile(percent(all[name].count, all.count), {ok: "succeeded (ok)", fail: "failed (fail)", info: "unknown outcome (info)"}[name])),
       timed ? tile(milliseconds(stats.duration_ms), "duration") : null,
       timed ? tile(count(Math.round(all.ok.count / stats.duration_ms * 1e3)), "ok per second") : null,
-      stats.messages_per_operation ? tile(stats.messages_per_operation.toFixed(1), "messages between nodes per ok") : null,
-      timed && served ? tile(percent(served.share, 1), `available: intervals of ${milliseconds(served.interval_ms)} with a success`) : null,
-      timed && gap ? tile(el("a", {href: "#t=" + (gap.start_time / 1e9).toFixed(3) + "s"}, milliseconds(gap.length_ms)), "longest time without a success") : null),
+      stats.messages_per_operation ? tile(stats.messages_per_operation.toFixed(1), "network messages per successful operation") : null,
+      timed && served ? tile(percent(served.share, 1), `availability: ${milliseconds(served.interval_ms)} intervals with at least one success`) : null,
+      timed && gap ? tile(el("a", {href: "#t=" + (gap.start_time / 1e9).toFixed(3) + "s"}, milliseconds(gap.length_ms)), "longest outage") : null),
     functionsPanel(stats, timed), nodesPanel(availability));
 }
 
@@ -134,8 +134,8 @@ function functionsPanel({all, by_f, functions_omitted, availability}, timed) {
 
 function nodesPanel({nodes, nodes_omitted}) {
   if (!nodes.length) return null;
-  return el("div", {class: "panel"}, el("h3", {}, "By the node that the client spoke to"),
-    table([{head: "Node"}, {head: "Completed", number: true}, {head: "ok", number: true}, {head: "Share ok", number: true}],
+  return el("div", {class: "panel"}, el("h3", {}, "By node"),
+    table([{head: "Node"}, {head: "Completed", number: true}, {head: "ok", number: true}, {head: "Success rate", number: true}],
       nodes.map(({node, ok, completed}) => [node, count(completed), count(ok), percent(ok, completed)])),
     note(nodes_omitted, "more node", " in results.json."));
 }
@@ -161,9 +161,9 @@ function note(number, noun, rest) {
 
 function crashesSection(data) {
   if (!data.crashes.length) return null;
-  return section("crashes", "Servers that died by themselves", data.crashes.slice(0, 50).map(crash =>
+  return section("crashes", "Server crashes", data.crashes.slice(0, 50).map(crash =>
     el("div", {class: "panel"},
       el("h3", {}, (crash.node || "a server") + " at ", el("a", {href: "#t=" + crash.at.toFixed(3) + "s"}, clockText(data, crash.at)), crash.status ? ": " + crash.status : ""),
-      crash.excuse ? el("p", {}, "A fault explains this: " + crash.excuse + ".") : null,
-      crash.log_tail ? el("details", {open: data.crashes.length < 3}, el("summary", {}, "Last lines of its log"), el("pre", {}, crash.log_tail)) : null)));
+      crash.excuse ? el("p", {}, "Expected crash: " + crash.excuse + ".") : null,
+      crash.log_tail ? el("details", {open: data.crashes.length < 3}, el("summary", {}, "Last log lines"), el("pre", {}, crash.log_tail)) : null)));
 }

@@ -103,7 +103,7 @@ function drawFaults(state, context, colors, x, width, height) {
     context.fillRect(left, y, right - left, TIMELINE.faultRow - 3);
     context.globalAlpha = 1;
     context.fillRect(left, y, 2, TIMELINE.faultRow - 3);
-    const text = band.label + (band.nodes.length ? " " + band.nodes.join(" ") : "") + (band.outcome === "installed" ? "" : " (in doubt)");
+    const text = band.label + (band.nodes.length ? " " + band.nodes.join(" ") : "") + (band.outcome === "installed" ? "" : " (indeterminate)");
     fitText(context, text, left + 6, y + (TIMELINE.faultRow - 3) / 2, right - left - 10, colors.ink);
   }
 }
@@ -142,7 +142,7 @@ function drawPhases(state, context, colors, x, width, height) {
   const y = TIMELINE.axis + TIMELINE.phaseRow / 2;
   const flags = [
     ...phases.map(phase => ({at: phase.at, text: phase.name, color: colors.muted})),
-    ...crashes.map(crash => ({at: crash.at, text: "✕ " + crash.node + " died", color: colors.bad})),
+    ...crashes.map(crash => ({at: crash.at, text: "✕ " + crash.node + " crashed", color: colors.bad})),
     ...marks.map(mark => ({at: mark.at, text: mark.name, color: colors.muted})),
   ].sort((a, b) => a.at - b.at);
   const inView = flags.map(flag => ({...flag, left: Math.round(x(flag.at))})).filter(flag => flag.left > TIMELINE.gutter - 200 && flag.left < width);

@@ -6,15 +6,15 @@ function timelineSection(data) {
   const timeline = new Timeline(data);
   const {ops} = data;
   const sampled = ops.sampled
-    ? el("p", {class: "lead"}, `This is a uniform sample: ${count(ops.count)} of ${count(ops.total)} operations, and all that the evidence quotes. history.jsonl has the rest.`) : null;
+    ? el("p", {class: "lead"}, `Showing a uniform sample of ${count(ops.count)} of ${count(ops.total)} operations, including all operations in the evidence. See history.jsonl for the rest.`) : null;
   const shown = section("timeline", "Timeline",
-    el("p", {class: "lead"}, `${plural(ops.total, "operation")} by process. Wheel or + − to zoom, drag or ← → to move, ↑ ↓ for further lanes, Home for the whole run; click an operation to pin it, n and p for its neighbours.`),
+    el("p", {class: "lead"}, `${plural(ops.total, "operation")} by process. Wheel or + − to zoom, drag or ← → to pan, ↑ ↓ for more rows, Home for the whole run. Click an operation to pin it; n and p select the next and previous one.`),
     sampled,
     el("div", {class: "panel timeline"}, timeline.controls(), timeline.overview, timeline.canvas,
       el("div", {class: "legend", style: "margin-top:.5rem"},
         OUTCOMES.map(name => el("span", {}, dot(`var(--${name})`), name)),
         timeline.marked.size ? el("span", {}, dot("var(--bad)"), "quoted in the evidence") : null,
-        el("span", {}, "a lane is a worker; when its process dies of an info, it goes on as the next"),
+        el("span", {}, "One row per client. After an unknown outcome (info), the client continues under a new process number."),
         timeline.note),
       timeline.detail));
   return {section: shown, timeline};
@@ -137,7 +137,7 @@ class Timeline {
     if (!width) return;
     this.layout();
     this.note.textContent = this.lanesShown < this.lanes.length
-      ? `lanes ${this.firstLane + 1} to ${this.firstLane + this.lanesShown} of ${this.lanes.length}, ↑ ↓ for others` : "";
+      ? `rows ${this.firstLane + 1} to ${this.firstLane + this.lanesShown} of ${this.lanes.length}, ↑ ↓ for more` : "";
     paint(this.canvas, width, this.layout(), (context, w, h) => drawTimeline(this, context, w, h));
     paint(this.overview, width, TIMELINE.overview, (context, w, h) => drawOverview(this, context, w, h));
     this.canvas.dataset.frameMs = (performance.now() - began).toFixed(1);
@@ -190,7 +190,7 @@ class Timeline {
 
   tipContent(n) {
     const op = describe(this.data, n);
-    const took = op.answered ? milliseconds(op.duration * 1e3) : "never answered";
+    const took = op.answered ? milliseconds(op.duration * 1e3) : "never completed";
     return [
       el("b", {}, (op.key === null ? "" : op.key + "  ") + op.text),
       el("div", {}, dot(`var(--${op.outcome})`), op.outcome, op.error ? ": " + op.error : ""),
@@ -219,7 +219,7 @@ class Timeline {
         ["Argument", op.input || "none"], ["Result", op.output === "" ? "null" : op.output], ["Outcome", op.outcome],
         ["Error", op.error],
         ["Start", this.data.clock.timed ? clockText(this.data, op.start, 1e-6) : null],
-        ["Duration", op.answered ? (this.data.clock.timed ? milliseconds(op.duration * 1e3) : null) : "never answered"],
+        ["Duration", op.answered ? (this.data.clock.timed ? milliseconds(op.duration * 1e3) : null) : "never completed"],
       ])));
   }
 

@@ -3,20 +3,20 @@
 const ICONS = {valid: "✓", invalid: "✕", unknown: "?"};
 
 function brokenPromise(data) {
-  return (data.headline && data.headline.meaning) || "the system broke its promise";
+  return (data.headline && data.headline.meaning) || "the system violated a guarantee";
 }
 
 function headline(data) {
   switch (data.exit_code) {
-    case 0: return "Valid: the system kept every promise that was checked";
+    case 0: return "Valid: no violation found";
     case 1: return "Invalid: " + brokenPromise(data);
     case 3: return "Valid, but the system did not recover";
     case 130: return data.verdict === "invalid"
       ? "Invalid: " + brokenPromise(data) + ", before the run was interrupted" : "Unknown: the run was interrupted";
-    case 255: return "Unknown: the harness failed, not the system";
+    case 255: return "Unknown: the harness failed to complete the run";
     default:
       return data.coverage.verdict === "thin" && data.checkers.length && data.checkers.every(c => c.verdict === "valid" || c.name === "service")
-        ? "Unknown: the run tried too little" : "Unknown: neither shown nor refuted";
+        ? "Unknown: coverage was insufficient" : "Unknown: the check was inconclusive";
   }
 }
 
@@ -36,9 +36,9 @@ function whereAndWhen(data) {
   const since = timed && found.since !== null && found.time - found.since > 1e9 ? "between " + clockText(data, found.since / 1e9) + " and " : "";
   const when = at === null ? null : [since, el("a", {href: "#op=" + at}, timed ? clockText(data, found.time / 1e9) : "event " + count(at))];
   const element = data.evidence.length && "element" in data.evidence[0];
-  const during = found.faults.length ? found.faults.join(", ") : data.coverage.faults.length && found.time !== null ? "no fault was in force" : null;
+  const during = found.faults.length ? found.faults.join(", ") : data.coverage.faults.length && found.time !== null ? "none" : null;
   return facts([["Anomaly", found.anomaly], ["When", when], [element ? "Element" : "Key", found.key === null ? null : oneLine(found.key)],
-    ["Expected", found.expected], ["How much", found.extent], [since ? "Faults meanwhile" : "Faults at that time", during], ["Found by the checker", found.checker]]);
+    ["Expected", found.expected], ["Extent", found.extent], [since ? "Faults in that interval" : "Active faults", during], ["Checker", found.checker]]);
 }
 
 function verdictSection(data) {
@@ -80,17 +80,17 @@ function rerunSection(data) {
   const named = ["rerun", "versions", "kernel", "git", "seed", "target", "workload", "file", "format"];
   const simple = Object.entries(plan).filter(([name, value]) =>
     name && !named.includes(name) && value !== null && (typeof value !== "object" || Array.isArray(value) && value.every(v => typeof v !== "object")));
-  const pairs = simple.map(([name, value]) => [name[0].toUpperCase() + name.slice(1).replaceAll("_", " "), oneLine(value)]).filter(([, value]) => value);
+  const pairs = simple.map(([name, value]) => [name[0].toUpperCase() + name.slice(1).replaceAll("_", " ").replace(/ ms$/, " (ms)").replace(/ typed$/, " requested"), oneLine(value)]).filter(([, value]) => value);
   const kernel = plan.kernel && (plan.kernel.release ? "Linux " + plan.kernel.release : oneLine(plan.kernel));
-  const git = plan.git && (plan.git.commit ? "commit " + String(plan.git.commit).slice(0, 12) + (plan.git.dirty ? " with changes" : "") : oneLine(plan.git));
+  const git = plan.git && (plan.git.commit ? "commit " + String(plan.git.commit).slice(0, 12) + (plan.git.dirty ? " with uncommitted changes" : "") : oneLine(plan.git));
   const versions = [data.seed && "seed " + data.seed, ...Object.entries(plan.versions || {}).map(([name, value]) => name + " " + oneLine(value)), git, kernel].filter(Boolean);
   if (!plan.rerun && !pairs.length && !data.schedule) return null;
   return section("rerun", "Run it again",
     el("div", {class: "panel"},
       plan.rerun ? el("div", {class: "command"}, el("pre", {}, plan.rerun), copyButton(plan.rerun)) : null,
       versions.length ? el("p", {class: "small"}, versions.join(" · ")) : null,
-      data.seed && data.exit_code !== 0 ? el("p", {class: "small muted"}, "The seed fixes every choice of the harness and not the kernel’s scheduling: a violation may need several attempts.") : null,
+      data.seed && data.exit_code !== 0 ? el("p", {class: "small muted"}, "The same seed repeats the faults and the load, but not the exact timing. Reproducing a violation may take several attempts.") : null,
       el("div", {class: "folded"}, pairs.length ? el("details", {}, el("summary", {}, "Settings"), facts(pairs)) : null,
-      Object.keys(plan).length ? el("details", {}, el("summary", {}, "Whole plan"), el("pre", {}, asText(plan))) : null,
-      data.schedule ? el("details", {}, el("summary", {}, "Schedule of faults"), el("pre", {}, asText(data.schedule))) : null)));
+      Object.keys(plan).length ? el("details", {}, el("summary", {}, "Full plan"), el("pre", {}, asText(plan))) : null,
+      data.schedule ? el("details", {}, el("summary", {}, "Fault schedule"), el("pre", {}, asText(data.schedule))) : null)));
 }

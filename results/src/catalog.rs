@@ -1,4 +1,4 @@
-//! All runs below a folder, each in a line: what was run, when, and what came of it.
+//! Lists all runs under a directory with their parameters, start times and results.
 
 use std::collections::HashMap;
 use std::fs;
@@ -13,97 +13,95 @@ use crate::run_results::RunResults;
 use crate::store::{RunDir, StoreError, file, read_file};
 use crate::text::{shorten, visible};
 
-/// How deep runs are looked for: a suite has them four floors down.
+/// The maximum search depth. A suite stores its runs four levels deep.
 const MAX_DEPTH: usize = 5;
-/// How many runs are listed, at most.
 const MAX_RUNS: usize = 50_000;
-/// How much of a reason is listed.
 const MAX_REASON_CHARS: usize = 400;
-/// A run without results that has written within this time goes on.
+/// A run without results counts as running if it has written to its history within this time.
 const ACTIVITY_TIMEOUT: Duration = Duration::from_secs(15);
-/// What a suite has planned.
+/// The plan file that marks a suite directory.
 const SUITE: &str = "suite.json";
 
-/// How far a run is.
+/// The state of a stored run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
-    /// It was judged.
+    /// The run has finished and has been checked.
     Done,
-    /// It goes on.
+    /// The run is in progress.
     Running,
-    /// It was cut off, and not judged.
+    /// The run was aborted before it was checked.
     Incomplete,
-    /// Its results cannot be read.
+    /// The results cannot be read.
     Damaged,
 }
 
-/// A run in a line.
+/// One row in the list of runs.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Entry {
-    /// Its folder, relative to the catalogue's.
+    /// The run directory, relative to the catalog's root.
     pub path: String,
-    /// How far it is.
+    /// Whether the run has finished and is readable.
     pub state: State,
-    /// Why there is no more to say of it.
+    /// The reason why the run has no results.
     pub note: Option<String>,
-    /// The suite that it is of, by its folder.
+    /// The directory name of the suite that the run belongs to.
     pub suite: Option<String>,
-    /// When it began, `2026-11-21 00:56:08`, UTC.
+    /// The start time in UTC, such as `2026-11-21 00:56:08`.
     pub began: Option<String>,
     /// The system under test.
     pub target: String,
-    /// The load.
+    /// The name of the workload.
     pub workload: String,
-    /// What was to go wrong.
+    /// The requested faults.
     pub faults: Vec<String>,
-    /// The seed, as text: not every reader knows numbers of this size.
+    /// The seed as a string, because JavaScript rounds 64-bit integers.
     pub seed: Option<String>,
-    /// The verdict.
+    /// The overall verdict, if the run has results.
     pub verdict: Option<Verdict>,
-    /// What it exited with.
+    /// The exit code, if the run has results.
     pub exit_code: Option<u8>,
-    /// Why.
+    /// The reason for the verdict, shortened.
     pub reason: String,
-    /// What went wrong, by name.
+    /// The name of the first anomaly found.
     pub anomaly: Option<String>,
-    /// When that showed, s since the run began.
+    /// The time at which the anomaly became visible, in seconds since the start of the run.
     pub detected: Option<f64>,
-    /// How long it lasted, s.
+    /// The duration of the run in seconds.
     pub seconds: f64,
     /// Successful operations per second.
     pub rate: f64,
-    /// The part of all operations that succeeded, from 0 to 1.
+    /// The fraction of operations that succeeded, from 0 to 1.
     pub ok: f64,
-    /// Latency of the function that succeeded most often, ms: half of all, and 99 %.
+    /// The p50 and p99 latency of the function that succeeded most often, in ms.
     pub latency_ms: Option<[f64; 2]>,
 }
 
-/// What there is below a folder.
+/// A cached index of the runs under a directory.
 #[derive(Debug, Default)]
 pub struct Catalog {
     root: PathBuf,
     known: HashMap<PathBuf, (Option<SystemTime>, Entry)>,
 }
 
-/// Runs and suites.
+/// The runs and suites that [`Catalog::list`] found.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Listing {
-    /// The runs, the youngest first.
+    /// The runs, newest first.
     pub runs: Vec<Entry>,
-    /// The folders of suites.
+    /// The suite directories, relative to the catalog's root.
     pub suites: Vec<String>,
-    /// Whether there are more.
+    /// Whether the list was truncated.
     pub cut: bool,
 }
 
 impl Catalog {
-    /// That of this folder.
+    /// Creates a catalog of the runs under `root`.
     pub fn new(root: &Path) -> Self {
         Catalog { root: root.to_owned(), known: HashMap::new() }
     }
 
-    /// Looks for runs. What has not changed since the last time is not read again.
+    /// Scans for runs. Results that have not changed since the last call come from the cache.
     pub fn list(&mut self) -> Listing {
         let mut found = Found::default();
         walk(&self.root, MAX_DEPTH, &mut found);
@@ -143,7 +141,7 @@ fn walk(dir: &Path, depth: usize, found: &mut Found) {
         return;
     }
     for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
-        // Links lead to what is found by itself, or out of the house.
+        // Skip symlinks: they lead to runs that are found anyway, or out of the root.
         if found.runs.len() < MAX_RUNS && entry.file_type().is_ok_and(|kind| kind.is_dir()) {
             walk(&entry.path(), depth - 1, found);
         }
@@ -188,7 +186,10 @@ fn entry(root: &Path, path: &Path) -> Entry {
                 true => (State::Running, None),
                 false => (
                     State::Incomplete,
-                    Some("it was cut off; `stormglass check` judges what there is".to_owned()),
+                    Some(
+                        "the run was aborted; use `stormglass check` to check the recorded history"
+                            .to_owned(),
+                    ),
                 ),
             };
         }
@@ -207,7 +208,7 @@ fn error_note(error: StoreError) -> String {
     visible(&shorten(&error.to_string(), MAX_REASON_CHARS)).into_owned()
 }
 
-/// `2026-11-21 00:56:08` out of `20261121T005608Z-7`.
+/// Extracts `2026-11-21 00:56:08` from the directory name `20261121T005608Z-7`.
 fn start_time(name: &str) -> Option<String> {
     let stamp = name.get(..16).filter(|stamp| stamp.is_ascii() && stamp.ends_with('Z'))?;
     let part = |from: usize, to: usize| &stamp[from..to];

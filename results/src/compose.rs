@@ -1,9 +1,10 @@
-//! The verdict of a whole run, and its exit code.
+//! Computes the overall verdict and exit code of a run.
 //!
-//! `invalid` beats `unknown` beats `valid`. Thin coverage turns a valid run into an unknown one.
-//! A system that kept its promise and did not come back stays `valid`, with a code of its own.
-//! An interrupted run shows nothing good, but what it violated up to there is `invalid`.
-//! The same holds when the harness failed; without a violation that has an exit code of its own.
+//! `invalid` takes precedence over `unknown`, and `unknown` over `valid`. Insufficient coverage turns
+//! `valid` into `unknown`. A system that was safe but did not recover stays `valid` and has a separate
+//! exit code. A run that was interrupted, or in which the harness failed, is never `valid`, but a
+//! violation in the recorded part still makes it `invalid`. A harness failure without a violation has a
+//! separate exit code.
 
 use checkers::Verdict;
 
@@ -13,61 +14,63 @@ use crate::run_results::{CheckerResults, Recovery};
 #[doc(hidden)]
 pub use crate::compat::compose::*;
 
-/// What the program exits with, by meaning.
+/// The exit codes of `stormglass`.
 pub mod exit_code {
-    /// Every checker valid, coverage sufficient.
+    /// Every checker returned `valid`, and coverage was sufficient.
     pub const VALID: u8 = 0;
-    /// Some checker invalid: the system broke its promise.
+    /// A checker found a violation.
     pub const INVALID: u8 = 1;
-    /// Budget spent, coverage thin, or nothing to judge.
+    /// A checker exhausted its budget, coverage was insufficient, or there was nothing to check.
     pub const UNKNOWN: u8 = 2;
-    /// Safety held, but the system did not serve again in the recovery window.
+    /// No violation was found, but the system did not recover within the recovery window.
     pub const NOT_RECOVERED: u8 = 3;
     /// Bad arguments, configuration or input file.
     pub const BAD_INPUT: u8 = 254;
     /// The harness itself failed.
     pub const HARNESS_FAILURE: u8 = 255;
-    /// Interrupted; what was recorded is kept and judged. The verdict is `invalid` or `unknown`.
+    /// The run was interrupted. The recorded history is kept and checked; the verdict is `invalid` or
+    /// `unknown`.
     pub const INTERRUPTED: u8 = 130;
 }
 
-/// What went wrong with us, as opposed to the system under test.
+/// An error that prevented the harness from completing a run. Errors of the system under test are
+/// recorded in the history instead.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RunError {
-    /// Nothing.
+    /// The run completed normally.
     None,
-    /// Somebody stopped the run.
+    /// A signal stopped the run.
     Interrupted,
-    /// A deploy, a node or the store failed; why, in a sentence.
+    /// Deployment, a node or the run store failed for the given reason.
     Failed(String),
 }
 
-/// The verdict of the whole.
+/// The overall result of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Overall {
-    /// The verdict.
+    /// The verdict that combines all checkers and coverage.
     pub verdict: Verdict,
     /// One of [`exit_code`].
     pub exit_code: u8,
-    /// One sentence: why.
+    /// One sentence that explains the verdict and the exit code.
     pub reason: String,
 }
 
-/// How the reason of a failure of ours begins.
+/// The prefix of the reason after a harness failure.
 const FAILED: &str = "The harness failed: ";
 /// Separates a violation from a later failure of the harness.
 const FAILED_LATER: &str = " The harness failed later: ";
 /// Separates a failure from a violation in the results of earlier versions.
 const LEGACY_VIOLATION: &str = " Up to there a checker found a violation: ";
 
-/// What went wrong with us, from the reason that [`compose`] made of it.
+/// Extracts the cause of a harness failure from a reason that [`compose`] produced.
 pub(crate) fn parse_failure(reason: &str) -> &str {
     let reason =
         reason.rsplit_once(FAILED_LATER).map_or(reason, |(_, cause)| cause).trim_start_matches(FAILED);
     reason.split_once(LEGACY_VIOLATION).map_or(reason, |(cause, _)| cause)
 }
 
-/// The verdict that these add up to.
+/// Combines check results, coverage, recovery and any harness error into the overall result.
 pub fn compose(
     checkers: &CheckerResults,
     coverage: &Coverage,
@@ -77,7 +80,7 @@ pub fn compose(
     use CoverageVerdict::{Sufficient, Thin};
     use Verdict::{Invalid, Unknown, Valid};
 
-    // Nothing judged is nothing shown.
+    // A history that no checker has checked is never valid.
     let worst = checkers.0.iter().map(|(_, result)| result.verdict).max().unwrap_or(Unknown);
     let finding = finding(checkers, worst);
     let (verdict, exit_code, reason) = match (error, worst, coverage.verdict, recovery.recovered) {
@@ -87,31 +90,29 @@ pub fn compose(
         (RunError::Failed(cause), Unknown | Valid, _, _) => {
             (Unknown, exit_code::HARNESS_FAILURE, format!("{FAILED}{}", sentence(cause)))
         }
-        // What was violated in a prefix is violated, whatever would have followed.
+        // A violation in a prefix of a history is a violation regardless of what follows.
         (RunError::Interrupted, Invalid, _, _) => (
             Invalid,
             exit_code::INTERRUPTED,
-            format!(
-                "The run was interrupted, and what was recorded up to there shows a violation: {finding}"
-            ),
+            format!("The run was interrupted, and the recorded history contains a violation: {finding}"),
         ),
         (RunError::Interrupted, Unknown | Valid, _, _) => (
             Unknown,
             exit_code::INTERRUPTED,
-            "The run was interrupted; what was recorded up to there can be judged with `check`.".to_owned(),
+            "The run was interrupted. No violation was found up to that point.".to_owned(),
         ),
         (RunError::None, Invalid, _, _) => (Invalid, exit_code::INVALID, finding),
         (RunError::None, Unknown, _, Some(false)) => (
             Unknown,
             exit_code::UNKNOWN,
-            format!("{finding} Nor did the system recover: {}", recovery_failure(recovery)),
+            format!("{finding} The system also did not recover: {}", recovery_failure(recovery)),
         ),
         (RunError::None, Unknown, _, Some(true) | None) => (Unknown, exit_code::UNKNOWN, finding),
         (RunError::None, Valid, Thin, Some(false)) => (
             Unknown,
             exit_code::UNKNOWN,
             format!(
-                "Nothing was violated, but the run tried too little: {} Nor did the system recover: {}",
+                "No violation found, but coverage was insufficient: {} The system also did not recover: {}",
                 coverage.reason,
                 recovery_failure(recovery)
             ),
@@ -119,38 +120,40 @@ pub fn compose(
         (RunError::None, Valid, Thin, Some(true) | None) => (
             Unknown,
             exit_code::UNKNOWN,
-            format!("Nothing was violated, but the run tried too little: {}", coverage.reason),
+            format!("No violation found, but coverage was insufficient: {}", coverage.reason),
         ),
         (RunError::None, Valid, Sufficient, Some(false)) => (
             Valid,
             exit_code::NOT_RECOVERED,
-            format!("Safety held, but the system did not recover: {}", recovery_failure(recovery)),
+            format!("No violation found, but the system did not recover: {}", recovery_failure(recovery)),
         ),
         (RunError::None, Valid, Sufficient, Some(true) | None) => {
-            (Valid, exit_code::VALID, format!("Every promise checked was kept: {}", coverage.reason))
+            (Valid, exit_code::VALID, format!("No violation found: {}", coverage.reason))
         }
     };
     Overall { verdict, exit_code, reason }
 }
 
-/// What the first checker with this verdict says, with its name.
+/// Returns the name and reason of the first checker with this verdict.
 fn finding(checkers: &CheckerResults, verdict: Verdict) -> String {
     match checkers.0.iter().find(|(_, result)| result.verdict == verdict) {
         Some((name, result)) if !result.reason.is_empty() => format!("{name}: {}", sentence(&result.reason)),
-        Some((name, _)) => format!("The checker `{name}` says {verdict} without a reason."),
-        None => "No checker judged this history.".to_owned(),
+        Some((name, _)) => format!("The checker `{name}` returned {verdict} without a reason."),
+        None => "No checker ran on this history.".to_owned(),
     }
 }
 
 fn recovery_failure(recovery: &Recovery) -> String {
     match (recovery.reason.as_str(), recovery.seconds) {
-        ("", Some(seconds)) => format!("it did not serve within {seconds:.1} s after the last heal."),
-        ("", None) => "it did not serve again after the last heal.".to_owned(),
+        ("", Some(seconds)) => {
+            format!("it was still unavailable {seconds:.1} s after the last fault was healed.")
+        }
+        ("", None) => "it was still unavailable after the last fault was healed.".to_owned(),
         (reason, _) => sentence(reason),
     }
 }
 
-/// The text with a full stop.
+/// Appends a period unless the text already ends a sentence.
 fn sentence(text: &str) -> String {
     let text = text.trim();
     if text.ends_with(['.', '!', '?']) { text.to_owned() } else { format!("{text}.") }
@@ -213,20 +216,25 @@ mod tests {
         type Row<'a> = (&'a [Verdict], CoverageVerdict, Option<bool>, &'a RunError, Verdict, u8, &'a str);
         #[rustfmt::skip]
         let table: [Row<'_>; 17] = [
-            (&[Valid, Valid],   Sufficient, Some(true),  &Fine, Valid,   0, "Every promise checked was kept: COVERAGE."),
-            (&[Valid],          Sufficient, None,        &Fine, Valid,   0, "Every promise checked was kept: COVERAGE."),
-            (&[Valid],          Sufficient, Some(false), &Fine, Valid,   3, "Safety held, but the system did not recover: it did not serve within 30.0 s after the last heal."),
-            (&[Valid],          Thin,       Some(true),  &Fine, Unknown, 2, "Nothing was violated, but the run tried too little: COVERAGE."),
-            (&[Valid],          Thin,       None,        &Fine, Unknown, 2, "Nothing was violated, but the run tried too little: COVERAGE."),
-            (&[Valid],          Thin,       Some(false), &Fine, Unknown, 2, "Nothing was violated, but the run tried too little: COVERAGE. Nor did the system recover: it did not serve within 30.0 s after the last heal."),
-            (&[],               Sufficient, Some(true),  &Fine, Unknown, 2, "No checker judged this history."),
+            (&[Valid, Valid],   Sufficient, Some(true),  &Fine, Valid,   0, "No violation found: COVERAGE."),
+            (&[Valid],          Sufficient, None,        &Fine, Valid,   0, "No violation found: COVERAGE."),
+            (&[Valid],          Sufficient, Some(false), &Fine, Valid,   3, "No violation found, but the system did not recover: it was still unavailable 30.0 s \
+                 after the last fault was healed."),
+            (&[Valid],          Thin,       Some(true),  &Fine, Unknown, 2, "No violation found, but coverage was insufficient: COVERAGE."),
+            (&[Valid],          Thin,       None,        &Fine, Unknown, 2, "No violation found, but coverage was insufficient: COVERAGE."),
+            (&[Valid],          Thin,       Some(false), &Fine, Unknown, 2, "No violation found, but coverage was insufficient: COVERAGE. The system also did not \
+                 recover: it was still unavailable 30.0 s after the last fault was healed."),
+            (&[],               Sufficient, Some(true),  &Fine, Unknown, 2, "No checker ran on this history."),
             (&[Valid, Unknown], Sufficient, Some(true),  &Fine, Unknown, 2, "c1: out of steps."),
-            (&[Unknown],        Thin,       Some(false), &Fine, Unknown, 2, "c0: out of steps. Nor did the system recover: it did not serve within 30.0 s after the last heal."),
+            (&[Unknown],        Thin,       Some(false), &Fine, Unknown, 2, "c0: out of steps. The system also did not recover: it was still unavailable 30.0 s \
+                 after the last fault was healed."),
             (&[Unknown, Invalid], Sufficient, Some(true),  &Fine, Invalid, 1, "c1: element 1 was lost."),
             (&[Invalid, Valid], Thin,       Some(false), &Fine, Invalid, 1, "c0: element 1 was lost."),
-            (&[Valid],          Sufficient, Some(true),  &Interrupted, Unknown, 130, "The run was interrupted; what was recorded up to there can be judged with `check`."),
-            (&[Invalid],        Sufficient, Some(true),  &Interrupted, Invalid, 130, "The run was interrupted, and what was recorded up to there shows a violation: c0: element 1 was lost."),
-            (&[Unknown, Invalid], Thin,     None,        &Interrupted, Invalid, 130, "The run was interrupted, and what was recorded up to there shows a violation: c1: element 1 was lost."),
+            (&[Valid],          Sufficient, Some(true),  &Interrupted, Unknown, 130, "The run was interrupted. No violation was found up to that point."),
+            (&[Invalid],        Sufficient, Some(true),  &Interrupted, Invalid, 130, "The run was interrupted, and the recorded history contains a violation: c0: element \
+                 1 was lost."),
+            (&[Unknown, Invalid], Thin,     None,        &Interrupted, Invalid, 130, "The run was interrupted, and the recorded history contains a violation: c1: element \
+                 1 was lost."),
             (&[Valid],          Sufficient, Some(true),  &failed, Unknown, 255, "The harness failed: node n1 did not start."),
             (&[],               Thin,       None,        &failed, Unknown, 255, "The harness failed: node n1 did not start."),
             (&[Invalid],        Sufficient, Some(true),  &failed, Invalid, 1, "c0: element 1 was lost. The harness failed later: node n1 did not start."),

@@ -1,7 +1,6 @@
-//! Coverage: whether the run put the system to the test at all.
+//! Decides whether a run exercised the system enough for a `valid` verdict.
 //!
-//! A run whose faults never took effect, or whose clients got almost nothing through, says
-//! nothing about the system, however valid its history.
+//! A valid history proves nothing if the faults never took effect or almost no operation succeeded.
 
 use checkers::{History, OpStatus};
 use serde::{Deserialize, Serialize};
@@ -11,27 +10,27 @@ use crate::nemesis::{Attempt, NemesisLog, Outcome};
 #[doc(hidden)]
 pub use crate::compat::coverage::*;
 
-/// Reasons kept for each fault class; the rest repeat them.
+/// The maximum number of reasons per fault class. Further reasons tend to be repetitive.
 const MAX_REASONS: usize = 8;
 
-/// Whether a valid history means anything.
+/// Whether the run exercised the system enough for a `valid` verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CoverageVerdict {
-    /// Enough was tried.
+    /// The run met all [`Requirements`].
     Sufficient,
-    /// Too little happened to conclude anything good from it.
+    /// Coverage was insufficient: too few operations succeeded, or a requested fault tested nothing.
     Thin,
 }
 
-/// How many client operations ended in which way.
+/// The number of client operations by status.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OperationCounts {
-    /// Happened.
+    /// Operations that took effect.
     pub ok: u64,
-    /// Did not happen.
+    /// Operations that definitely did not take effect.
     pub fail: u64,
-    /// May have happened; those never answered among them.
+    /// Operations with an unknown outcome, including those that never completed.
     pub info: u64,
 }
 
@@ -49,48 +48,48 @@ impl OperationCounts {
         counts
     }
 
-    /// All of them.
+    /// Returns the number of operations of any status.
     pub fn total(self) -> u64 {
         self.ok + self.fail + self.info
     }
 }
 
-/// What became of the faults of one class.
+/// The injection outcomes of one fault class.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FaultCoverage {
-    /// `partition`, `kill`, `pause`, …
+    /// The fault class, such as `partition`, `kill` or `pause`.
     pub class: String,
-    /// Whether the plan asked for it.
+    /// Whether the plan requested this class.
     pub requested: bool,
-    /// Attempts that were seen to take effect.
+    /// The number of attempts that were confirmed to take effect.
     pub installed: u64,
-    /// Attempts that changed nothing.
+    /// The number of attempts that changed nothing.
     pub skipped: u64,
-    /// Attempts of which nobody knows.
+    /// The number of attempts with an unknown outcome.
     pub indeterminate: u64,
-    /// Faults that were seen to be gone again.
+    /// The number of faults that were confirmed to be healed.
     pub healed: u64,
-    /// Why attempts were skipped or are in doubt; distinct, in the order of appearance.
+    /// The distinct reasons for skipped and indeterminate attempts, in order of appearance.
     #[serde(default)]
     pub reasons: Vec<String>,
-    /// What was looked at for one of those installed.
+    /// The evidence for one of the installed faults.
     #[serde(default)]
     pub evidence_sample: Option<serde_json::Value>,
 }
 
-/// What a run must have done for a valid history to count.
+/// The minimum coverage that a `valid` verdict requires.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Requirements {
-    /// Fault classes that the plan asked for.
+    /// The fault classes that must each take effect at least once.
     pub faults: Vec<String>,
-    /// Fewest operations that must have succeeded.
+    /// The minimum number of successful operations.
     pub ok_operations: u64,
-    /// Smallest share of operations that must have succeeded.
+    /// The minimum fraction of successful operations, from 0 to 1.
     pub ok_share: f64,
 }
 
 impl Requirements {
-    /// What is demanded of a run of ours with these fault classes.
+    /// Returns the requirements for a Stormglass run that requested these fault classes.
     pub fn of_run(faults: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Requirements {
             faults: faults.into_iter().map(Into::into).collect(),
@@ -99,27 +98,27 @@ impl Requirements {
         }
     }
 
-    /// What is demanded of a history that somebody hands us: that there is something in it.
+    /// Returns the requirements for an imported history: one successful operation.
     pub fn of_file() -> Self {
         Requirements { faults: Vec::new(), ok_operations: 1, ok_share: 0.0 }
     }
 }
 
-/// What was tried, and whether it was enough.
+/// The operations and faults that the run exercised, and whether they were sufficient.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Coverage {
-    /// Whether it was enough.
+    /// Whether the run exercised the system enough for a `valid` verdict.
     pub verdict: CoverageVerdict,
-    /// One sentence: what is too thin, or what was tried.
+    /// One sentence that states what was missing or, if nothing was, what the run covered.
     pub reason: String,
-    /// Client operations.
+    /// The number of client operations by status.
     pub operations: OperationCounts,
-    /// Faults by class: those requested in their order, then others that happened.
+    /// The requested fault classes in order, followed by any others that occurred.
     pub faults: Vec<FaultCoverage>,
 }
 
 impl Coverage {
-    /// Computes it from what was recorded and what was asked for.
+    /// Computes the coverage of `history` and compares it with the requirements.
     pub fn of(history: &History, requirements: &Requirements) -> Self {
         let operations = OperationCounts::of(history);
         let faults = faults(&NemesisLog::of(history), &requirements.faults);
@@ -193,7 +192,7 @@ impl FaultCoverage {
     }
 }
 
-/// What is missing, a clause for each.
+/// Returns one clause for each unmet requirement.
 fn shortfalls(
     operations: OperationCounts,
     faults: &[FaultCoverage],
@@ -208,12 +207,12 @@ fn shortfalls(
         shortfalls.push(format!("none of the {total} client operations succeeded"));
     } else if ok < requirements.ok_operations {
         shortfalls.push(format!(
-            "only {ok} of {total} client operations succeeded; at least {} must",
+            "only {ok} of {total} client operations succeeded; the minimum is {}",
             requirements.ok_operations
         ));
     } else if (ok as f64) < requirements.ok_share * total as f64 {
         shortfalls.push(format!(
-            "only {:.2} % of {total} client operations succeeded; at least {} % must",
+            "only {:.2} % of {total} client operations succeeded; the minimum is {} %",
             100.0 * ok as f64 / total as f64,
             100.0 * requirements.ok_share
         ));
@@ -237,7 +236,7 @@ fn never_installed(fault: &FaultCoverage) -> String {
     match (fault.skipped, fault.indeterminate) {
         (0, 0) => format!("the fault `{class}` was requested but never tried"),
         (_, 0) => format!("the fault `{class}` was requested but never took effect: skipped{because}"),
-        _ => format!("the fault `{class}` was requested but never seen to take effect{because}"),
+        _ => format!("the fault `{class}` was requested but its effect was never confirmed{because}"),
     }
 }
 
@@ -245,7 +244,7 @@ fn describe(operations: OperationCounts, faults: &[FaultCoverage]) -> String {
     format!("{} of {} operations succeeded under {}.", operations.ok, operations.total(), installed(faults))
 }
 
-/// The installed faults in words: `partition 2×, kill 1×`.
+/// Formats the installed faults, such as `partition 2×, kill 1×`.
 pub(crate) fn installed(faults: &[FaultCoverage]) -> String {
     let installed: Vec<String> = faults
         .iter()
@@ -275,12 +274,12 @@ mod tests {
         let cases: [(String, &[&str], CoverageVerdict, &str); 8] = [
             (String::new(), &[], Thin, "No client operation was recorded."),
             (writes(0, 3, 2), &[], Thin, "None of the 5 client operations succeeded."),
-            (writes(19, 0, 0), &[], Thin, "Only 19 of 19 client operations succeeded; at least 20 must."),
+            (writes(19, 0, 0), &[], Thin, "Only 19 of 19 client operations succeeded; the minimum is 20."),
             (
                 writes(20, 3000, 0),
                 &[],
                 Thin,
-                "Only 0.66 % of 3020 client operations succeeded; at least 1 % must.",
+                "Only 0.66 % of 3020 client operations succeeded; the minimum is 1 %.",
             ),
             (writes(30, 0, 0), &["kill"], Thin, "The fault `kill` was requested but never tried."),
             (
@@ -293,7 +292,7 @@ mod tests {
                 writes(30, 0, 0) + &indeterminate,
                 &["clock"],
                 Thin,
-                "The fault `clock` was requested but never seen to take effect.",
+                "The fault `clock` was requested but its effect was never confirmed.",
             ),
             (writes(30, 1, 1), &[], Sufficient, "30 of 32 operations succeeded under no faults."),
         ];

@@ -1,4 +1,4 @@
-//! What a person needs to know first of a broken promise: what, where, when, under which faults.
+//! Summarizes the first violation: the anomaly, its key, its time and the active faults.
 
 use std::collections::BTreeSet;
 
@@ -10,52 +10,53 @@ use serde::{Deserialize, Serialize};
 use crate::nemesis::{NemesisLog, Outcome};
 use crate::run_results::{CheckerResult, CheckerResults};
 
-/// The detail of a judgement that names what a violation of registers looks like.
+/// The key in a check result's details that lists the register anomalies found.
 pub const SYMPTOMS: &str = "symptoms";
-/// What a violation is called that has no other name.
+/// The anomaly name for a linearizability violation that has no more specific name.
 pub const NOT_LINEARIZABLE: &str = "not-linearizable";
-/// What is wrong if there is no word for it.
-const GENERIC_MEANING: &str = "the system broke its promise";
-/// A fault that ended so shortly before may still be the reason, ns.
+/// The description of an anomaly that is not in the registry.
+const GENERIC_MEANING: &str = "the system violated a guarantee";
+/// A fault that was healed at most this long before a violation may still have caused it, in ns.
 const FAULT_LOOKBACK: u64 = 2_000_000_000;
 
-/// The first violation in a few words.
+/// A summary of the first violation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Headline {
-    /// What went wrong, by its name in the field: `stale-read`, `G-single`, `lost`.
+    /// The anomaly name, such as `stale-read`, `G-single` or `lost`.
     pub anomaly: String,
-    /// What that means, in half a sentence.
+    /// A short description of the anomaly.
     #[serde(default)]
     pub meaning: String,
-    /// Who found it.
+    /// The name of the checker that found the violation.
     pub checker: String,
-    /// What happened, in a sentence.
+    /// One sentence that describes the violation.
     pub sentence: String,
-    /// The key or element that it is about; absent where there is one object.
+    /// The affected key or element, or `None` if the history has a single object.
     #[serde(default)]
     pub key: Option<Value>,
-    /// Position of the event by which it shows.
+    /// The history position of the event that reveals the violation.
     #[serde(default)]
     pub position: Option<usize>,
-    /// When that was, ns since the run began.
+    /// The time of that event, in ns since the start of the run.
     #[serde(default)]
     pub time: Option<u64>,
-    /// When all was still well, as far as the evidence tells: it went wrong between this and `time`.
+    /// The last time at which the evidence shows correct behavior. The violation occurred between this
+    /// and `time`.
     #[serde(default)]
     pub since: Option<u64>,
-    /// What was expected instead of what was found, in words.
+    /// A description of the results that would have been allowed.
     #[serde(default)]
     pub expected: Option<String>,
-    /// How much of this there is, in words: `10757 in all`.
+    /// How often the anomaly occurred, such as `10757 in total`.
     #[serde(default)]
     pub extent: Option<String>,
-    /// The faults that were in force between the two, or shortly before, in words.
+    /// The labels of the faults that were active between `since` and `time`, or shortly before.
     #[serde(default)]
     pub faults: Vec<String>,
 }
 
 impl Headline {
-    /// That of the first violation; `None` if no promise was broken.
+    /// Summarizes the first violation, or returns `None` if there is none.
     pub fn of(checkers: &CheckerResults, history: &History, log: &NemesisLog) -> Option<Self> {
         let (checker, result) = checkers.0.iter().find(|(_, result)| result.verdict == Verdict::Invalid)?;
         let Some(evidence) = result.evidence.first() else {
@@ -90,7 +91,7 @@ impl Headline {
     }
 }
 
-/// The name of what a piece of evidence shows.
+/// Returns the name of the anomaly that the evidence shows.
 pub fn anomaly(evidence: &Evidence) -> &str {
     match evidence {
         Evidence::SetElement(element) => &element.problem,
@@ -100,7 +101,7 @@ pub fn anomaly(evidence: &Evidence) -> &str {
     }
 }
 
-/// The operations that a piece of evidence quotes.
+/// Returns the operations that the evidence quotes.
 pub fn quoted(evidence: &Evidence) -> &[QuotedOperation] {
     match evidence {
         Evidence::Linearizability(found) => &found.window,
@@ -121,12 +122,12 @@ fn key(evidence: &Evidence) -> Option<&Value> {
     }
 }
 
-/// How much of this there is, as far as the checker has counted.
+/// Describes how often the anomaly occurred, if the checker counted it.
 fn extent(result: &CheckerResult, anomaly: &str) -> Option<String> {
     let count = |name: &str| result.details.get(name).and_then(serde_json::Value::as_u64);
     let all = count(&format!("{}_count", anomaly.replace('-', "_"))).filter(|count| *count > 1);
     let keys = || count("objects_invalid").filter(|count| *count > 1);
-    all.map(|count| format!("{count} in all"))
+    all.map(|count| format!("{count} in total"))
         .or_else(|| keys().map(|count| format!("{count} keys are affected")))
 }
 
@@ -134,7 +135,8 @@ fn end(operation: &QuotedOperation) -> usize {
     operation.ret.unwrap_or(operation.call)
 }
 
-/// Position of the event by which it shows: the last answer that is quoted, or of the operation that cannot be placed.
+/// Returns the position of the event that reveals the violation: the completion of the operation that
+/// cannot be linearized, or else the last quoted completion.
 fn last_event(evidence: &Evidence) -> Option<usize> {
     if let Evidence::Linearizability(found) = evidence {
         return found.window.iter().find(|operation| operation.call == found.blocked).map(end);
@@ -142,7 +144,7 @@ fn last_event(evidence: &Evidence) -> Option<usize> {
     quoted(evidence).iter().map(end).max()
 }
 
-/// The names of the faults in force between two times, or shortly before.
+/// Returns the labels of the faults that were active between the two times, or shortly before.
 fn active_faults(log: &NemesisLog, since: u64, time: u64) -> Vec<String> {
     let mut named = BTreeSet::new();
     let relevant = log.attempts.iter().filter(|attempt| {
@@ -152,7 +154,7 @@ fn active_faults(log: &NemesisLog, since: u64, time: u64) -> Vec<String> {
     });
     let labels = relevant
         .map(|attempt| match attempt.outcome {
-            Outcome::Indeterminate => format!("{} (in doubt)", attempt.label()),
+            Outcome::Indeterminate => format!("{} (indeterminate)", attempt.label()),
             _ => attempt.label(),
         })
         .filter(|label| named.insert(label.clone()));

@@ -1,4 +1,4 @@
-//! What each fault did to the clients: how much was answered while it was in force, and how long it took afterwards.
+//! Measures how each fault affected clients: availability while it was active, and the recovery time.
 
 use checkers::{History, OpStatus};
 use serde::{Deserialize, Serialize};
@@ -6,29 +6,30 @@ use serde::{Deserialize, Serialize};
 use crate::lanes::Lanes;
 use crate::nemesis::{Attempt, NemesisLog, Outcome};
 
-/// What one fault did to the clients.
+/// The effect of one fault on clients.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Impact {
-    /// Which, in words.
+    /// The fault's [label](Attempt::label).
     pub fault: String,
-    /// Position of the event by which it began.
+    /// The history position of the injection event.
     pub position: usize,
-    /// When it began, ns since the run began.
+    /// The injection time, in ns since the start of the run.
     pub from: u64,
-    /// When it was healed, ns; absent if it never was.
+    /// The heal time in ns, or `None` if the fault was never healed.
     pub to: Option<u64>,
-    /// Operations that were completed while it was in force.
+    /// The number of operations that completed while the fault was active.
     pub completed: usize,
-    /// Those of them that were `ok`.
+    /// The number of those operations that were `ok`.
     pub ok: usize,
-    /// The longest time without an `ok` that began or ended while it was in force, ms.
+    /// The longest interval without an `ok` that overlaps the fault, in ms.
     pub longest_gap_ms: f64,
-    /// From its heal until every client that had been served before was served again, ms. Absent if that did not happen,
-    /// or if another fault was in force meanwhile: then nobody knows which of them clients waited for.
+    /// The time from the heal until every client that had succeeded before the fault succeeded again, in
+    /// ms. `None` if that never happened, or if another fault was active meanwhile and may have caused
+    /// the delay.
     pub recovery_ms: Option<f64>,
 }
 
-/// What the faults did that were seen to be in force, in their order.
+/// Returns the impact of each installed fault, in order of injection.
 pub fn impacts(history: &History, log: &NemesisLog) -> Vec<Impact> {
     let installed = log.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Installed);
     let faults: Vec<_> = installed.collect();
@@ -57,19 +58,19 @@ pub fn impacts(history: &History, log: &NemesisLog) -> Vec<Impact> {
     faults.iter().map(of).collect()
 }
 
-/// Whether a fault may have been in force at some moment between two.
+/// Returns whether the fault may have been active at any time between `from` and `until`.
 fn is_active(attempt: &Attempt, from: u64, until: u64) -> bool {
     let end = attempt.heal.as_ref().filter(|heal| heal.healed).map_or(u64::MAX, |heal| heal.time);
     attempt.outcome != Outcome::Skipped && attempt.time <= until && from < end
 }
 
-/// Times of completions, in order.
+/// Sorted completion times of client operations.
 struct Completions {
     completed: Vec<u64>,
     ok: Vec<u64>,
-    /// The same by client.
+    /// The `ok` times of each client.
     by_client: Vec<Vec<u64>>,
-    /// The first and the last event of a client.
+    /// The time of the first client event; `end` is the time of the last.
     begin: u64,
     end: u64,
 }
@@ -101,7 +102,7 @@ impl Completions {
         completions
     }
 
-    /// The longest time without an `ok` that touches the time between `from` and `to`, ns.
+    /// Returns the longest interval without an `ok` that overlaps `from..=to`, in ns.
     fn longest_gap(&self, from: u64, to: u64) -> u64 {
         let before = self.ok.partition_point(|time| *time < from);
         let after = self.ok.partition_point(|time| *time <= to).max(before);
@@ -112,7 +113,8 @@ impl Completions {
         starts.zip(times().chain([end])).map(|(start, end)| end.saturating_sub(start)).max().unwrap_or(0)
     }
 
-    /// When everybody was served after `healed` who had been before the fault.
+    /// Returns the time by which every client that succeeded before `began` has succeeded after
+    /// `healed`.
     fn recovered_at(&self, began: u64, healed: u64) -> Option<u64> {
         let after = |times: &[u64]| times.get(times.partition_point(|time| *time < healed)).copied();
         let before = |times: &Vec<u64>| times.first().is_some_and(|first| *first < began);

@@ -1,18 +1,16 @@
-//! Which processes are one worker: after an `info` a process is never heard of again, and another one goes on.
+//! Maps processes to workers. After an `info`, a worker continues under a new process number.
 
 use std::collections::{BTreeSet, HashMap};
 
 use checkers::{EventType, History};
 
-/// Processes packed into lanes: a process that dies makes room for one that is born later, as the
-/// worker behind them goes on.
+/// One lane per worker: a new process takes over the lane of a process that ended with `info`.
 pub(crate) struct Lanes {
     of: HashMap<u32, u64>,
     count: u64,
 }
 
 impl Lanes {
-    /// The lane of each process of a history.
     pub(crate) fn new(history: &History) -> Self {
         let mut lanes = Lanes { of: HashMap::new(), count: 0 };
         let mut free = BTreeSet::new();
@@ -32,17 +30,16 @@ impl Lanes {
         lanes
     }
 
-    /// That of a process; 0 for one that is in no history.
+    /// Returns the lane of `process`, or 0 if the process is not in the history.
     pub(crate) fn of(&self, process: u32) -> u64 {
         self.of.get(&process).copied().unwrap_or(0)
     }
 
-    /// How many there are.
     pub(crate) fn count(&self) -> u64 {
         self.count
     }
 
-    /// Orders the lanes by the lowest number of their processes, as a reader expects them.
+    /// Sorts the lanes by their lowest process number.
     fn sort(&mut self) {
         let mut first = vec![u32::MAX; self.count as usize];
         for (process, lane) in &self.of {

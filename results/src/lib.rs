@@ -1,26 +1,26 @@
-//! What a run leaves behind: its files, its verdict, its report.
+//! Stores the results of runs and suites, and renders them as reports.
 //!
-//! From a history and the checkers' judgements follow [coverage](coverage::Coverage), the
-//! [statistics](stats::Stats) and the [verdict of the whole](compose::compose); together they are
-//! the [`RunResults`](run_results::RunResults) of `results.json`, and the report and the summary
-//! show them. Start at [`run_results`].
+//! This crate derives [coverage](coverage::Coverage), [statistics](stats::Stats) and the [overall
+//! verdict](compose::compose) from a history and its check results. Together they form
+//! [`RunResults`](run_results::RunResults), which is stored as `results.json` and shown in the report
+//! and the summary. Start at [`run_results`].
 //!
-//! | module | what lives there |
+//! | module | contents |
 //! |---|---|
-//! | [`run_results`] | `results.json`, the whole of it |
-//! | [`compose`] | verdict and exit code of a run, one table |
-//! | [`coverage`] | whether the run tried enough |
-//! | [`service`] | what succeeded during the load and under each class of faults |
+//! | [`run_results`] | the schema of `results.json` |
+//! | [`compose`] | the overall verdict and exit code of a run |
+//! | [`coverage`] | whether the run exercised the system enough |
+//! | [`service`] | successful operations during the load and under each fault class |
 //! | [`stats`] | counts, latencies, errors, availability, as `checkers` computes them |
 //! | [`nemesis`] | faults, phases and crashes, read from the history |
-//! | [`headline`] | of a broken promise: what, where and when, in a few words |
-//! | [`impact`] | what each fault did to the clients |
-//! | [`store`] | the folder of a run, written and read back |
+//! | [`headline`] | a summary of the first violation |
+//! | [`impact`] | the effect of each fault on clients |
+//! | [`store`] | writing and reading run directories |
 //! | [`report`] | `report.html` |
-//! | [`summary`] | the same in short, for a terminal and as Markdown |
-//! | [`catalog`], [`site`] | all runs below a folder, and the page that shows them |
-//! | [`suite`] | many runs, each with what was expected of it |
-//! | [`text`] | text from outside, made fit to be shown |
+//! | [`summary`] | a short summary for terminals and as Markdown |
+//! | [`catalog`], [`site`] | the list of all runs under a directory, and its web page |
+//! | [`suite`] | the results of many runs, compared with expectations |
+//! | [`text`] | escaping and shortening untrusted text |
 //!
 //! ```
 //! use std::time::Duration;

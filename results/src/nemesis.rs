@@ -1,20 +1,20 @@
-//! What the nemesis did, read back from the history: faults, phases, crashes.
+//! Reads faults, phases and crashes from the nemesis events of a history.
 //!
-//! The nemesis writes events of `process: "nemesis"`, `type: "info"`:
+//! Nemesis events have `process: "nemesis"` and `type: "info"`:
 //!
-//! | `f` | `value` | beside it |
+//! | `f` | `value` | other fields |
 //! |---|---|---|
 //! | a fault class | `{"id":3,"action":"install","kind":"majority","nodes":["n1"]}` | `outcome` `installed`, `skipped` or `indeterminate`; `evidence` |
 //! | the same class | `{"id":3,"action":"heal"}` | `outcome` `healed` or `indeterminate`; `evidence` |
 //! | `phase` | `{"phase":"load"}` | |
 //! | `crash` | `{"node":"n2","status":"signal 6","log_tail":"…"}` | |
-//! | `primaries` | `{"n2":5}`: who says that it is primary, with its term or `null` | |
+//! | `primaries` | `{"n2":5}`: each node that claims to be primary, with its term or `null` | |
 //! | `clock-offsets` | `{"offset_ms":{"n2":-500.0}}` | |
 //! | `traffic` | `{"frames":31184,"bytes":2617865}` | |
 //! | `effort` | `{"cpu_seconds":8.1,"seconds":30.0,"cores":2}` | |
 //!
-//! Why a fault was skipped or is in doubt stands in `evidence.reason`, or else in `error`.
-//! Events of any other shape, as other tools write them, are kept as [`Mark`]s.
+//! The reason for a skipped or indeterminate fault is in `evidence.reason`, or else in `error`. Events
+//! of any other shape, such as those from other tools, are kept as [`Mark`]s.
 
 use checkers::{Event, History, Value};
 use serde::{Deserialize, Serialize};
@@ -22,177 +22,177 @@ use serde::{Deserialize, Serialize};
 #[doc(hidden)]
 pub use crate::compat::nemesis::*;
 
-/// The field of a healing's evidence that says why the fault had no effect although it was in force. Such a
-/// fault counts as skipped.
+/// The key in a heal event's evidence that explains why an active fault had no effect. Such a fault
+/// counts as skipped.
 pub const NO_EFFECT: &str = "no_effect";
 
-/// What became of an attempt to install a fault.
+/// The outcome of an attempt to inject a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Outcome {
-    /// It was seen to be in force.
+    /// The fault was confirmed to be active.
     Installed,
-    /// It was not tried, or was refused; nothing changed.
+    /// The fault was not attempted or was rejected. Nothing changed.
     Skipped,
-    /// Nobody knows. Also when no outcome was recorded: a fault counts only when it was seen.
+    /// The outcome is unknown or was not recorded. Only confirmed faults count toward coverage.
     Indeterminate,
 }
 
-/// The end of a fault.
+/// An attempt to heal a fault.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Heal {
-    /// Position of the event.
+    /// The position of the event in the history.
     pub position: usize,
-    /// When, ns.
+    /// The time of the event, in ns since the start of the run.
     pub time: u64,
-    /// Whether the fault was seen to be gone.
+    /// Whether the fault was confirmed to be healed.
     pub healed: bool,
-    /// Why it is in doubt.
+    /// The reason why the heal is indeterminate.
     pub reason: Option<String>,
-    /// What was looked at.
+    /// The observations that support the outcome.
     pub evidence: Option<serde_json::Value>,
 }
 
-/// One attempt to install a fault, with its end.
+/// An attempt to inject a fault, together with its heal.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Attempt {
-    /// Position of the event.
+    /// The position of the event in the history.
     pub position: usize,
-    /// When, ns.
+    /// The time of the event, in ns since the start of the run.
     pub time: u64,
-    /// The number by which its heal names it.
+    /// The ID that links the heal event to this attempt.
     pub id: Option<i64>,
-    /// `partition`, `kill`, `pause`, …
+    /// The fault class, such as `partition`, `kill` or `pause`.
     pub class: String,
-    /// The variety within the class: `majority`.
+    /// The variety within the class, such as `majority`.
     pub kind: Option<String>,
-    /// Nodes concerned.
+    /// The affected nodes.
     pub nodes: Vec<String>,
-    /// Everything the event says of it.
+    /// The event's complete `value` field.
     pub value: Value,
-    /// What became of it.
+    /// Whether the fault took effect.
     pub outcome: Outcome,
-    /// Why it was skipped or is in doubt.
+    /// The reason why the attempt was skipped or is indeterminate.
     pub reason: Option<String>,
-    /// What was looked at.
+    /// The observations that support the outcome.
     pub evidence: Option<serde_json::Value>,
-    /// Its end; absent if it was in force until the history ends.
+    /// The heal, or `None` if the fault was active until the end of the history.
     pub heal: Option<Heal>,
 }
 
 /// The beginning of a phase of the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Phase {
-    /// Position of the event.
+    /// The position of the event in the history.
     pub position: usize,
-    /// When, ns.
+    /// The time of the event, in ns since the start of the run.
     pub time: u64,
-    /// `load`, `heal`, `recovery`, `final-reads`, `done`.
+    /// One of `load`, `heal`, `recovery`, `final-reads` and `done`.
     pub name: String,
 }
 
-/// A server that died by itself.
+/// A server that exited without being killed by the harness.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Crash {
-    /// Position of the event.
+    /// The position of the event in the history.
     pub position: usize,
-    /// When, ns.
+    /// The time of the event, in ns since the start of the run.
     pub time: u64,
-    /// Which node.
+    /// The name of the server's node.
     pub node: String,
-    /// How it ended: exit status or signal.
+    /// The exit status or signal.
     pub status: String,
-    /// The last lines of its log.
+    /// The last lines of the server's log.
     pub log_tail: String,
-    /// The fault that gave it a reason, if one did: a full disk, say.
+    /// The fault that explains an expected crash, such as a full disk.
     pub excuse: Option<String>,
 }
 
-/// Who said that it was primary, from a moment on.
+/// The nodes that claimed to be primary from a given time on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Primaries {
-    /// Position of the event.
+    /// The position of the event in the history.
     pub position: usize,
-    /// When, ns.
+    /// The time of the event, in ns since the start of the run.
     pub time: u64,
-    /// Each claim, with its term where there is one.
+    /// The name of each such node, with its term if the system has terms.
     pub claims: Vec<(String, Option<i64>)>,
 }
 
-/// By how much clocks were wrong at a moment.
+/// The clock offsets of the nodes at a given time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClockOffsets {
-    /// Position of the event.
+    /// The position of the event in the history.
     pub position: usize,
-    /// When, ns.
+    /// The time of the event, in ns since the start of the run.
     pub time: u64,
-    /// How far each node's clock was ahead, ms; behind if negative.
+    /// The offset of each node in ms. A positive offset means that the clock is ahead.
     pub offset_ms: Vec<(String, f64)>,
 }
 
-/// What nodes have sent each other during the run.
+/// The total network traffic between nodes during a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traffic {
-    /// Messages, as the network counts them.
+    /// The number of Ethernet frames.
     pub frames: u64,
-    /// Their bytes.
+    /// The total size of the frames.
     pub bytes: u64,
 }
 
-/// What the harness itself took while the load was on: whether it was what limited the system.
+/// The CPU usage of the harness during the load. It shows whether the harness was the bottleneck.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct HarnessCpu {
-    /// Processor time, without that of servers, s.
+    /// The CPU time in seconds, excluding the servers.
     pub cpu_seconds: f64,
-    /// How long that was, s.
+    /// The elapsed time in seconds.
     pub seconds: f64,
-    /// How many processors there were for everything, servers included if they were here.
+    /// The number of available cores, which local servers share with the harness.
     pub cores: u32,
 }
 
 impl HarnessCpu {
-    /// The part of all processors that it took, from 0 to 1.
+    /// Returns the fraction of all cores that the harness used, from 0 to 1.
     pub fn share(&self) -> f64 {
         self.cpu_seconds / (self.seconds * f64::from(self.cores)).max(f64::EPSILON)
     }
 }
 
-/// A nemesis event of a shape that is not ours.
+/// A nemesis event with an unrecognized shape.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Mark {
-    /// Position of the event.
+    /// The position of the event in the history.
     pub position: usize,
-    /// When, ns.
+    /// The time of the event, in ns since the start of the run.
     pub time: u64,
-    /// Its function.
+    /// The event's function name.
     pub f: String,
-    /// Its value.
+    /// The event's complete `value` field.
     pub value: Value,
 }
 
-/// Everything that happened beside the clients' operations, each list in the order of time.
+/// All nemesis events of a history, grouped by type and ordered by time.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct NemesisLog {
-    /// Faults.
+    /// All attempts to inject a fault.
     pub attempts: Vec<Attempt>,
-    /// Phases.
+    /// The start of each phase.
     pub phases: Vec<Phase>,
-    /// Crashes.
+    /// Expected and unexpected server crashes.
     pub crashes: Vec<Crash>,
-    /// Who was primary, whenever that had changed.
+    /// Each change of the primaries.
     pub primaries: Vec<Primaries>,
-    /// Wrong clocks, whenever something had changed.
+    /// Each change of the clock offsets.
     pub clocks: Vec<ClockOffsets>,
-    /// What went over the network, where it was counted.
+    /// The network traffic between nodes, if it was measured.
     pub traffic: Option<Traffic>,
-    /// What the harness took, where it was measured.
+    /// The CPU usage of the harness during the load, if it was measured.
     pub effort: Option<HarnessCpu>,
-    /// The rest.
+    /// All unrecognized events.
     pub marks: Vec<Mark>,
 }
 
 impl Attempt {
-    /// Which fault it is, in words: `clock (strobe): n2`, `partition (primaries): n1 cut off`.
+    /// Returns a label such as `clock (strobe): n2` or `partition (primaries): n1 cut off`.
     pub fn label(&self) -> String {
         let kind = self.kind.as_ref().map_or(String::new(), |kind| format!(" ({kind})"));
         let affected = match self.nodes.join(" ") {
@@ -205,7 +205,7 @@ impl Attempt {
 }
 
 impl NemesisLog {
-    /// Reads the nemesis' events of a history.
+    /// Reads the nemesis events of a history.
     pub fn of(history: &History) -> Self {
         let mut log = NemesisLog::default();
         for (position, event) in history.nemesis() {
@@ -266,7 +266,7 @@ impl NemesisLog {
         }
     }
 
-    /// Ends the fault that this event names; false if there is none.
+    /// Applies a heal event to the matching fault. Returns `false` if there is none.
     fn heal(&mut self, class: &str, position: usize, event: &Event) -> bool {
         let id = event.value.get("id").and_then(Value::as_int);
         let open = |attempt: &&mut Attempt| {
@@ -313,7 +313,7 @@ fn reason(event: &Event) -> Option<String> {
     stated.map(str::to_owned).or_else(|| extra.error.as_ref().map(plain))
 }
 
-/// Text as it is, anything else as JSON.
+/// Formats a string without quotes and any other value as JSON.
 pub(crate) fn plain(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
@@ -336,7 +336,7 @@ fn nodes(value: &Value) -> Vec<String> {
     }
 }
 
-/// Of a partition the nodes that were cut off from more others than the rest; none if all are alike.
+/// Returns the nodes with the most cut links in a partition, or none if all nodes have equally many.
 fn cut_off(value: &Value) -> Vec<String> {
     let partition = value.get("grudge").map(|partition| serde_json::json!(partition)).unwrap_or_default();
     let cut_links = |others: &serde_json::Value| others.as_array().map_or(0, Vec::len);

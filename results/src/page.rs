@@ -1,7 +1,8 @@
-//! Pages: one file each, which ask for nothing outside of it, and in which no string of a run becomes markup.
+//! Renders self-contained HTML pages that never interpret run data as markup.
 //!
-//! A page is a frame, styles, scripts, and its data as JSON in a `<script type="application/json">`, from which the
-//! scripts build everything with text nodes.
+//! A page consists of a template, styles, scripts, and JSON data in a
+//! `<script type="application/json">`. The scripts build the document from the data using text nodes
+//! only.
 
 use serde_json::Value;
 
@@ -10,22 +11,19 @@ use crate::text::{escape_html, visible};
 const TEMPLATE: &str = include_str!("../report/page.html");
 const STYLE: &str = concat!(include_str!("../report/style.css"), "\n", include_str!("../report/plots.css"));
 
-/// What a page is made of.
 pub(crate) struct Page<'a> {
-    /// What stands in the tab.
     pub(crate) title: &'a str,
-    /// What somebody reads whose browser runs no scripts.
+    /// The text shown when JavaScript is disabled.
     pub(crate) summary: &'a str,
-    /// Its data, by [`script_json`].
+    /// The output of [`script_json`].
     pub(crate) data: &'a str,
-    /// Its scripts, in their order.
+    /// The scripts in execution order.
     pub(crate) scripts: &'a [&'a str],
-    /// Whether it may ask the server that it came from.
+    /// Whether the content security policy allows requests to the page's origin.
     pub(crate) allows_fetch: bool,
 }
 
 impl Page<'_> {
-    /// The page.
     pub(crate) fn render(&self) -> String {
         let scripts = self.scripts.join("\n");
         let parts =
@@ -40,8 +38,8 @@ impl Page<'_> {
     }
 }
 
-/// Replaces each `{{name}}` of the template by its part, once through, so that what a part
-/// contains is never taken for a placeholder.
+/// Replaces each `{{name}}` in the template. A single pass ensures that placeholders inside the inserted
+/// text are not expanded.
 fn fill(template: &str, parts: &[(&str, &str)]) -> String {
     let size = template.len() + parts.iter().map(|(_, part)| part.len()).sum::<usize>();
     let mut page = String::with_capacity(size);
@@ -56,8 +54,8 @@ fn fill(template: &str, parts: &[(&str, &str)]) -> String {
     page
 }
 
-/// JSON that can stand in a `<script>`: nothing in it can end the element, begin a comment or be
-/// taken for the end of a line. Outside of strings JSON has none of these characters.
+/// Serializes JSON for a `<script>` element. Escapes every character that could close the element, open
+/// a comment or end a line. JSON contains these characters only inside strings.
 pub(crate) fn script_json(value: &Value) -> String {
     let text = value.to_string();
     let mut out = String::with_capacity(text.len() + text.len() / 64);

@@ -1,4 +1,4 @@
-//! `results.json`: what a run found, whole.
+//! The schema of `results.json`.
 
 use std::fmt;
 use std::time::Duration;
@@ -19,62 +19,62 @@ pub use crate::compat::run_results::*;
 /// The version of the formats that this crate writes, and the newest that it reads.
 pub const FORMAT: u32 = 1;
 
-/// The entry among the checkers that holds a failure of the harness when the verdict is `invalid`.
+/// The entry among the checkers that records a harness failure when the verdict is `invalid`.
 pub const HARNESS: &str = "harness";
 
-/// Everything in `results.json`.
+/// The contents of `results.json`.
 #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct RunResults {
-    /// Version of the format: [`FORMAT`].
+    /// The format version; see [`FORMAT`].
     pub format: u32,
-    /// The verdict of the whole.
+    /// The overall verdict.
     pub verdict: Verdict,
-    /// What the program exits with.
+    /// One of the codes in [`exit_code`].
     pub exit_code: u8,
-    /// One sentence: why this verdict and this code.
+    /// One sentence that explains the verdict and the exit code.
     pub reason: String,
-    /// The first violation in a few words; absent if there is none.
+    /// A summary of the first violation, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headline: Option<Headline>,
-    /// Each checker's answer, in the order in which they were asked.
+    /// The result of each checker, in the requested order.
     #[serde(default)]
     pub checkers: CheckerResults,
-    /// What was tried.
+    /// The operations and faults that the run exercised, and whether they were sufficient.
     pub coverage: Coverage,
-    /// Counts, latencies, errors, availability.
+    /// Operation counts, latencies, errors and availability.
     #[serde(default)]
     pub stats: Stats,
-    /// Whether the system served again after the faults.
+    /// Whether the system became available again after all faults were healed.
     #[serde(default)]
     pub recovery: Recovery,
-    /// The seed of every choice of ours; absent for a history that somebody hands us.
+    /// The seed of the run, or `None` for an imported history.
     #[serde(default)]
     pub seed: Option<u64>,
-    /// The plan as the harness validated it; `null` without one.
+    /// The validated plan, or `null` if there is none.
     ///
-    /// The report and the summary look for these fields, and do without those that are absent:
-    /// `target`, `workload`, `rerun` (the exact command, as text), `versions` (object),
-    /// `kernel` (text or object), `git` (text or object).
+    /// The report and the summary use these optional fields: `target`, `workload`, `rerun` (the exact
+    /// command as a string), `versions` (object), `kernel` (string or object) and `git` (string or
+    /// object).
     #[serde(default)]
     pub plan: serde_json::Value,
 }
 
-/// The parts of [`RunResults`] that a run brings along; the rest follows from them.
+/// The parts from which [`RunResults`] is built.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RunFindings {
-    /// The verdict composed from what follows.
+    /// The verdict composed from the other fields.
     pub overall: Overall,
-    /// The first violation in a few words.
+    /// A summary of the first violation, if there is one.
     pub headline: Option<Headline>,
-    /// Each checker's answer.
+    /// The result of each checker, in the requested order.
     pub checkers: CheckerResults,
-    /// What was tried.
+    /// The operations and faults that the run exercised, and whether they were sufficient.
     pub coverage: Coverage,
-    /// The numbers.
+    /// Operation counts, latencies, errors and availability.
     pub stats: Stats,
-    /// Whether the system served again.
+    /// Whether the system became available again after all faults were healed.
     pub recovery: Recovery,
-    /// The run's seed.
+    /// The seed of the run, or `None` for an imported history.
     pub seed: Option<u64>,
     /// The validated plan.
     pub plan: serde_json::Value,
@@ -101,24 +101,25 @@ impl From<RunFindings> for RunResults {
 }
 
 impl RunResults {
-    /// A text field of the plan.
+    /// Returns a string field of the plan.
     pub fn plan_text(&self, field: &str) -> Option<&str> {
         self.plan.get(field)?.as_str()
     }
 
-    /// The command that runs this again, as the plan states it.
+    /// Returns the command that repeats the run.
     pub fn rerun(&self) -> Option<&str> {
         self.plan_text("rerun")
     }
 
-    /// What was run: `raft-kv · register`, or the file that was judged.
+    /// Returns a title such as `raft-kv · register`, or the name of the checked file.
     pub fn title(&self) -> String {
         let parts: Vec<&str> =
             ["target", "workload", "file"].iter().filter_map(|field| self.plan_text(field)).collect();
         if parts.is_empty() { "History".to_owned() } else { parts.join(" · ") }
     }
 
-    /// Why the harness failed, if it did. A run that had proven a violation by then is still `invalid`.
+    /// Returns the cause of a harness failure, if any. A run with a proven violation is `invalid`
+    /// regardless.
     pub fn harness_failure(&self) -> Option<&str> {
         match self.exit_code {
             exit_code::HARNESS_FAILURE => Some(parse_failure(&self.reason)),
@@ -130,51 +131,52 @@ impl RunResults {
         self.checkers.0.iter().find(|(known, _)| known == name).map(|(_, result)| result)
     }
 
-    /// All evidence with the name of the checker that found it.
+    /// Returns all evidence, each item with the name of the checker that found it.
     pub fn evidence(&self) -> impl Iterator<Item = (&str, &Evidence)> {
         self.checkers.0.iter().flat_map(|(name, result)| result.evidence.iter().map(|e| (name.as_str(), e)))
     }
 }
 
-/// A checker's answer as it is stored.
+/// The stored form of a [`CheckResult`].
 #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct CheckerResult {
-    /// Its verdict.
+    /// The verdict of this checker alone.
     pub verdict: Verdict,
-    /// Which algorithm answered.
+    /// The algorithm that produced the verdict.
     pub algorithm: String,
-    /// How long it took, milliseconds.
+    /// The duration of the check in milliseconds.
     pub millis: u64,
-    /// One sentence: why. Empty only for a plain `valid`.
+    /// One sentence that explains the verdict. It may be empty only for `valid`.
     #[serde(default)]
     pub reason: String,
-    /// What proves an `invalid`.
+    /// The evidence for an `invalid` verdict.
     #[serde(default)]
     pub evidence: Vec<Evidence>,
-    /// The smallest part of the history that is still a violation, where one was looked for.
+    /// The minimized counterexample, if one was computed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub smallest: Option<Counterexample>,
-    /// Whatever else was measured.
+    /// Additional checker-specific data.
     #[serde(default)]
     pub details: serde_json::Map<String, serde_json::Value>,
 }
 
-/// A few operations that no order explains, though all else may have happened or not.
+/// A few operations that have no valid order, whether or not the other operations took effect.
 #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct Counterexample {
-    /// The operations that a person has to look at, in the order of the history.
+    /// The operations to display, in history order.
     pub operations: Vec<QuotedOperation>,
-    /// Those of them whose answers are needed, by the positions of their invocations. The others may have happened or not.
+    /// The invocation positions of the operations whose results cause the contradiction. The other
+    /// operations are context.
     #[serde(default)]
     pub needed: Vec<usize>,
-    /// How many writes there were besides, which may have happened or not.
+    /// The number of additional writes that may or may not have taken effect.
     pub open_writes: usize,
-    /// Whether it cannot be made smaller by forgetting one more answer.
+    /// Whether dropping any one more result would remove the contradiction.
     pub minimal: bool,
 }
 
 impl CheckerResult {
-    /// A judgement and the time that it took.
+    /// Converts a check result and its duration to the stored form.
     pub fn new(check_result: CheckResult, took: Duration) -> Self {
         let CheckResult { verdict, algorithm, reason, evidence, details } = check_result;
         let millis = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
@@ -191,7 +193,7 @@ impl CheckerResult {
     }
 }
 
-/// Checkers' answers by name, in the order given; an object in JSON.
+/// Check results by checker name, serialized as a JSON object that preserves their order.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CheckerResults(pub Vec<(String, CheckerResult)>);
 
@@ -217,7 +219,7 @@ impl<'de> Deserialize<'de> for CheckerResults {
         impl<'de> Visitor<'de> for InOrder {
             type Value = CheckerResults;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("an object of checkers' answers by name")
+                f.write_str("an object that maps checker names to results")
             }
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<CheckerResults, A::Error> {
                 let mut results = Vec::new();
@@ -231,15 +233,15 @@ impl<'de> Deserialize<'de> for CheckerResults {
     }
 }
 
-/// Whether the system served again once all faults were lifted.
+/// Whether the system became available again after all faults were healed.
 #[derive(Clone, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct Recovery {
-    /// Whether it did; absent when nobody looked.
+    /// Whether the system recovered, or `None` if recovery was not tested.
     pub recovered: Option<bool>,
-    /// How long it took, or how long was waited in vain; seconds.
+    /// The recovery time in seconds or, without recovery, how long the harness waited.
     #[serde(default)]
     pub seconds: Option<f64>,
-    /// One sentence about it.
+    /// One sentence with details.
     #[serde(default)]
     pub reason: String,
 }

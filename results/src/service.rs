@@ -1,7 +1,9 @@
-//! What the system served during the load and under each class of faults, and whether that tested it.
+//! Counts successful operations during the load and under each fault class, and decides whether the
+//! faults tested the system.
 //!
-//! A system that refuses everything has a consistent history. A correct system also serves nothing while its majority
-//! is down or an election goes on, so a fault counts as a test if changes succeeded under it or on both sides of it.
+//! A system that rejects every request has a consistent history. But a correct system is also
+//! unavailable while a majority is down or an election is in progress. A fault therefore counts as a
+//! test if changes succeeded while it was active, or both before and after it.
 
 mod measure;
 mod successes;
@@ -23,14 +25,14 @@ use windows::Window;
 #[doc(hidden)]
 pub use crate::compat::service::*;
 
-/// The name of this judgement among the checkers of a run.
+/// The name of this check among the checkers of a run.
 pub const SERVICE: &str = "service";
 const BY_FAULT: &str = "by_fault";
 
 const SECOND: u64 = 1_000_000_000;
 /// A system may pause for this long, or for one operation timeout, when a fault removes its leader.
 const FAILOVER: u64 = 2 * SECOND;
-/// After this much time with an untouched majority, failovers excluded, a change must have succeeded.
+/// A change must succeed once a majority has been unaffected for this long, excluding failovers.
 const PROGRESS_DEADLINE: u64 = 3 * SECOND;
 /// A fault hit a working system if a change succeeded at most this long before it.
 const RECENT_PROGRESS: u64 = 5 * SECOND;
@@ -50,24 +52,26 @@ impl Served {
         })
     }
 
-    /// The stored counts of a fault class. Files and the runs of earlier versions have none.
+    /// Returns the stored counts for a fault class. Imported histories and runs of earlier versions have
+    /// none.
     pub(crate) fn under(class: &str, results: &RunResults) -> Option<Self> {
         Served::deserialize(results.checker(SERVICE)?.details.get(BY_FAULT)?.get(class)?).ok()
     }
 }
 
-/// What a run served during its load.
+/// The successful operations of a run's load phase.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Service {
     load: Served,
     under_faults: Served,
     by_fault: BTreeMap<String, Served>,
-    /// Why it is too little for `valid`.
+    /// The reason why the successes are insufficient for `valid`.
     shortfall: Option<String>,
 }
 
 impl Service {
-    /// Measures the history of a run; `None` if the load never began. `plan` is the content of `plan.json`.
+    /// Analyzes the history of a run. Returns `None` if the load never began. `plan` holds the contents
+    /// of `plan.json`.
     pub fn of(history: &History, log: &NemesisLog, requirements: &Requirements, plan: &Json) -> Option<Self> {
         let load = Load::of(history, log)?;
         let windows = Window::all(history, log, load.end);
@@ -93,7 +97,7 @@ impl Service {
         })
     }
 
-    /// `valid` or `unknown`, with the counts as details.
+    /// Returns `valid` or `unknown`, with the counts as details.
     pub fn check_result(&self) -> CheckResult {
         let check_result = match &self.shortfall {
             Some(shortfall) => CheckResult::unknown("counting", shortfall),
@@ -105,7 +109,7 @@ impl Service {
             .with(BY_FAULT, &self.by_fault)
     }
 
-    /// Corrects a coverage that was computed from the totals of the whole history.
+    /// Refines coverage that was computed from the totals of the whole history.
     pub fn refine(&self, coverage: &mut Coverage) {
         match (coverage.verdict, &self.shortfall) {
             (CoverageVerdict::Sufficient, Some(shortfall)) => {
@@ -126,7 +130,8 @@ impl Service {
     }
 }
 
-/// Successes of the recovery and of the final reads must not make up for a load that failed.
+/// Returns a reason if too few load operations succeeded. Successes during recovery and final reads do
+/// not count.
 fn too_few(load: &Load, requirements: &Requirements) -> Option<String> {
     let noun = load.noun();
     if load.progress().next().is_none() {
@@ -135,11 +140,11 @@ fn too_few(load: &Load, requirements: &Requirements) -> Option<String> {
     let (ok, tried) = load.success_ratio();
     ((ok as f64) < requirements.ok_share * tried as f64).then(|| {
         let percent = 100.0 * requirements.ok_share;
-        format!("only {ok} of {tried} {noun}s succeeded during the load; at least {percent} % must")
+        format!("only {ok} of {tried} {noun}s succeeded during the load; the minimum is {percent} %")
     })
 }
 
-/// Why the faults did not test the system, if so.
+/// Returns a reason if the faults did not test the system.
 fn untested(load: &Load, windows: &[Window<'_>], requirements: &Requirements, plan: &Json) -> Option<String> {
     let noun = load.noun();
     let faults: Vec<&Window<'_>> = windows.iter().filter(|window| window.is_installed).collect();
@@ -159,7 +164,7 @@ fn untested(load: &Load, windows: &[Window<'_>], requirements: &Requirements, pl
             return Some(if first <= first_fault {
                 format!("no {noun} succeeded between the first fault and the end of the load")
             } else {
-                format!("no {noun} succeeded before the first fault or while faults were in force")
+                format!("no {noun} succeeded before the first fault or while faults were active")
             });
         }
         let nodes: Vec<&str> =
@@ -169,13 +174,14 @@ fn untested(load: &Load, windows: &[Window<'_>], requirements: &Requirements, pl
         if intervals.iter().map(|length| length.saturating_sub(failover)).sum::<u64>() >= PROGRESS_DEADLINE {
             let seconds = intervals.iter().sum::<u64>() as f64 / 1e9;
             return Some(format!(
-                "no {noun} succeeded while faults were in force, although they left a majority of the nodes \
-                 untouched for {seconds:.1} s"
+                "no {noun} succeeded while faults were active, although they left a majority of the \
+                 nodes untouched for {seconds:.1} s"
             ));
         }
     }
 
-    // The load may end under the only fault of a class. Recovery and final reads then show what that fault did.
+    // The load may end while the only fault of a class is active. Recovery and final reads then reveal
+    // its effect.
     let hit_working_system = |fault: &Window<'_>| {
         let before = &completions[..completions.partition_point(|time| *time <= fault.span.start)];
         before.last().is_some_and(|time| fault.span.start - time <= RECENT_PROGRESS)
@@ -185,7 +191,7 @@ fn untested(load: &Load, windows: &[Window<'_>], requirements: &Requirements, pl
         of_class.peek().is_some()
             && !of_class.any(|fault| served_under(fault) || served_around(fault) || hit_working_system(fault))
     })?;
-    Some(format!("the fault `{class}` tested nothing: no {noun} succeeded shortly before it or under it"))
+    Some(format!("the fault `{class}` tested nothing: no {noun} succeeded during it or shortly before it"))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The page of `stormglass serve`: a table of all runs, two of them side by side, one that goes on.
+//! The page of `stormglass serve`: the table of runs, run comparison and the live view.
 
 use crate::page::Page;
 
@@ -14,7 +14,7 @@ const SCRIPTS: [&str; 9] = [
     include_str!("../report/site/main.js"),
 ];
 
-/// The page. It asks the server that it came from, and nobody else.
+/// Renders the page. It sends requests only to its own origin.
 pub fn page() -> String {
     Page {
         title: "Runs",

@@ -1,4 +1,4 @@
-//! The numbers of a run, as [`checkers`] computes them: nothing is counted here.
+//! Collects the statistics of a run. [`checkers`] computes the counts and latencies.
 
 use checkers::History;
 use checkers::availability::Availability;
@@ -8,27 +8,27 @@ use serde::{Deserialize, Serialize};
 use crate::impact::{Impact, impacts};
 use crate::nemesis::{HarnessCpu, NemesisLog, Traffic};
 
-/// The numbers of a run; in `results.json` one object.
+/// The statistics of a run, stored as one object in `results.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Stats {
     /// Counts, latencies and errors.
     #[serde(flatten)]
     pub operations: checkers::stats::Stats,
-    /// When, and where, the system answered.
+    /// Availability over time and by node.
     pub availability: Availability,
-    /// What nodes sent each other, where that was counted.
+    /// The network traffic between nodes, if it was measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traffic: Option<Traffic>,
-    /// What the harness itself took under load, where that was measured.
+    /// The CPU usage of the harness during the load, if it was measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub effort: Option<HarnessCpu>,
-    /// What each fault did to the clients.
+    /// The effect of each fault on clients.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub impacts: Vec<Impact>,
 }
 
 impl Stats {
-    /// Computes them.
+    /// Computes the statistics of a history.
     pub fn of(history: &History) -> Self {
         let log = NemesisLog::of(history);
         Stats {
@@ -40,13 +40,13 @@ impl Stats {
         }
     }
 
-    /// Messages between nodes for each operation that succeeded.
+    /// Returns the number of messages between nodes per successful operation.
     pub fn messages_per_operation(&self) -> Option<f64> {
         let served = self.operations.all.ok.count;
         self.traffic.filter(|_| served > 0).map(|traffic| traffic.frames as f64 / served as f64)
     }
 
-    /// The function that succeeded most often, with the latency of its successes.
+    /// Returns the function that succeeded most often, with the latency of its successful operations.
     pub fn busiest(&self) -> Option<(&str, Latency)> {
         let (f, outcomes) = self.operations.by_f.iter().max_by_key(|(_, outcomes)| outcomes.ok.count)?;
         Some((f, outcomes.ok.latency?))

@@ -1,4 +1,4 @@
-//! The same as the report in short: for a terminal, and as Markdown for a pipeline's page.
+//! Renders a short summary of a run for a terminal or as Markdown.
 
 use std::fmt::Write as _;
 
@@ -10,34 +10,34 @@ use crate::run_results::{CheckerResult, HARNESS, RunResults};
 use crate::service::Served;
 use crate::text::{shorten, visible};
 
-/// Width of a terminal's line. Paths and words of a command are never cut, even if they are longer.
+/// The line width. Longer paths and command arguments are never split.
 const WIDTH: usize = 100;
-/// Where the second column begins.
+/// The offset of the second column.
 const INDENT: usize = 13;
-/// Checkers told one by one, and fault classes.
+/// The maximum number of checkers, and of fault classes, to list.
 const MAX_LISTED: usize = 5;
-/// Lines shown of a log that the reason quotes.
+/// The maximum number of log lines to show from the reason.
 const QUOTED_LINES: usize = 5;
 
-/// What a summary is made of.
+/// The input of a summary.
 #[derive(Clone, Copy, Debug)]
 pub struct Summary<'a> {
-    /// What was found.
+    /// The verdict, check results and statistics.
     pub results: &'a RunResults,
-    /// Where the report is, as the reader would type it.
+    /// The path of the report as it should be displayed.
     pub report: Option<&'a str>,
 }
 
-/// Whether the terminal understands colours.
+/// Whether to color terminal output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Color {
-    /// Escape sequences for colours.
+    /// Use ANSI escape sequences.
     On,
-    /// Text alone.
+    /// Write plain text.
     Off,
 }
 
-/// One line of the summary: what it is about, and the words.
+/// A labeled row of the summary.
 struct Row {
     label: &'static str,
     text: String,
@@ -45,16 +45,16 @@ struct Row {
 }
 
 enum RowKind {
-    /// Wrapped to at most this many lines, then cut.
+    /// Wrapped, and truncated after this many lines.
     Prose(usize),
-    /// Wrapped where a shell allows it.
+    /// Wrapped with shell line continuations.
     Command,
-    /// Never cut.
+    /// Never wrapped or truncated.
     Path,
 }
 
 impl Summary<'_> {
-    /// At most 25 lines for a terminal, with a line end each.
+    /// Renders at most 25 newline-terminated lines for a terminal.
     pub fn terminal(&self, color: Color) -> String {
         let results = self.results;
         let (icon, code) = match results.verdict {
@@ -76,7 +76,8 @@ impl Summary<'_> {
         out
     }
 
-    /// A failure of the harness may quote a log, whose last lines name the cause.
+    /// Wraps the reason. If a harness failure quotes a log, keeps the last lines, which usually name the
+    /// cause.
     fn reason_lines(&self) -> Vec<String> {
         let reason = self.results.reason.as_str();
         let parts = reason.split_once('\n').filter(|_| self.results.exit_code == exit_code::HARNESS_FAILURE);
@@ -89,7 +90,7 @@ impl Summary<'_> {
         wrap(sentence, WIDTH - 2, 3).into_iter().chain(quoted).collect()
     }
 
-    /// The most frequent error, where it may explain why the run has no verdict or did not recover.
+    /// Returns the most frequent error if it may explain an `unknown` verdict or a failed recovery.
     fn error_line(&self) -> Option<String> {
         let group = self.results.stats.operations.errors.first()?;
         matches!(self.results.exit_code, exit_code::UNKNOWN | exit_code::NOT_RECOVERED)
@@ -121,7 +122,7 @@ impl Summary<'_> {
         let insufficient = coverage.verdict == CoverageVerdict::Thin;
         add(
             "coverage",
-            if insufficient { format!("thin: {}", coverage.reason) } else { "sufficient".to_owned() },
+            if insufficient { format!("insufficient: {}", coverage.reason) } else { "sufficient".to_owned() },
             RowKind::Prose(if insufficient { 2 } else { 1 }),
         );
         for fault in coverage.faults.iter().take(MAX_LISTED) {
@@ -133,11 +134,7 @@ impl Summary<'_> {
         add("operations", self.operations_line(), RowKind::Prose(1));
         if let Some(effort) = results.stats.effort {
             let share = 100.0 * effort.share();
-            add(
-                "",
-                format!("the harness itself took {share:.0} % of {} cores", effort.cores),
-                RowKind::Prose(1),
-            );
+            add("", format!("the harness used {share:.0} % of {} cores", effort.cores), RowKind::Prose(1));
         }
         if let Some(line) = self.error_line() {
             add("top error", line, RowKind::Prose(1));
@@ -154,7 +151,7 @@ impl Summary<'_> {
         rows
     }
 
-    /// The first evidence's sentence, unless the reason has said it.
+    /// Returns the sentence of the first evidence item, unless the reason already contains it.
     fn other_evidence(&self) -> Option<String> {
         let sentence = self.results.evidence().next()?.1.sentence();
         (!sentence.is_empty() && !self.results.reason.contains(sentence.trim_end_matches('.')))
@@ -184,15 +181,15 @@ impl Summary<'_> {
         let recovery = &self.results.recovery;
         let time = recovery.seconds.map(|seconds| format!("{seconds:.1} s")).unwrap_or_default();
         let line = match (recovery.recovered?, time.as_str()) {
-            (true, "") => "served again".to_owned(),
-            (true, time) => format!("served again after {time}"),
-            (false, "") => "did not serve again".to_owned(),
-            (false, time) => format!("did not serve again within {time}"),
+            (true, "") => "recovered".to_owned(),
+            (true, time) => format!("recovered after {time}"),
+            (false, "") => "did not recover".to_owned(),
+            (false, time) => format!("did not recover within {time}"),
         };
         Some(if recovery.reason.is_empty() { line } else { format!("{line}: {}", recovery.reason) })
     }
 
-    /// A section of Markdown.
+    /// Renders the summary as a Markdown section.
     pub fn markdown(&self) -> String {
         let results = self.results;
         let icon = match results.verdict {
@@ -226,7 +223,10 @@ impl Summary<'_> {
         let coverage = &results.coverage;
         let _ = writeln!(out, "Coverage: {}\n", markdown(&coverage.reason, 1000));
         if !coverage.faults.is_empty() {
-            out.push_str("| fault | requested | installed | skipped | in doubt | healed | ok under it | changes under it |\n");
+            out.push_str(
+                "| fault | requested | installed | skipped | indeterminate | healed | ok while active \
+                 | changes while active |\n",
+            );
             out.push_str("|---|---|---:|---:|---:|---:|---:|---:|\n");
             for fault in &coverage.faults {
                 let served = Served::under(&fault.class, results)
@@ -292,13 +292,13 @@ fn checker_line(name: &str, result: &CheckerResult) -> String {
 
 fn fault_line(fault: &FaultCoverage, served: Option<Served>) -> String {
     let mut line = format!("{}: {} installed, {} healed", fault.class, fault.installed, fault.healed);
-    for (count, what) in [(fault.skipped, "skipped"), (fault.indeterminate, "in doubt")] {
+    for (count, what) in [(fault.skipped, "skipped"), (fault.indeterminate, "indeterminate")] {
         if count > 0 {
             let _ = write!(line, ", {count} {what}");
         }
     }
     if let Some(Served { ok, changes }) = served {
-        let _ = write!(line, ", {ok} ok under it ({changes} changes)");
+        let _ = write!(line, ", {ok} ok while active ({changes} changes)");
     }
     if !fault.requested {
         line.push_str(", not requested");
@@ -309,9 +309,9 @@ fn fault_line(fault: &FaultCoverage, served: Option<Served>) -> String {
     line
 }
 
-/// Lines of at most `width` characters, at most `max_lines` of them; an ellipsis says that there is more.
+/// Wraps text to at most `max_lines` lines of `width` characters. An ellipsis marks truncation.
 fn wrap(text: &str, width: usize, max_lines: usize) -> Vec<String> {
-    // What cannot be shown need not be wrapped either.
+    // Avoid wrapping text that will be truncated anyway.
     let head: String = text.chars().take(width * (max_lines + 1)).collect();
     let text = visible(&head);
     let mut lines = vec![String::new()];
@@ -342,10 +342,10 @@ fn wrap(text: &str, width: usize, max_lines: usize) -> Vec<String> {
     lines
 }
 
-/// A command over several lines that a shell takes for one.
+/// Wraps a command using shell line continuations.
 fn wrap_command(command: &str) -> Vec<String> {
     let mut lines = vec![String::new()];
-    // Inside quotes a line cannot be broken; such a command stays on one line.
+    // A line break inside quotes would change the command, so such a command stays on one line.
     if command.contains(['\'', '"', '\\']) || command.chars().count() <= WIDTH - INDENT {
         return vec![command.to_owned()];
     }
@@ -364,7 +364,7 @@ fn wrap_command(command: &str) -> Vec<String> {
     lines
 }
 
-/// Text of others inside Markdown: one line, nothing of it markup.
+/// Shortens untrusted text and escapes it to a single line without Markdown markup.
 fn markdown(text: &str, length: usize) -> String {
     let mut out = String::new();
     for c in visible(&shorten(text, length)).chars() {
@@ -382,7 +382,7 @@ fn markdown(text: &str, length: usize) -> String {
     out
 }
 
-/// A block of code with a fence longer than any in it.
+/// Returns a code block whose fence is longer than any run of backticks in `code`.
 fn fenced(code: &str) -> String {
     let longest = code.split(|c| c != '`').map(str::len).max().unwrap_or(0);
     let fence = "`".repeat(longest.max(2) + 1);

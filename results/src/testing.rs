@@ -1,16 +1,17 @@
-//! What the tests of this crate share.
+//! Shared test fixtures.
 
 use checkers::History;
 use checkers::jsonl::{self, TornTail};
 
-/// The history in these lines; blank ones do not count.
+/// Parses a history from JSON lines, ignoring blank lines.
 pub(crate) fn history(lines: &str) -> History {
     let text: String =
         lines.lines().filter(|line| !line.trim().is_empty()).map(|l| format!("{l}\n")).collect();
     jsonl::read(text.as_bytes(), TornTail::Refuse).expect("a test's history is well-formed").history
 }
 
-/// A history of `ok`, `fail` and `info` writes, a millisecond each, one process per outcome.
+/// Returns JSON lines for the given numbers of `ok`, `fail` and `info` writes. Each takes one
+/// millisecond.
 pub(crate) fn writes(ok: usize, fail: usize, info: usize) -> String {
     let mut lines = String::new();
     let mut time = 0u64;

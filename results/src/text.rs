@@ -1,15 +1,15 @@
-//! Text from outside, made fit to be shown: no control characters, no end of the world at 1 MB.
+//! Escapes and shortens untrusted text for display.
 
 use std::borrow::Cow;
 
-/// Whether a terminal or a reader could be fooled by it: control characters, and those that turn
-/// the direction of writing or cannot be seen.
+/// Returns whether `c` is a control, bidirectional or invisible character that could mislead a terminal
+/// or a reader.
 fn is_unsafe(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
 }
 
-/// The text on one line with what cannot be seen written out: `\x1b`, `\n`, `\u{202e}`.
+/// Escapes control and invisible characters as `\x1b`, `\n` or `\u{202e}`. The result is a single line.
 pub fn visible(text: &str) -> Cow<'_, str> {
     if !text.contains(is_unsafe) {
         return Cow::Borrowed(text);
@@ -27,13 +27,13 @@ pub fn visible(text: &str) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
-/// Text of several lines, with everything but the line ends and tabs made visible.
+/// Like [`visible`], but keeps line breaks and tabs.
 pub fn visible_lines(text: &str) -> String {
     let line = |line: &str| line.split('\t').map(visible).collect::<Vec<_>>().join("\t");
     text.split('\n').map(|l| line(l.strip_suffix('\r').unwrap_or(l))).collect::<Vec<_>>().join("\n")
 }
 
-/// At most `length` characters and a note of how many are missing.
+/// Truncates text that exceeds `length` characters and appends its original length.
 pub fn shorten(text: &str, length: usize) -> String {
     match text.char_indices().nth(length) {
         None => text.to_owned(),
@@ -41,7 +41,7 @@ pub fn shorten(text: &str, length: usize) -> String {
     }
 }
 
-/// The text with HTML's five special characters replaced.
+/// Escapes the five special characters of HTML.
 pub fn escape_html(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
@@ -51,7 +51,7 @@ pub fn escape_html(text: &str) -> String {
             '>' => out.push_str("&gt;"),
             '"' => out.push_str("&quot;"),
             '\'' => out.push_str("&#39;"),
-            // HTML has no way to say NUL.
+            // HTML cannot represent NUL.
             '\0' => out.push('\u{fffd}'),
             c => out.push(c),
         }

@@ -1,6 +1,7 @@
-//! The report in a real browser: everything there, nothing broken, nothing asked of the network.
+//! Loads the pages in a real browser and checks that they render without errors or network requests.
 //!
-//! Needs Chromium; without one the test says so and passes. `STORMGLASS_BROWSER` names another.
+//! The tests need Chromium, or the browser that `STORMGLASS_BROWSER` names. Without one they are
+//! skipped.
 
 #[path = "../examples/sample_report/run.rs"]
 mod sample_run;
@@ -31,7 +32,7 @@ fn browser() -> Option<PathBuf> {
     std::env::split_paths(&path).flat_map(|dir| names.map(|n| dir.join(n))).find(|file| file.is_file())
 }
 
-/// The page after its scripts have run, as the browser writes it out.
+/// Returns the serialized DOM after the page's scripts have run.
 fn dump(browser: &Path, dir: &Path, name: &str, page: &str, hash: &str) -> String {
     let file = dir.join(format!("{name}.html"));
     let out = dir.join(format!("{name}.dom"));
@@ -47,9 +48,9 @@ fn dump(browser: &Path, dir: &Path, name: &str, page: &str, hash: &str) -> Strin
         .spawn()
         .expect("the browser starts");
     let began = Instant::now();
-    while child.try_wait().expect("the browser is ours").is_none() {
+    while child.try_wait().expect("the browser can be polled").is_none() {
         if began.elapsed() > TIMEOUT {
-            child.kill().expect("the browser is ours");
+            child.kill().expect("the browser can be killed");
             panic!("the browser did not finish {name} within {TIMEOUT:?}");
         }
         std::thread::sleep(Duration::from_millis(50));
@@ -81,41 +82,41 @@ fn results(
     })
 }
 
-/// The tag `<html …>`, where the page keeps what went wrong with it.
+/// Returns the `<html …>` tag, in which the page records script errors.
 fn root(dom: &str) -> &str {
     dom.split('>').find(|tag| tag.contains("<html")).unwrap_or_default()
 }
 
 fn assert_rendered(name: &str, dom: &str) {
-    assert!(root(dom).contains("data-ready"), "{name}: the page did not come to its end: {}", root(dom));
+    assert!(root(dom).contains("data-ready"), "{name}: the page did not finish loading: {}", root(dom));
     assert!(!root(dom).contains("data-errors"), "{name}: {}", root(dom));
-    // The page's scripts are in the dump as well; what was built comes before the data.
+    // The dump includes the scripts. The rendered content precedes the data element.
     let built = dom.split("id=\"data\"").next().unwrap_or_default();
-    // An arrow's head is a part of the same drawing.
+    // SVG arrowheads are references within the document.
     let built = &built.replace("url(#", "");
     for outside in ["src=\"http", "href=\"http", "src=\"//", "href=\"//", "url(", "@import", "<link"] {
-        assert!(!built.contains(outside), "{name} asks for something outside: {outside}");
+        assert!(!built.contains(outside), "{name} references an external resource: {outside}");
     }
     for broken in ["[object ", "undefined", "NaN"] {
         assert!(!built.contains(broken), "{name} shows {broken}");
     }
 }
 
-/// The page with a script of ours at its end, which uses it as a person would, and writes down what it sees.
+/// Appends a script that interacts with the page and records its return value.
 fn with_script(page: &str, script: &str) -> String {
     let script =
         format!("<script>document.documentElement.dataset.seen = (() => {{ {script} }})();</script></body>");
     page.replacen("</body>", &script, 1)
 }
 
-/// What such a script has seen.
+/// Returns the value that the script from [`with_script`] recorded.
 #[track_caller]
 fn script_result(dom: &str) -> String {
     let script_result = root(dom).split("data-seen=\"").nth(1).and_then(|rest| rest.split('"').next());
-    script_result.unwrap_or_else(|| panic!("nothing was seen: {}", root(dom))).to_owned()
+    script_result.unwrap_or_else(|| panic!("the script recorded no result: {}", root(dom))).to_owned()
 }
 
-/// Filters, keys, links and logs.
+/// Exercises the filters, keyboard controls, logs and CSV export.
 const INTERACTIONS: &str = r#"
 const {timeline, logs, data} = window.stormglass, steps = [];
 const shown = () => timeline.shown.reduce((sum, one) => sum + one, 0);
@@ -143,7 +144,7 @@ fn report_controls_work() {
         println!("skipped: no Chromium found in PATH");
         return;
     };
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let sample = sample_run::sample(2_000, 3);
     let check_result = CheckResult::invalid("wgl", vec![sample.evidence]);
     let found = results(&sample.history, check_result, &Requirements::of_run(["kill"]), json!(null));
@@ -176,7 +177,7 @@ fn draws_transaction_cycle_with_edge_labels() {
         println!("skipped: no Chromium found in PATH");
         return;
     };
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     // The second transaction began when the first had ended, and missed its append.
     let lines = r#"{"time":0,"process":0,"type":"invoke","f":"txn","value":[["append","x",1]]}
 {"time":1,"process":0,"type":"ok","f":"txn","value":[["append","x",1]]}
@@ -209,7 +210,7 @@ fn suite_page_works_in_a_browser() {
         println!("skipped: no Chromium found in PATH");
         return;
     };
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let evil = "</script><img src=x onerror=\"document.documentElement.dataset.owned=1\">";
     let run = |seed, exit_code| SuiteRun {
         seed,
@@ -239,7 +240,7 @@ fn reports_work_in_a_browser() {
         println!("skipped: no Chromium found in PATH");
         return;
     };
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let load = |name: &str, results: &RunResults, history: &History, hash: &str| {
         let page = render(&ReportInput::of_history(results, history));
         let dom = dump(&browser, dir.path(), name, &page, hash);
@@ -255,7 +256,7 @@ fn reports_work_in_a_browser() {
     let found = results(&sample.history, check_result, &requirements, plan);
     let dom = load("sample", &found, &sample.history, "#op=1000");
     for text in [
-        "Invalid: the system broke its promise",
+        "Invalid: the system violated a guarantee",
         "stormglass run raft-kv --seed 7",
         "class=\"op ok blocked\"",
         "id=\"coverage\"",
@@ -263,8 +264,8 @@ fn reports_work_in_a_browser() {
         "id=\"statistics\"",
         ">p99.9</th>",
         "<tr><td>all functions</td><td><span class=\"dot\" style=\"background:var(--ok)\" aria-hidden=\"true\"></span>ok</td>",
-        "By the node that the client spoke to",
-        "longest time without a success",
+        "<h3>By node</h3>",
+        "longest outage",
         "id=\"charts\"",
         "id=\"timeline\"",
         "checksum mismatch at offset 81920",
@@ -292,7 +293,7 @@ fn reports_work_in_a_browser() {
     let nothing =
         results(&History::default(), CheckResult::valid("a"), &Requirements::of_file(), json!(null));
     let dom = load("empty", &nothing, &History::default(), "#t=1s");
-    assert!(dom.contains("Unknown: the run tried too little") && !dom.contains("id=\"timeline\""));
+    assert!(dom.contains("Unknown: coverage was insufficient") && !dom.contains("id=\"timeline\""));
 
     let lines = r#"{"time":0,"process":0,"type":"invoke","f":"txn","value":[["append",1,2]]}
 {"time":0,"process":0,"type":"ok","f":"txn","value":[["append",1,2]]}
@@ -302,5 +303,5 @@ fn reports_work_in_a_browser() {
     let history = jsonl::read(lines.as_bytes(), TornTail::Refuse).expect("a history").history;
     let untimed = results(&history, CheckResult::valid("a"), &Requirements::of_file(), json!(null));
     let dom = load("untimed", &untimed, &history, "#op=3");
-    assert!(dom.contains("never answered") && !dom.contains("id=\"charts\""));
+    assert!(dom.contains("never completed") && !dom.contains("id=\"charts\""));
 }

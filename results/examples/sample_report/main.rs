@@ -1,4 +1,4 @@
-//! Writes the folder of a run that never was, to look at: `sample_report [FOLDER [OPERATIONS]]`.
+//! Writes a synthetic run directory for previewing the report: `sample_report [DIR [OPERATIONS]]`.
 
 mod run;
 

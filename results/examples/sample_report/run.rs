@@ -1,5 +1,4 @@
-//! A run that never was: a register served by five nodes, with faults, one of which makes a node
-//! answer a read from the past.
+//! A synthetic run: a register on five nodes under faults, one of which causes a stale read.
 
 use checkers::evidence::QuotedOperation;
 use checkers::{Event, EventRef, EventType, Evidence, History, Operation, Process, Value};
@@ -70,11 +69,11 @@ fn faults() -> Vec<Fault> {
     ]
 }
 
-/// What the generator makes.
+/// A generated history and the violation in it.
 pub struct SampleRun {
-    /// Events, validated.
+    /// The validated events.
     pub history: History,
-    /// The stale read and what surrounds it.
+    /// The stale read and the operations around it.
     pub evidence: Evidence,
 }
 
@@ -90,7 +89,7 @@ struct Pending {
     node: String,
 }
 
-/// About `operations` operations over a minute.
+/// Generates about `operations` operations spread over one minute.
 pub fn sample(operations: u64, seed: u64) -> SampleRun {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut events = Vec::new();
@@ -119,7 +118,7 @@ pub fn sample(operations: u64, seed: u64) -> SampleRun {
             break;
         }
         let op = invoke(&mut rng, worker, now, &faults, &registers, &mut next_value);
-        let process = Process::client(processes[worker].into()).expect("few processes");
+        let process = Process::client(processes[worker].into()).expect("the process number is in range");
         events.push(Event::new(
             now,
             process,
@@ -132,7 +131,7 @@ pub fn sample(operations: u64, seed: u64) -> SampleRun {
         pending.push(op);
     }
     events.sort_by_key(|event| event.time);
-    let history = History::new(events).expect("the sample follows the rules");
+    let history = History::new(events).expect("the sample history is well-formed");
     let evidence = evidence(&history, stale.expect("a minute is long enough for a stale read"));
     SampleRun { history, evidence }
 }
@@ -194,7 +193,7 @@ fn invoke(
     let active = faults.iter().filter(|f| f.outcome == "installed" && (f.from..f.to).contains(&now));
     let hit = active.clone().any(|fault| fault.nodes.contains(&node.as_str()));
     let slow = if active.count() > 0 { 4.0 } else { 1.0 };
-    // Sums of uniform numbers are near enough to the logarithm of a latency.
+    // A sum of uniform samples approximates a normal distribution, so latencies are log-normal.
     let spread: f64 = (0..6).map(|_| rng.random_range(0.0..1.0)).sum::<f64>() - 3.0;
     let latency = (1.6e6 * slow * (spread * 1.1).exp()) as u64;
     let (event_type, latency, error) = match rng.random_range(0..100) {
@@ -213,7 +212,7 @@ fn complete(
     registers: &mut [Vec<(Value, u64)>],
     stale: &mut Option<u64>,
 ) {
-    let process = Process::client(processes[op.worker].into()).expect("few processes");
+    let process = Process::client(processes[op.worker].into()).expect("the process number is in range");
     let mut value = op.value.clone();
     let register = &mut registers[op.key];
     if op.event_type == EventType::Ok {
@@ -250,8 +249,8 @@ fn complete(
     events.push(event);
 }
 
-/// Quotes the operations on the key from the write that was read again to the stale read, as a
-/// checker would.
+/// Builds evidence as a checker would: the operations on the key from the overwritten write to the stale
+/// read.
 fn evidence(history: &History, stale_end: u64) -> Evidence {
     let key = Value::from("k1");
     let on_key: Vec<Operation<'_>> = history
@@ -262,9 +261,9 @@ fn evidence(history: &History, stale_end: u64) -> Evidence {
     let stale = quoted.iter().find(|op| op.ret_time == Some(stale_end)).expect("the stale read is recorded");
     let seen = stale.output.clone().expect("a read has a result");
     let writes = |op: &&QuotedOperation| op.fate == "ok" && op.f != "read";
-    // Everything takes effect when it ends.
+    // In this sample, every operation takes effect at its completion.
     let ended = |op: &QuotedOperation| op.ret_time.filter(|end| *end < stale_end && op.fate == "ok");
-    let source = quoted.iter().filter(writes).find(|op| result(op) == seen).expect("somebody wrote it");
+    let source = quoted.iter().filter(writes).find(|op| result(op) == seen).expect("the value was written");
     let mut window: Vec<QuotedOperation> = quoted
         .iter()
         .filter(|op| {
@@ -281,11 +280,10 @@ fn evidence(history: &History, stale_end: u64) -> Evidence {
     let before = quoted.iter().filter(writes).filter(|op| op.ret_time < begin).max_by_key(|op| op.ret_time);
     let reader = stale.process;
     let sentence = format!(
-        "process {reader} read {seen} from k1, although process {} had replaced it by {state}, and knew so, \
-         before the read began",
+        "process {reader} read {seen} from k1 after process {}'s write of {state} had been acknowledged",
         last.process
     );
-    // As a file has it, so that evidence may gain fields.
+    // Builds the evidence from JSON, so that this code still compiles when the type gains fields.
     serde_json::from_value(json!({
         "kind": "linearizability",
         "key": "k1",
@@ -300,7 +298,7 @@ fn evidence(history: &History, stale_end: u64) -> Evidence {
         "window_start_states": [before.map_or_else(|| "nil".to_owned(), |op| result(op).to_string())],
         "window": window,
     }))
-    .expect("this is evidence")
+    .expect("the JSON is valid evidence")
 }
 
 /// The value of the register after a write or a compare-and-set.

@@ -3,8 +3,8 @@
 const SIDES = ["--band-5", "--band-2"];
 
 function rateChart(runs) {
-  const canvas = el("canvas", {role: "img", "aria-label": "Successful operations in each second of both runs"});
-  const figure = el("figure", {}, el("figcaption", {}, el("h3", {}, "ok per second"), el("span", {class: "legend"}, runs.map((run, n) => el("span", {}, dot(`var(${SIDES[n]})`), "AB"[n])))), canvas);
+  const canvas = el("canvas", {role: "img", "aria-label": "Successful operations per second in both runs"});
+  const figure = el("figure", {}, el("figcaption", {}, el("h3", {}, "Successful operations per second"), el("span", {class: "legend"}, runs.map((run, n) => el("span", {}, dot(`var(${SIDES[n]})`), "AB"[n])))), canvas);
   const seconds = runs.map(run => run.stats.availability.seconds);
   const last = Math.max(...seconds.flat().map(one => one.second), 1), most = Math.max(...seconds.flat().map(one => one.ok), 1);
   onResize(figure, () => paint(canvas, figure.clientWidth, 180, (context, width, height) => {
@@ -49,12 +49,12 @@ function compareSection(paths, runs) {
   const ok = run => (100 * run.stats.all.ok.count / Math.max(1, run.stats.all.count)).toFixed(1) + " %";
   const checkers = [...new Set(runs.flatMap(run => Object.keys(run.checkers)))];
   const rows = [
-    ...checkers.map(name => ["checker " + name, ...runs.map(run => run.checkers[name] ? el("b", {class: "word-" + run.checkers[name].verdict}, run.checkers[name].verdict) : "not asked"), ""]),
+    ...checkers.map(name => ["checker " + name, ...runs.map(run => run.checkers[name] ? el("b", {class: "word-" + run.checkers[name].verdict}, run.checkers[name].verdict) : "not run"), ""]),
     ["operations", ...runs.map(run => count(run.stats.all.count)), ratio(...runs.map(run => run.stats.all.count))],
-    ["answered ok", ...runs.map(ok), ""], ["time with a success", ...runs.map(share), ""], ["longest time without one", ...runs.map(gap), ""],
-    ["recovered after", ...runs.map(run => run.recovery.recovered ? run.recovery.seconds.toFixed(2) + " s" : run.recovery.recovered === false ? "did not" : ""), ""],
+    ["success rate", ...runs.map(ok), ""], ["availability", ...runs.map(share), ""], ["longest outage", ...runs.map(gap), ""],
+    ["recovered after", ...runs.map(run => run.recovery.recovered ? run.recovery.seconds.toFixed(2) + " s" : run.recovery.recovered === false ? "did not recover" : ""), ""],
     ...latencyRows(runs),
   ];
-  return section("compare", "Two runs side by side", el("div", {class: "sides"}, runs.map(side)), el("div", {class: "panel"}, rateChart(runs)),
-    el("div", {class: "panel"}, table([{head: ""}, {head: "A", number: true}, {head: "B", number: true}, {head: "B to A", number: true}], rows)));
+  return section("compare", "Run comparison", el("div", {class: "sides"}, runs.map(side)), el("div", {class: "panel"}, rateChart(runs)),
+    el("div", {class: "panel"}, table([{head: ""}, {head: "A", number: true}, {head: "B", number: true}, {head: "B ÷ A", number: true}], rows)));
 }

@@ -5,7 +5,7 @@ function liveSection(path) {
   const line = el("p", {class: "lead", role: "status"}, "waiting…");
   const tiles = el("div", {class: "panel tiles"});
   const faults = el("p", {});
-  const canvas = el("canvas", {role: "img", "aria-label": "Operations in each second, by outcome"});
+  const canvas = el("canvas", {role: "img", "aria-label": "Operations per second, by outcome"});
   const figure = el("figure", {}, el("figcaption", {}, el("h3", {}, "Operations per second"), outcomeLegend()), canvas);
   const draw = () => paint(canvas, figure.clientWidth, 200, (context, width, height) => {
     const {seconds} = state;
@@ -28,19 +28,19 @@ function liveSection(path) {
     for (const one of news.seconds) state.seconds[one.second] = one;
     for (let n = 0; n < state.seconds.length; n++) state.seconds[n] = state.seconds[n] || {second: n, ok: 0, fail: 0, info: 0};
     const last = state.seconds[state.seconds.length - 2] || state.seconds[0] || {};
-    line.textContent = news.done ? "It is over." : `${news.phase || "begins"}, ${news.time.toFixed(0)} s`;
+    line.textContent = news.done ? "The run has finished." : `${news.phase || "starting"}, ${news.time.toFixed(0)} s`;
     tiles.replaceChildren(tile(count(news.ok), "ok"), tile(count(news.fail), "fail"), tile(count(news.info), "info"),
       tile(last.p50_ms === undefined || last.p50_ms === null ? "–" : milliseconds(last.p50_ms), "p50 in the last second"), tile(last.p99_ms === undefined || last.p99_ms === null ? "–" : milliseconds(last.p99_ms), "p99"));
-    faults.textContent = news.faults.length ? "In force: " + news.faults.join(", ") : "No fault is in force.";
+    faults.textContent = news.faults.length ? "Active faults: " + news.faults.join(", ") : "No active faults.";
     draw();
     if (news.done) {
       state.source.close();
-      line.append(" ", el("a", {href: fileLink({path}, "report.html")}, "The report"));
+      line.append(" ", el("a", {href: fileLink({path}, "report.html")}, "Open the report"));
     }
   };
   state.source = new EventSource("live/" + path.split("/").map(encodeURIComponent).join("/"));
   state.source.addEventListener("message", event => take(JSON.parse(event.data)));
-  state.source.addEventListener("error", () => { if (state.source.readyState === EventSource.CLOSED) line.textContent = "The server does not tell more."; });
+  state.source.addEventListener("error", () => { if (state.source.readyState === EventSource.CLOSED) line.textContent = "No live data: the run does not exist, or the server closed the connection."; });
   const shown = section("live", path, line, tiles, el("div", {class: "panel"}, faults, figure));
   requestAnimationFrame(() => onResize(figure, draw));
   return {section: shown, close: () => state.source.close()};

@@ -4,9 +4,9 @@ const RUNS_AT_ONCE = 200;
 
 const COLUMNS = [
   {head: "Verdict", value: run => run.verdict || run.state}, {head: "Run", value: run => run.target + " " + run.workload},
-  {head: "Faults", value: run => run.faults.join(", "), wide: true}, {head: "Began", value: run => run.began || ""},
-  {head: "Seed", value: run => run.seed || "", number: true}, {head: "Found", value: run => run.anomaly || ""},
-  {head: "After", value: run => run.detected === null ? Infinity : run.detected, number: true},
+  {head: "Faults", value: run => run.faults.join(", "), wide: true}, {head: "Started", value: run => run.began || ""},
+  {head: "Seed", value: run => run.seed || "", number: true}, {head: "Anomaly", value: run => run.anomaly || ""},
+  {head: "Detected", value: run => run.detected === null ? Infinity : run.detected, number: true},
   {head: "ok/s", value: run => run.rate, number: true}, {head: "ok", value: run => run.ok, number: true},
   {head: "p99", value: run => run.latency_ms ? run.latency_ms[1] : Infinity, number: true},
 ];
@@ -42,7 +42,7 @@ class RunTable {
     };
     this.seed = el("input", {type: "search", inputmode: "numeric", placeholder: "seed", "aria-label": "Seed", style: "width:6rem", input: () => this.show()});
     const day = label => el("input", {type: "date", "aria-label": label, title: label, change: () => this.show()});
-    [this.since, this.until] = [day("Began on this day or later"), day("Began on this day or earlier")];
+    [this.since, this.until] = [day("Started on or after"), day("Started on or before")];
     this.show();
   }
 
@@ -60,13 +60,13 @@ class RunTable {
     const {value} = COLUMNS[this.order.column];
     const compare = (a, b) => a < b ? -1 : a > b ? 1 : 0;
     const found = this.runs.filter(run => this.wanted(run)).sort((a, b) => compare(value(a), value(b)) * (this.order.down ? -1 : 1));
-    this.note.textContent = plural(found.length, "run") + (this.cut ? "; there are more than can be listed" : "");
+    this.note.textContent = plural(found.length, "run") + (this.cut ? "; the list is truncated" : "");
     const heads = COLUMNS.map((column, n) => ({...column, head: el("button", {
-      type: "button", class: "sort", "aria-label": "Order by " + column.head,
+      type: "button", class: "sort", "aria-label": "Sort by " + column.head,
       click: () => { this.order = {column: n, down: this.order.column === n ? !this.order.down : true}; this.show(); },
     }, column.head + (this.order.column === n ? (this.order.down ? " ↓" : " ↑") : ""))}));
     this.box.replaceChildren(
-      found.length ? table([{head: ""}, ...heads, {head: ""}], found.slice(0, this.limit).map(run => this.row(run))) : el("p", {class: "muted"}, "There is no such run."),
+      found.length ? table([{head: ""}, ...heads, {head: ""}], found.slice(0, this.limit).map(run => this.row(run))) : el("p", {class: "muted"}, "No matching runs."),
       found.length > this.limit ? el("button", {type: "button", click: () => { this.limit *= 3; this.show(); }}, plural(found.length - this.limit, "more run")) : "");
   }
 

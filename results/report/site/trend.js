@@ -18,8 +18,8 @@ function kindsSection(runs) {
       el("div", {class: "cells"}, all.slice(-SHOWN_CELLS).map(run => el("a", {class: "cell cell-" + standing(run), href: fileLink(run, "report.html"),
         title: `${run.began}, seed ${run.seed}: ${run.verdict}`, "aria-label": `${run.began}: ${run.verdict}`}, ICON[run.verdict])))];
   });
-  return rows.length ? section("kinds", "Over time", el("p", {class: "lead"}, "The oldest run is at the left; each leads to its report."),
-    el("div", {class: "panel"}, table([{head: "Runs of"}, {head: "Runs", number: true}, {head: "Valid", number: true}, {head: "Invalid", number: true}, {head: "Detected after (median)", number: true}, {head: "Verdicts", wide: true}], rows))) : null;
+  return rows.length ? section("kinds", "Over time", el("p", {class: "lead"}, "The oldest run is on the left. Click a run to open its report."),
+    el("div", {class: "panel"}, table([{head: "Test"}, {head: "Runs", number: true}, {head: "Valid", number: true}, {head: "Invalid", number: true}, {head: "Detected after (median)", number: true}, {head: "Verdicts", wide: true}], rows))) : null;
 }
 
 function percentOf(runs, verdict) {
@@ -28,7 +28,7 @@ function percentOf(runs, verdict) {
 
 /** Each time that a suite ran: how much was as expected, and how long detection took. */
 function suiteChart(times) {
-  const canvas = el("canvas", {role: "img", "aria-label": "Share of runs as expected, and median time to detection, each time that the suite ran"});
+  const canvas = el("canvas", {role: "img", "aria-label": "Share of runs as expected, and median time to detection, for each execution of the suite"});
   const figure = el("figure", {}, el("figcaption", {}, el("span", {class: "legend"}, el("span", {}, dot("var(--good)"), "as expected"), el("span", {}, dot("var(--band-0)"), "median time to detection"))), canvas);
   const slowest = Math.max(...times.map(time => time.seconds || 0), 1);
   onResize(figure, () => paint(canvas, figure.clientWidth, 110, (context, width, height) => {
@@ -56,6 +56,6 @@ function suitesSection(suites) {
   if (!suites.length) return null;
   return section("suites", "Suites", suites.map(suite => el("div", {class: "panel"},
     el("h3", {}, el("a", {href: "files/" + suite.path.split("/").map(encodeURIComponent).join("/") + "/index.html"}, suite.title || suite.path)),
-    suite.times.length ? [el("p", {class: "small muted"}, `${plural(suite.times.length, "time")}; the last: ${suite.times[suite.times.length - 1].line}`), suiteChart(suite.times)]
-      : el("p", {class: "small muted"}, "It goes on, or was cut off: stormglass suite … --resume goes on with it."))));
+    suite.times.length ? [el("p", {class: "small muted"}, `Ran ${plural(suite.times.length, "time")}. Last result: ${suite.times[suite.times.length - 1].line}`), suiteChart(suite.times)]
+      : el("p", {class: "small muted"}, "Running or interrupted. Continue an interrupted suite with stormglass suite … --resume."))));
 }

@@ -1,8 +1,7 @@
-//! Columns of numbers, small: differences or plain values as LEB128, in base64.
+//! Encodes columns of numbers compactly: values or deltas as LEB128, then base64.
 
 const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-/// A column that is being filled.
 #[derive(Default)]
 pub(super) struct Column {
     bytes: Vec<u8>,
@@ -10,7 +9,6 @@ pub(super) struct Column {
 }
 
 impl Column {
-    /// Adds a number as it is.
     pub(super) fn push(&mut self, mut number: u64) {
         while number >= 0x80 {
             self.bytes.push(number as u8 | 0x80);
@@ -19,18 +17,17 @@ impl Column {
         self.bytes.push(number as u8);
     }
 
-    /// Adds a number that is at least the one before, as the difference.
+    /// Appends the difference from the previous number. The numbers must not decrease.
     pub(super) fn push_delta(&mut self, number: u64) {
         self.push(number.saturating_sub(self.previous));
         self.previous = self.previous.max(number);
     }
 
-    /// Adds 0 for nothing, otherwise the number plus one.
+    /// Appends 0 for `None` and `n + 1` for `Some(n)`.
     pub(super) fn push_option(&mut self, number: Option<u64>) {
         self.push(number.map_or(0, |number| number + 1));
     }
 
-    /// The column as text.
     pub(super) fn base64(&self) -> String {
         let mut out = String::with_capacity(self.bytes.len().div_ceil(3) * 4);
         for chunk in self.bytes.chunks(3) {

@@ -1,4 +1,4 @@
-//! Everything that the page shows, as one JSON value.
+//! Builds the JSON data that the report page displays.
 
 use std::collections::HashSet;
 
@@ -14,22 +14,22 @@ use crate::run_results::RunResults;
 use crate::stats::Stats;
 use crate::text::visible;
 
-/// Pieces of evidence shown for each checker.
+/// The maximum number of evidence items per checker.
 const EVIDENCE_SHOWN: usize = 20;
-/// Up to this many operations are drawn, with the context of a small window.
+/// A small window is padded with context up to this many operations.
 const DRAWN_WITH_CONTEXT: usize = 9;
-/// Faults whose evidence is shown.
+/// The maximum number of faults whose evidence is included.
 const FAULTS_WITH_EVIDENCE: usize = 400;
-/// Faults, crashes and marks drawn, each.
+/// The maximum number of nemesis events of each type.
 const MARKS_SHOWN: usize = 5000;
 
-/// Rows of a table of functions or nodes.
+/// The maximum number of rows in a table of functions or nodes.
 const ROWS_SHOWN: usize = 60;
 
 const PROSE: Limits = Limits { characters: 2000, elements: 400 };
 const SMALL: Limits = Limits { characters: 400, elements: 60 };
 
-/// The data, fit to stand in a `<script>`.
+/// Returns the data, escaped for a `<script>` element.
 pub(super) fn json(input: &ReportInput<'_>) -> String {
     script_json(&value(input))
 }
@@ -59,7 +59,7 @@ fn value(input: &ReportInput<'_>) -> Value {
         "exit_code": results.exit_code,
         "reason": trimmed_text(&results.reason, PROSE.characters),
         "headline": trimmed(&json!(results.headline), PROSE),
-        // A number above 2^53 would be rounded by the reader.
+        // JavaScript would round a number above 2^53.
         "seed": results.seed.map(|seed| seed.to_string()),
         "checkers": checkers(results, history),
         "coverage": trimmed(&json!(results.coverage), SMALL),
@@ -135,8 +135,8 @@ fn value(input: &ReportInput<'_>) -> Value {
     data
 }
 
-/// The numbers as they are, but for long lists, and for those of each second: the charts draw
-/// these from the operations.
+/// Returns the statistics with long lists truncated. Per-second figures are omitted because the charts
+/// compute them from the operations.
 fn statistics(stats: &Stats) -> Value {
     let Stats { operations, availability, traffic: _, effort: _, impacts } = stats;
     let functions: Vec<Value> = operations
@@ -211,9 +211,9 @@ fn checkers(results: &RunResults, history: &History) -> Value {
     checkers.collect()
 }
 
-/// Evidence as it is, but for a prefix that may be as long as the history: of it the page needs
-/// only the part that lies in the window. The smallest window is often a single read, which says
-/// little to a person, so the operations before it in the order that works come along as context.
+/// Prepares evidence for display. The linearized prefix can be as long as the history, so only the part
+/// inside the window is kept. The smallest window is often a single read, which explains little, so the
+/// last operations of the prefix are added as context.
 fn shown_evidence(evidence: &Evidence, history: &History) -> Value {
     let shown = match evidence {
         Evidence::Linearizability(found) => {
@@ -237,7 +237,7 @@ fn shown_evidence(evidence: &Evidence, history: &History) -> Value {
     trimmed(&shown, Limits { elements: 300, ..PROSE })
 }
 
-/// The operation invoked at this position, in the shape of a `QuotedOperation`.
+/// Returns the operation invoked at `call` in the JSON form of a `QuotedOperation`.
 fn quoted(history: &History, call: usize, keyed: bool) -> Option<Value> {
     let invocation = history.get(call)?;
     let completion = history.partner(call).map(|ret| (ret, history.event(ret)));

@@ -1,7 +1,7 @@
-//! The servers' logs, each line with the time at which it was written.
+//! Reads server logs and estimates when each line was written.
 //!
-//! Servers' own clocks may be wrong, and each writes times in its own way. But a run notes how long each log is, many
-//! times a second, so that the place of a line tells when it was written.
+//! Server timestamps are unusable: clocks may be skewed and formats differ. Instead, the harness samples
+//! the length of each log many times per second, so the byte offset of a line determines its time.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -14,38 +14,36 @@ use super::operations::TimeScale;
 use crate::store::{RunDir, file};
 use crate::text::{shorten, visible};
 
-/// How much of all logs together is shown.
+/// The size limit for all logs together.
 const MAX_TOTAL_BYTES: u64 = 2 << 20;
-/// The least that is shown of one.
+/// The minimum share of that limit for each log.
 const MIN_BYTES: u64 = 24 << 10;
-/// How many logs are shown.
 const MAX_LOGS: usize = 40;
-/// How long a line may be.
 const MAX_LINE_CHARS: usize = 1000;
 
-/// A part of a log.
+/// An excerpt from a server log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Log {
-    /// Whose.
+    /// The name of the node that wrote the log.
     pub node: String,
     /// The file, relative to the report.
     pub file: String,
-    /// Its lines, fit to be shown.
+    /// The lines, escaped and shortened for display.
     pub lines: Vec<String>,
-    /// When each of them was written, ns since the run began; empty if nobody knows.
+    /// The time of each line in ns since the start of the run. Empty if the log length was not sampled.
     pub times: Vec<u64>,
-    /// Whether there is more of it.
+    /// Whether the file has more lines than the excerpt.
     pub cut: bool,
 }
 
-/// How long a log was at a time.
+/// A sample of a log's length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Length {
     bytes: u64,
     time: u64,
 }
 
-/// The lengths of each node's log.
+/// The length samples by node.
 type Lengths = HashMap<String, Vec<Length>>;
 
 #[derive(Deserialize)]
@@ -54,7 +52,8 @@ struct LengthRecord {
     bytes: HashMap<String, u64>,
 }
 
-/// The logs at these paths, relative to the run. Of one that is too long, the part around a time is read, or the end.
+/// Reads the logs at `paths`, relative to the run directory. A log that is too long is cut to the part
+/// around the time `around`, or else to its end.
 pub(super) fn read(run: &RunDir, paths: &[String], around: Option<u64>) -> Vec<Log> {
     let lengths = lengths(&fs::read_to_string(run.join(file::LOG_TIMES)).unwrap_or_default());
     let paths = &paths[..paths.len().min(MAX_LOGS)];
@@ -62,13 +61,13 @@ pub(super) fn read(run: &RunDir, paths: &[String], around: Option<u64>) -> Vec<L
     paths.iter().filter_map(|path| read_log(run, path, &lengths, budget, around)).collect()
 }
 
-/// Reads what was measured. The last line of a run that was killed may be torn.
+/// Parses the length samples. The last line may be truncated if the run was killed.
 fn lengths(text: &str) -> Lengths {
     let mut lengths = Lengths::new();
     for record in text.lines().filter_map(|line| serde_json::from_str::<LengthRecord>(line).ok()) {
         for (node, bytes) in record.bytes {
             let known = lengths.entry(node).or_default();
-            // What was there before a file was made anew is gone.
+            // A shorter file has been recreated, so earlier samples no longer apply.
             if known.last().is_some_and(|last| last.bytes > bytes) {
                 known.clear();
             }
@@ -102,7 +101,7 @@ fn read_log(run: &RunDir, path: &str, lengths: &Lengths, budget: u64, around: Op
     for (number, line) in bytes.split_inclusive(|byte| *byte == b'\n').enumerate() {
         let begins = at;
         at += line.len() as u64;
-        // The first line is seldom whole.
+        // An excerpt usually starts in the middle of a line.
         if number == 0 && from > 0 {
             continue;
         }
@@ -114,19 +113,19 @@ fn read_log(run: &RunDir, path: &str, lengths: &Lengths, budget: u64, around: Op
     (!found.lines.is_empty()).then_some(found)
 }
 
-/// When the byte at this place was written; `None` if nothing was measured.
+/// Estimates when the byte at `offset` was written. Returns `None` if there are no samples.
 fn time_of(lengths: &[Length], offset: u64) -> Option<u64> {
     let after = lengths.partition_point(|length| length.bytes <= offset);
     let Some(seen) = lengths.get(after) else { return lengths.last().map(|last| last.time) };
     let Some(before) = after.checked_sub(1).map(|at| lengths[at]) else { return Some(seen.time) };
-    // Several lines between two measurements are spread over the time between them.
+    // Interpolate linearly between the two samples.
     let share = (offset - before.bytes) as f64 / (seen.bytes - before.bytes) as f64;
     let between = seen.time.saturating_sub(before.time) as f64 * share;
     Some(before.time.saturating_add(between as u64))
 }
 
 impl Log {
-    /// As the page reads it.
+    /// Returns the log in the format that the page's scripts read.
     pub(super) fn json(&self, scale: TimeScale) -> serde_json::Value {
         let mut at = Column::default();
         self.times.iter().for_each(|time| at.push_delta(time / scale.tick_ns));
@@ -153,7 +152,7 @@ mod tests {
 {"time":7"#;
         let lengths = lengths(record);
         assert_eq!(lengths["n2"], [Length { bytes: 5, time: 100 }]);
-        // The file was made anew at 300.
+        // The file was recreated at time 300.
         let n1 = &lengths["n1"];
         let times = [0, 4, 9, 14, 99].map(|offset| time_of(n1, offset));
         assert_eq!(times, [Some(300), Some(300), Some(400), Some(500), Some(500)]);

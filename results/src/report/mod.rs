@@ -1,4 +1,4 @@
-//! `report.html`: one file, offline, for a person with a failed run.
+//! Renders `report.html`, a single file that works offline.
 //!
 //! Start at [`render`]. The scripts of the page are in `results/report/`.
 
@@ -19,7 +19,6 @@ use crate::store::{RunDir, StoreError, file};
 
 pub use logs::Log;
 
-/// How many files are linked to.
 const MAX_LINKED_FILES: usize = 200;
 
 const SCRIPTS: [&str; 15] = [
@@ -40,29 +39,29 @@ const SCRIPTS: [&str; 15] = [
     include_str!("../../report/main.js"),
 ];
 
-/// What a report is made of. Sections whose part is absent are left out.
+/// The input of a report. Sections without data are omitted.
 #[derive(Clone, Debug)]
 pub struct ReportInput<'a> {
-    /// What was found.
+    /// The verdict, check results and statistics.
     pub results: &'a RunResults,
-    /// What was recorded.
+    /// The history that was checked.
     pub history: &'a History,
-    /// The schedule of faults.
+    /// The contents of `schedule.json`.
     pub schedule: Option<&'a serde_json::Value>,
-    /// Nodes' logs.
+    /// Excerpts from the server logs.
     pub logs: Vec<Log>,
     /// Files to link to, relative to the report.
     pub files: Vec<String>,
 }
 
 impl<'a> ReportInput<'a> {
-    /// The report of a history alone.
+    /// Creates the input for a history that has no run directory.
     pub fn of_history(results: &'a RunResults, history: &'a History) -> Self {
         ReportInput { results, history, schedule: None, logs: Vec::new(), files: Vec::new() }
     }
 }
 
-/// The page.
+/// Renders the report as an HTML document.
 pub fn render(input: &ReportInput<'_>) -> String {
     let results = input.results;
     Page {
@@ -75,10 +74,10 @@ pub fn render(input: &ReportInput<'_>) -> String {
     .render()
 }
 
-/// Writes the page of a run to its folder, with the schedule, logs and files that are there.
+/// Writes `report.html` to the run directory, including the schedule, logs and links to the run's files.
 ///
 /// # Errors
-/// What the operating system says, with the path.
+/// Returns [`StoreError::Io`] if the file cannot be written.
 pub fn write(run: &RunDir, results: &RunResults, history: &History) -> Result<(), StoreError> {
     let mut files = Vec::new();
     for name in [
@@ -90,7 +89,7 @@ pub fn write(run: &RunDir, results: &RunResults, history: &History) -> Result<()
         file::SUMMARY,
         file::LOG,
     ] {
-        // The summary is written after the report, and is there when somebody reads it.
+        // The summary does not exist yet; it is written after the report.
         if name == file::SUMMARY || run.join(name).exists() {
             files.push(name.to_owned());
         }
@@ -100,7 +99,8 @@ pub fn write(run: &RunDir, results: &RunResults, history: &History) -> Result<()
     run.write_file(file::REPORT, render_run(run, results, history, files).as_bytes())
 }
 
-/// The page of a run for a place outside its folder: with its schedule and logs, without links to its files.
+/// Renders a report for use outside the run directory. It includes the schedule and logs but no file
+/// links.
 pub fn render_detached(run: &RunDir, results: &RunResults, history: &History) -> String {
     render_run(run, results, history, Vec::new())
 }
@@ -113,7 +113,8 @@ fn render_run(run: &RunDir, results: &RunResults, history: &History, files: Vec<
     render(&ReportInput { results, history, schedule: schedule.as_ref(), logs, files })
 }
 
-/// Files under `nodes/<name>/`, relative to the run, two floors deep, in order.
+/// Returns the sorted paths of the files directly in each `nodes/<name>/`, relative to the run
+/// directory.
 fn node_files(run: &RunDir) -> Vec<String> {
     let list = |dir: &Path| {
         let mut names: Vec<String> = fs::read_dir(dir)

@@ -1,4 +1,4 @@
-//! The operations of a history as columns, and the lanes in which they are drawn.
+//! Encodes the operations of a history as columns for the timeline and the charts.
 
 use std::collections::{HashMap, HashSet};
 
@@ -10,28 +10,28 @@ use super::trim::trimmed_text;
 use crate::lanes::Lanes;
 use crate::nemesis::plain;
 
-/// Above this many operations a sample is drawn.
+/// A history with more operations than this is sampled.
 pub(super) const MAX_DRAWN: usize = 300_000;
-/// Windows of evidence are kept whole as long as they have no more operations than this together.
+/// Evidence windows are exempt from sampling up to this many operations in total.
 const WINDOW_KEPT: usize = 50_000;
-/// How many kinds of errors are told apart.
+/// The maximum number of distinct error messages.
 const ERRORS_KEPT: usize = 5_000;
-/// How many intervals are counted exactly where only a sample is drawn.
+/// The number of intervals with exact counts in a sampled history.
 const INTERVALS: usize = 1_200;
-/// What all values together may take, in characters; each is shortened accordingly.
+/// The character budget for all values together. Each value is shortened to its share.
 const VALUES_BUDGET: usize = 4_000_000;
 
-/// How time is told in the page.
+/// The time unit of the page.
 #[derive(Clone, Copy)]
 pub(super) struct TimeScale {
     /// Nanoseconds per tick.
     pub(super) tick_ns: u64,
-    /// Whether the history has times at all; if not, positions stand for them.
+    /// Whether the history has timestamps. Without them, positions serve as times.
     pub(super) timed: bool,
 }
 
 impl TimeScale {
-    /// Microseconds, or nanoseconds for histories that last no longer than a few milliseconds.
+    /// Chooses microsecond ticks, or nanosecond ticks for a history shorter than 10 ms.
     pub(super) fn of(history: &History) -> Self {
         let time = |event: Option<checkers::EventRef<'_>>| event.map_or(0, |event| event.time);
         let (first, last) = (time(history.events().next()), time(history.events().next_back()));
@@ -41,13 +41,13 @@ impl TimeScale {
         }
     }
 
-    /// The time of the event at this position, in ticks.
+    /// Returns the time of the event at `position`, in ticks.
     pub(super) fn ticks(self, history: &History, position: usize) -> u64 {
         if self.timed { history.event(position).time / self.tick_ns } else { position as u64 }
     }
 }
 
-/// The table of operations as the page reads it.
+/// Returns the operations in the format that the page's scripts read.
 pub(super) fn table(history: &History, evidence: &[&Evidence], scale: TimeScale) -> serde_json::Value {
     let total = history.operations().count();
     let selection = Selection::new(history, evidence, total);
@@ -72,7 +72,7 @@ pub(super) fn table(history: &History, evidence: &[&Evidence], scale: TimeScale)
     }))
 }
 
-/// How many operations ended in each interval, by outcome: what no sample can tell.
+/// Counts the completions in each interval by status. The page cannot compute exact rates from a sample.
 fn rates(history: &History) -> serde_json::Value {
     let time = |event: Option<checkers::EventRef<'_>>| event.map_or(0, |event| event.time);
     let (first, last) = (time(history.events().next()), time(history.events().next_back()));
@@ -93,7 +93,7 @@ fn number_of(operation: &Operation<'_>) -> u32 {
     operation.process().number().unwrap_or(u32::MAX)
 }
 
-/// Whether every operation's value is a pair of a key and something else.
+/// Returns whether the value of every operation is a `[key, value]` pair.
 fn is_keyed(history: &History) -> bool {
     let mut any = false;
     let all = history.operations().all(|operation| {
@@ -107,7 +107,7 @@ fn is_keyed(history: &History) -> bool {
     any && all
 }
 
-/// Which operations are drawn.
+/// The operations to draw: a uniform sample plus all operations in the evidence.
 struct Selection {
     share: f64,
     quoted: HashSet<usize>,
@@ -145,7 +145,7 @@ impl Selection {
     }
 }
 
-/// Distinct texts, numbered.
+/// Assigns a number to each distinct string.
 #[derive(Default)]
 struct Dictionary {
     numbers: HashMap<String, u64>,
@@ -214,7 +214,7 @@ impl Columns {
         self.key.push_option(key);
         self.input.push(input);
         let completion = operation.completion_event();
-        // A result is told only by an `ok`; the others repeat the argument.
+        // Only an `ok` carries a result; other completions repeat the argument.
         let output = completion
             .filter(|event| event.event_type == EventType::Ok)
             .map(|event| self.split(&event.value.to_value()).1);
@@ -222,15 +222,15 @@ impl Columns {
         let error = completion.and_then(|event| event.error());
         self.error.push_option(error.map(|error| {
             let text = trimmed_text(&plain(error), 200);
-            // Errors with a number in them may all be different.
+            // Limit the dictionary, because errors that contain a number may all be distinct.
             let known = self.errors.texts.len() < ERRORS_KEPT || self.errors.numbers.contains_key(&text);
-            self.errors.number(if known { text } else { "another error".to_owned() })
+            self.errors.number(if known { text } else { "other errors".to_owned() })
         }));
         let node = completion.and_then(|event| event.node).or(invocation.node);
         self.node.push_option(node.map(|node| self.nodes.number(trimmed_text(node, 60))));
     }
 
-    /// Key and value of a keyed history, by their numbers.
+    /// Returns the dictionary numbers of the key, if the history has keys, and of the value.
     fn split(&mut self, value: &Value) -> (Option<u64>, u64) {
         match value.as_pair() {
             Some((key, value)) if self.keyed => {

@@ -29,14 +29,14 @@ fn results(history: &History, check_result: CheckResult, plan: serde_json::Value
     })
 }
 
-/// The data that a page carries.
+/// Extracts the embedded JSON data from a page.
 fn data_of(page: &str) -> serde_json::Value {
     let (_, rest) = page.split_once("id=\"data\">").expect("the page has data");
     let (data, _) = rest.split_once("</script>").expect("the data has an end");
     serde_json::from_str(data).expect("the data is JSON")
 }
 
-/// Evidence as a file has it, so that the tests hold when it gains fields.
+/// Builds the evidence from JSON, so that this code still compiles when the type gains fields.
 fn linearizability(call: usize, prefix: Vec<usize>) -> Evidence {
     let operation = json!({
         "call": call, "ret": null, "process": 0, "f": "write", "input": null, "output": null,
@@ -47,7 +47,7 @@ fn linearizability(call: usize, prefix: Vec<usize>) -> Evidence {
         "prefix": prefix, "final_states": [], "steps": [], "window": [operation],
         "window_start_states": [],
     }))
-    .expect("this is evidence")
+    .expect("the JSON is valid evidence")
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn run_data_is_never_markup() {
     let plan = json!({"target": evil, "rerun": evil, evil: evil});
     let results = results(&history, CheckResult::unknown("a", evil), plan);
     let page = render(&ReportInput::of_history(&results, &history));
-    // The data and the page's own script, none of theirs.
+    // The only script elements are the data and the page's own code.
     assert_eq!((page.matches("<script").count(), page.matches("</script").count()), (2, 2));
     for needle in ["<!--", "\u{2028}", "\0", "\x1b"] {
         assert!(!page.contains(needle), "{needle:?}");
@@ -138,7 +138,7 @@ fn sampling_keeps_quoted_operations() {
     let plain = table(&[]);
     assert_eq!((&plain["sampled"], &plain["total"]), (&json!(true), &json!(total)));
     assert_eq!(plain["count"], json!(operations::MAX_DRAWN));
-    // Every fourth is left out; of four neighbours exactly one is brought back.
+    // Sampling drops every fourth operation, so quoting four adjacent ones restores exactly one.
     let quoted: Vec<Evidence> = (0..4).map(|n| linearizability(2000 + 2 * n, vec![])).collect();
     let quoted: Vec<&Evidence> = quoted.iter().collect();
     assert_eq!(table(&quoted)["count"], json!(operations::MAX_DRAWN + 1));
@@ -166,6 +166,6 @@ fn links_run_files_and_embeds_logs() {
     assert_eq!((&log["node"], &log["cut"]), (&json!("n1"), &json!(true)));
     let lines = log["lines"].as_array().unwrap();
     assert_eq!((&lines[0], &lines[lines.len() - 1]), (&json!("a line"), &json!("last \\x1b[31mline")));
-    assert!(log["at"].is_null(), "nobody has measured when it was written");
+    assert!(log["at"].is_null(), "a log without length samples has no times");
     assert_eq!(data["logs"].as_array().unwrap().len(), 1);
 }

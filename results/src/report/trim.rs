@@ -1,26 +1,25 @@
-//! Data of a run, cut down to what a page can hold and a person can read.
+//! Truncates run data to a size that a page can display.
 
 use serde_json::{Map, Value};
 
 use crate::text::{shorten, visible, visible_lines};
 
-/// Up to here JavaScript knows every whole number.
+/// JavaScript represents integers exactly up to this value.
 const MAX_EXACT_INTEGER: u64 = 1 << 53;
 
-/// How much is kept.
 #[derive(Clone, Copy)]
 pub(super) struct Limits {
-    /// Characters of a text.
+    /// The maximum length of a string.
     pub(super) characters: usize,
-    /// Elements of a list or fields of an object.
+    /// The maximum number of array elements or object fields.
     pub(super) elements: usize,
 }
 
-/// A copy with long texts shortened, control characters made visible and long lists cut.
+/// Returns a copy with long strings and collections truncated and control characters escaped.
 pub(super) fn trimmed(value: &Value, limits: Limits) -> Value {
     match value {
         Value::String(text) => Value::String(trimmed_text(text, limits.characters)),
-        // A reader would round it, and two ids would look the same.
+        // JavaScript would round the number, which could make two IDs look equal.
         Value::Number(number)
             if number.as_i64().is_some_and(|n| n.unsigned_abs() > MAX_EXACT_INTEGER)
                 || number.as_u64().is_some_and(|n| n > MAX_EXACT_INTEGER) =>
@@ -50,13 +49,13 @@ pub(super) fn trimmed(value: &Value, limits: Limits) -> Value {
     }
 }
 
-/// The text on one line, shortened.
+/// Shortens the text and escapes it to a single line.
 pub(super) fn trimmed_text(text: &str, characters: usize) -> String {
-    // Shortened first: a text of many megabytes is not to be walked through twice.
+    // Shorten first to avoid a second pass over megabytes of text.
     visible(&shorten(text, characters)).into_owned()
 }
 
-/// The last lines of a text, at most this many bytes of it.
+/// Returns at most the last `bytes` bytes of the text, escaped for display.
 pub(super) fn last_lines(text: &str, bytes: usize) -> String {
     let mut from = text.len().saturating_sub(bytes);
     while !text.is_char_boundary(from) {

@@ -1,10 +1,12 @@
-//! Which operations show that a system works. A replica may answer reads while the system accepts no change.
+//! Defines which operations count as progress. Reads do not: a replica may serve them while the system
+//! accepts no writes.
 
 use std::borrow::Borrow;
 
 use checkers::{History, Value};
 
-/// What counts as progress in a workload. Values are passed as closures because few operations need theirs decoded.
+/// The operations that count as progress in a workload. Methods take values as closures because few
+/// values need to be decoded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ProgressMeasure {
@@ -13,12 +15,14 @@ pub enum ProgressMeasure {
     Changes,
     /// Acquires and renewals. A `write` goes to the guarded resource, and a `release` can succeed without a server.
     Grants,
-    /// Answers that name a leader. A node answers even when it is alone.
+    /// Responses that name a leader. Other responses prove nothing, because an isolated node also
+    /// responds.
     Leaders,
 }
 
 impl ProgressMeasure {
-    /// The measure after an operation `f` has shown what kind of workload this is.
+    /// Returns the measure to use once an operation `f` has been seen, which may reveal the type of
+    /// workload.
     #[must_use]
     pub fn after(self, f: &str) -> Self {
         match f {
@@ -34,7 +38,7 @@ impl ProgressMeasure {
         })
     }
 
-    /// Whether an `ok` with this answer is progress.
+    /// Returns whether an `ok` with this result counts as progress.
     pub fn is_progress<V: Borrow<Value>>(self, f: &str, answer: impl Fn() -> V) -> bool {
         match f {
             "dequeue" => !answer().borrow().is_nil(),
@@ -43,7 +47,7 @@ impl ProgressMeasure {
         }
     }
 
-    /// Whether this request can make progress.
+    /// Returns whether this request would count as progress if it succeeded.
     pub(super) fn is_attempt<V: Borrow<Value>>(self, f: &str, request: impl Fn() -> V) -> bool {
         let writes = |step: &Value| step.as_list().and_then(|step| step.first()?.as_str()) != Some("r");
         match (self, f) {

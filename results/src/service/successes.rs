@@ -1,4 +1,4 @@
-//! The operations of the load phase that succeeded, and which of them show a working system.
+//! Collects the successful operations of the load phase.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -9,7 +9,7 @@ use super::ProgressMeasure;
 use crate::nemesis::{NemesisLog, plain};
 use crate::text::shorten;
 
-/// Errors that contain a number would otherwise fill the memory.
+/// Bounds memory use, because errors that contain a number may all be distinct.
 const MAX_ERROR_KINDS: usize = 1024;
 const MAX_ERROR_CHARS: usize = 160;
 
@@ -18,7 +18,7 @@ pub(super) struct Success {
     pub(super) invoked: u64,
     pub(super) completed: u64,
     pub(super) is_change: bool,
-    /// A change, or what replaces it in a workload without changes.
+    /// Whether this is a change, or its equivalent in a workload without changes.
     pub(super) is_progress: bool,
 }
 
@@ -28,9 +28,9 @@ fn is_attempt(measure: ProgressMeasure, operation: &Operation<'_>) -> bool {
 
 /// The load phase of a run.
 pub(super) struct Load {
-    /// In the order of their invocations.
+    /// Sorted by invocation time.
     pub(super) successes: Vec<Success>,
-    /// When the last operation of the load was invoked or completed, ns.
+    /// The time of the last invocation or completion of the load, in ns.
     pub(super) end: u64,
     positions: Range<usize>,
     measure: ProgressMeasure,
@@ -47,7 +47,8 @@ impl Load {
         for operation in history.operations().filter(|operation| positions.contains(&operation.call)) {
             let last = operation.completion_event().unwrap_or(operation.invocation);
             end = end.max(last.time);
-            // Refusing a lock that is held is correct service, and the usual answer among many clients.
+            // Rejecting a request for a held lock is correct, and is the usual response under
+            // contention.
             let is_contended = measure == ProgressMeasure::Grants && operation.status() == OpStatus::Fail;
             attempts += usize::from(!is_contended && is_attempt(measure, &operation));
             if operation.status() != OpStatus::Ok {
@@ -61,7 +62,7 @@ impl Load {
         Some(Load { successes, end, positions, measure, attempts })
     }
 
-    /// What messages call an operation that counts as progress.
+    /// Returns the term that messages use for an operation that counts as progress.
     pub(super) fn noun(&self) -> &'static str {
         match self.measure {
             ProgressMeasure::Changes => "change",
@@ -74,12 +75,13 @@ impl Load {
         self.successes.iter().filter(|success| success.is_progress)
     }
 
-    /// How many attempts at progress succeeded, and how many there were.
+    /// Returns the number of successful attempts at progress and the total number of attempts.
     pub(super) fn success_ratio(&self) -> (usize, usize) {
         (self.progress().count(), self.attempts)
     }
 
-    /// The successes that began and ended in this time. Any other may have taken effect outside it.
+    /// Returns the successes that began and ended within `span`. Others may have taken effect outside
+    /// it.
     pub(super) fn within(&self, span: Range<u64>) -> impl Iterator<Item = &Success> {
         let Range { start, end } = span;
         let later = &self.successes[self.successes.partition_point(|success| success.invoked < start)..];
@@ -89,7 +91,7 @@ impl Load {
             .filter(move |success| success.completed < end)
     }
 
-    /// The error with which attempts at progress ended most often.
+    /// Returns the most frequent error among the attempts at progress.
     pub(super) fn most_frequent_error(&self, history: &History) -> Option<String> {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         let attempts = history.operations().filter(|operation| {

@@ -7,7 +7,7 @@ fn nemesis(second: u64, f: &str, value: &Json, outcome: &str) -> Json {
     json!({"time": second * SECOND, "process": "nemesis", "type": "info", "f": f, "value": value, "outcome": outcome})
 }
 
-/// Its healing takes a second more.
+/// Returns the events of a fault whose heal starts at `to` and takes one second.
 fn fault(class: &str, from: u64, to: u64, mut value: Json) -> Vec<Json> {
     value["action"] = json!("install");
     let heal = json!({"action": "heal", "began": to * SECOND});
@@ -18,12 +18,13 @@ fn kill(from: u64, to: u64, nodes: &[&str]) -> Vec<Json> {
     fault("kill", from, to, json!({"nodes": nodes}))
 }
 
-/// A load with one operation in each second: `w` a write, `r` a read, `-` a refused write, `x` the `other` one.
+/// Builds a load with one operation per second: `w` is a write, `r` a read, `-` a rejected write and `x`
+/// is `other`.
 fn run_with(other: (&str, Json), seconds: &str, faults: &[Vec<Json>]) -> Service {
     let mut events = vec![nemesis(0, "phase", &json!({"phase": "load"}), "")];
     events.push(nemesis(seconds.len() as u64, "phase", &json!({"phase": "recovery"}), ""));
     events.extend(faults.concat());
-    // The write of the recovery must not count.
+    // The extra write falls into the recovery phase and must not count.
     for (second, letter) in (0..).zip(seconds.chars().chain(['w'])) {
         let (f, value) = match letter {
             'r' => ("read", Json::Null),

@@ -1,4 +1,4 @@
-//! When each fault was in force, and which nodes it touched.
+//! Computes when each fault was active and which nodes it affected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -7,18 +7,18 @@ use checkers::History;
 
 use crate::nemesis::{Attempt, NemesisLog, Outcome};
 
-/// A fault that was installed or may have been. Times are in ns.
+/// An installed or indeterminate fault. Times are in ns.
 pub(super) struct Window<'a> {
     attempt: &'a Attempt,
     pub(super) is_installed: bool,
-    /// From its installation until its healing began.
+    /// The interval from the injection to the start of the heal.
     pub(super) span: Range<u64>,
-    /// When its healing was complete; a server may need many seconds to start.
+    /// The time at which the heal finished. A server may need many seconds to start.
     healed: u64,
 }
 
 impl<'a> Window<'a> {
-    /// The faults of a run whose last load operation ended at `load_end`.
+    /// Returns the windows of a run whose last load operation ended at `load_end`.
     pub(super) fn all(history: &History, log: &'a NemesisLog, load_end: u64) -> Vec<Self> {
         let limit = load_end.saturating_add(1);
         let window = |attempt: &'a Attempt| {
@@ -41,14 +41,15 @@ impl<'a> Window<'a> {
         &self.attempt.class
     }
 
-    /// The nodes without which the others do not notice the fault; all of them if that is unknown.
+    /// Returns a set of nodes such that the remaining nodes are unaffected. Returns all nodes if that
+    /// set is unknown.
     fn touched<'n>(&self, nodes: &[&'n str]) -> Vec<&'n str> {
         let Attempt { value, kind, nodes: named, .. } = self.attempt;
         let partition = value
             .get("grudge")
             .and_then(|partition| serde_json::from_value(serde_json::json!(partition)).ok());
         match partition {
-            // It follows every new primary.
+            // A rolling partition follows each new primary.
             Some(_) if kind.as_deref() == Some("rolling") => nodes.to_vec(),
             Some(partition) => cover(&partition, nodes),
             None if named.is_empty() => nodes.to_vec(),
@@ -57,7 +58,8 @@ impl<'a> Window<'a> {
     }
 }
 
-/// Nodes that between them have an end of every cut link. A greedy choice may name too many, which demands less.
+/// Returns a vertex cover of the cut links. The greedy choice may be too large, which only makes the
+/// check more lenient.
 fn cover<'n>(partition: &BTreeMap<String, Vec<String>>, nodes: &[&'n str]) -> Vec<&'n str> {
     let mut cuts: Vec<[&str; 2]> = partition
         .iter()
@@ -73,7 +75,7 @@ fn cover<'n>(partition: &BTreeMap<String, Vec<String>>, nodes: &[&'n str]) -> Ve
     cover
 }
 
-/// The times at which at least one of these was in force. They come in the order of their installation.
+/// Returns the intervals in which at least one fault was active. `windows` must be sorted by start time.
 pub(super) fn union<'w, 'a: 'w>(windows: impl Iterator<Item = &'w Window<'a>>) -> Vec<Range<u64>> {
     let mut spans: Vec<Range<u64>> = Vec::new();
     for Window { span, .. } in windows {
@@ -85,7 +87,8 @@ pub(super) fn union<'w, 'a: 'w>(windows: impl Iterator<Item = &'w Window<'a>>) -
     spans
 }
 
-/// The lengths of the stretches in which the same faults were in force and touched only a minority, ns.
+/// Returns the length in ns of each interval in which a fixed set of active faults affected only a
+/// minority.
 pub(super) fn with_untouched_majority(windows: &[Window<'_>], nodes: &[&str]) -> Vec<u64> {
     let touched: Vec<Vec<&str>> = windows.iter().map(|window| window.touched(nodes)).collect();
     let moments: BTreeSet<u64> = windows.iter().flat_map(|w| [w.span.start, w.span.end, w.healed]).collect();

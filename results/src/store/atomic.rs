@@ -1,4 +1,4 @@
-//! Files that are there whole or not at all.
+//! Replaces files and symlinks atomically.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -8,20 +8,21 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::error::{IoContext, StoreError};
 
-/// A name beside `path` that nobody else uses.
+/// Returns a unique temporary path in the same directory as `path`.
 fn temporary(path: &Path) -> PathBuf {
     static COUNT: AtomicU64 = AtomicU64::new(0);
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let number = COUNT.fetch_add(1, Ordering::Relaxed);
-    // In a sandbox every run has the same process number.
+    // The PID is not unique, because every sandboxed run has the same one.
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
     path.with_file_name(format!(".{name}.{now:x}-{}-{number}.tmp", std::process::id()))
 }
 
-/// Writes `contents` to `dir/name`, whole or not at all: temporary name, fsync, rename, fsync of the folder.
+/// Writes `contents` to `dir/name` atomically: writes and syncs a temporary file, renames it, then syncs
+/// the directory.
 ///
 /// # Errors
-/// What the operating system says, with the path.
+/// Returns [`StoreError::Io`] if the file cannot be written.
 pub fn write_atomic(dir: &Path, name: &str, contents: &[u8]) -> Result<(), StoreError> {
     let path = dir.join(name);
     let temp_path = temporary(&path);
@@ -32,20 +33,20 @@ pub fn write_atomic(dir: &Path, name: &str, contents: &[u8]) -> Result<(), Store
         })
         .and_then(|()| fs::rename(&temp_path, &path));
     if written.is_err() {
-        // The disk may be full; what is of no use must not fill it further.
+        // The disk may be full, so free the space.
         let _ = fs::remove_file(&temp_path);
     }
     written.at("write", &path)?;
     sync_dir(dir)
 }
 
-/// Makes the names in a folder durable.
+/// Makes the entries of a directory durable.
 pub(super) fn sync_dir(dir: &Path) -> Result<(), StoreError> {
-    File::open(dir).and_then(|dir| dir.sync_all()).at("sync the folder", dir)
+    File::open(dir).and_then(|dir| dir.sync_all()).at("sync the directory", dir)
 }
 
-/// Points the symbolic link `link` at `to`, replacing the one there is. A file or folder of that
-/// name is somebody's, and stays.
+/// Creates or replaces the symlink `link`. A regular file or directory with that name belongs to the
+/// user and is left alone.
 pub(super) fn replace_link(link: &Path, to: &Path) -> Result<(), StoreError> {
     let temp_path = temporary(link);
     std::os::unix::fs::symlink(to, &temp_path).at("create the link", &temp_path)?;

@@ -1,4 +1,4 @@
-//! Why the store could not do what it was asked.
+//! Errors of the run store.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,69 +6,69 @@ use std::path::{Path, PathBuf};
 use checkers::jsonl::ReadError;
 use thiserror::Error;
 
-/// Why a run could not be written or read.
+/// An error while writing or reading a run.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StoreError {
-    /// The operating system refused.
+    /// A file system operation failed.
     #[error("cannot {action} {}: {source}{}", path.display(), hint(source))]
     Io {
-        /// What was tried: `write`, `create the dir`.
+        /// The operation, such as `write` or `create the directory`.
         action: &'static str,
-        /// With which file.
+        /// The file or directory that was accessed.
         path: PathBuf,
-        /// What the operating system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// Not the folder of a run.
+    /// The path is not a run directory.
     #[error(
-        "{} is not the folder of a run: it has none of plan.json, history.jsonl, results.json",
+        "{} is not a run directory: it has no plan.json, history.jsonl or results.json",
         path.display()
     )]
     NotARun {
-        /// Which folder.
+        /// The path as the caller gave it.
         path: PathBuf,
     },
-    /// Written by a later version.
+    /// A newer version of Stormglass wrote the file.
     #[error(
-        "{} has format {found}, and this version reads formats up to {supported}; \
-         read it with the version of stormglass that wrote it, or a later one",
+        "{} has format {found}, and this version reads formats up to {supported}; upgrade stormglass to \
+         read it",
         path.display()
     )]
     NewerFormat {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
-        /// Its format.
+        /// The format version in the file.
         found: u64,
-        /// The newest that is read.
+        /// The newest supported format version.
         supported: u32,
     },
-    /// Not what such a file contains.
+    /// The file cannot be parsed.
     #[error("{} is damaged: {reason}", path.display())]
     Damaged {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The parser's error message.
         reason: String,
     },
-    /// The history cannot be read or breaks the rules of histories.
+    /// The history is unreadable or malformed.
     #[error("{}: {source}", path.display())]
     History {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
-        /// The line and what is wrong with it.
+        /// The error, with its line number.
         source: ReadError,
     },
 }
 
-/// What to do about the errors that people meet.
+/// Returns a remedy for common I/O errors.
 fn hint(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            "; make room there, or choose another place with --out"
+            "; free some space or choose another directory with --out"
         }
         io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => {
-            "; choose a place that you may write to with --out"
+            "; choose a writable directory with --out"
         }
         _ => "",
     }
@@ -78,7 +78,7 @@ pub(super) fn at(action: &'static str, path: &Path, source: io::Error) -> StoreE
     StoreError::Io { action, path: path.to_owned(), source }
 }
 
-/// Adds to an error of the operating system what was tried with which file.
+/// Adds the operation and the path to an I/O error.
 pub(super) trait IoContext<T> {
     fn at(self, action: &'static str, path: &Path) -> Result<T, StoreError>;
 }

@@ -1,4 +1,4 @@
-//! Reading a run back: what there is of it, and a sentence about what is missing.
+//! Loads stored runs, including incomplete ones.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader};
@@ -11,39 +11,39 @@ use super::error::{IoContext, StoreError};
 use super::{RunDir, file};
 use crate::run_results::{FORMAT, RunResults};
 
-/// The largest stored file that is read whole. Histories are read as a stream.
+/// The size limit for files that are read into memory. Histories are streamed and have no limit.
 const MAX_FILE_MIB: u64 = 1024;
 
-/// Reads a whole file, and nothing else that has a name: a server may have left a pipe, which never ends.
+/// Reads a regular file. Rejects other file types, because a FIFO left by a server would block forever.
 ///
 /// # Errors
-/// What the operating system says, and [`io::ErrorKind::FileTooLarge`] above 1 GiB.
+/// Returns any I/O error, or [`io::ErrorKind::FileTooLarge`] if the file exceeds 1 GiB.
 pub fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     let metadata = fs::metadata(path)?;
     if metadata.len() > MAX_FILE_MIB << 20 {
         let reason = format!("the file exceeds the limit of {MAX_FILE_MIB} MiB; check the path");
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, reason));
     }
-    if metadata.is_file() { fs::read(path) } else { Err(io::Error::other("this is no file")) }
+    if metadata.is_file() { fs::read(path) } else { Err(io::Error::other("not a regular file")) }
 }
 
-/// What there is of a run.
+/// The contents of a run directory. A field is `None` if its file is missing.
 #[derive(Debug)]
 pub struct StoredRun {
-    /// `plan.json`.
+    /// The contents of `plan.json`.
     pub plan: Option<serde_json::Value>,
-    /// `schedule.json`.
+    /// The contents of `schedule.json`.
     pub schedule: Option<serde_json::Value>,
-    /// `history.jsonl`.
+    /// The contents of `history.jsonl`.
     pub history: Option<History>,
-    /// Length of a line at the end of the history that was never finished, and is left out.
+    /// The length of the history's last line if it was truncated and ignored, otherwise 0.
     pub torn_bytes: usize,
-    /// `results.json`.
+    /// The contents of `results.json`.
     pub results: Option<RunResults>,
 }
 
 impl StoredRun {
-    /// One sentence about what is missing; `None` for a run that came to its end.
+    /// Returns a sentence that lists the missing parts, or `None` if the run is complete.
     pub fn incomplete(&self) -> Option<String> {
         let absent: Vec<&str> = [
             (file::PLAN, self.plan.is_none()),
@@ -59,7 +59,7 @@ impl StoredRun {
         }
         if self.torn_bytes > 0 {
             clauses.push(format!(
-                "the last line of history.jsonl was never finished ({} bytes, left out)",
+                "the last line of history.jsonl is truncated ({} bytes ignored)",
                 self.torn_bytes
             ));
         }
@@ -85,20 +85,20 @@ fn optional<T>(
 }
 
 impl RunDir {
-    /// Reads everything there is.
+    /// Loads all files of the run that exist.
     ///
     /// # Errors
-    /// Of a file that is there and cannot be read, is damaged, or is of a newer format.
+    /// Fails if an existing file is unreadable, is damaged or has a newer format.
     pub fn load(&self) -> Result<StoredRun, StoreError> {
         let (run, unreadable) = self.load_for_check()?;
         unreadable.into_iter().next().map_or(Ok(run), Err)
     }
 
-    /// As [`load`](Self::load), but a schedule or results that cannot be read are left out, and their errors are
-    /// returned beside the run. A verdict needs neither.
+    /// Like [`load`](Self::load), but skips an unreadable schedule or results file and returns its error
+    /// along with the run. A check needs neither file.
     ///
     /// # Errors
-    /// The history or the plan cannot be read, or a file is of a newer format.
+    /// Fails if the history or the plan is unreadable, or if a file has a newer format.
     pub fn load_for_check(&self) -> Result<(StoredRun, Vec<StoreError>), StoreError> {
         let (history, torn_bytes) = self.read_history()?.map_or((None, 0), |(h, torn)| (Some(h), torn));
         let mut unreadable = Vec::new();
@@ -112,13 +112,13 @@ impl RunDir {
         Ok((run, unreadable))
     }
 
-    /// Reads `results.json`; `None` if there is none.
+    /// Reads `results.json`. Returns `None` if it does not exist.
     ///
     /// # Errors
-    /// If it cannot be read, is damaged, or is of a newer format.
+    /// Fails if the file is unreadable, is damaged or has a newer format.
     pub fn read_results(&self) -> Result<Option<RunResults>, StoreError> {
         let Some(value) = self.read_json(file::RESULTS)? else { return Ok(None) };
-        // The order of the checkers is lost in a `Value`, hence the second reading.
+        // Parse the file again, because a `Value` loses the order of the checkers.
         drop(value);
         let path = self.join(file::RESULTS);
         let text = read_file(&path).at("read", &path)?;
@@ -127,10 +127,11 @@ impl RunDir {
         Ok(Some(results))
     }
 
-    /// Reads `history.jsonl`, with the length of a torn last line; `None` if there is none.
+    /// Reads `history.jsonl` and also returns the length of a truncated last line. Returns `None` if the
+    /// file does not exist.
     ///
     /// # Errors
-    /// If it cannot be read or is no history.
+    /// Fails if the file is unreadable or malformed.
     pub fn read_history(&self) -> Result<Option<(History, usize)>, StoreError> {
         let path = self.join(file::HISTORY);
         let opened = match File::open(&path) {
@@ -143,7 +144,7 @@ impl RunDir {
         }
     }
 
-    /// Reads a JSON file and refuses a newer `format`; `None` if there is no such file.
+    /// Reads a JSON file and rejects a newer `format`. Returns `None` if the file does not exist.
     fn read_json(&self, name: &str) -> Result<Option<serde_json::Value>, StoreError> {
         let path = self.join(name);
         let text = match read_file(&path) {

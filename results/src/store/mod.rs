@@ -1,12 +1,12 @@
-//! The run store: a folder per run, under a root that is never cleaned by us.
+//! The run store: one directory per run under a common root. The store never deletes runs.
 //!
 //! | file | written | by |
 //! |---|---|---|
-//! | `plan.json`, `schedule.json` | before the run, whole | [`RunDir::write_plan`], [`RunDir::write_schedule`] |
-//! | `history.jsonl` | while it goes on, appended | [`RunDir::create_history`] |
-//! | `stormglass.log` | while it goes on, appended | [`RunDir::create_log`] |
+//! | `plan.json`, `schedule.json` | atomically, before the run | [`RunDir::write_plan`], [`RunDir::write_schedule`] |
+//! | `history.jsonl` | appended during the run | [`RunDir::create_history`] |
+//! | `stormglass.log` | appended during the run | [`RunDir::create_log`] |
 //! | `nodes/<name>/…` | at teardown | [`RunDir::node_dir`] |
-//! | `results.json`, `report.html`, `summary.md` | afterwards, whole | [`RunDir::write_results`], [`RunDir::write_file`] |
+//! | `results.json`, `report.html`, `summary.md` | atomically, after the run | [`RunDir::write_results`], [`RunDir::write_file`] |
 //! | `checks/<time>/…` | by later checks with other options | [`RunDir::create_check`] |
 
 mod atomic;
@@ -32,79 +32,79 @@ use error::{IoContext, at};
 #[doc(hidden)]
 pub use crate::compat::store::*;
 
-/// The names of the files of a run.
+/// The file names in a run directory.
 pub mod file {
-    /// The validated plan, versions, kernel facts, the rerun command.
+    /// The validated plan, versions, kernel information and rerun command.
     pub const PLAN: &str = "plan.json";
-    /// Which fault, when, for how long.
+    /// The planned faults with their start times and durations.
     pub const SCHEDULE: &str = "schedule.json";
-    /// An event per line.
+    /// The history, one event per line.
     pub const HISTORY: &str = "history.jsonl";
-    /// What was found.
+    /// The machine-readable results.
     pub const RESULTS: &str = "results.json";
-    /// The same for a person.
+    /// The HTML report.
     pub const REPORT: &str = "report.html";
-    /// The same in short.
+    /// The Markdown summary.
     pub const SUMMARY: &str = "summary.md";
-    /// What the harness itself had to say.
+    /// The log of the harness.
     pub const LOG: &str = "stormglass.log";
-    /// The smallest part of the history that is still a violation, as a history of its own.
+    /// The minimized counterexample as a standalone history.
     pub const COUNTEREXAMPLE: &str = "counterexample.jsonl";
-    /// How long the servers' logs were, and when.
+    /// Timestamped samples of the length of each server log.
     pub const LOG_TIMES: &str = "log-times.jsonl";
-    /// A folder with a folder per node.
+    /// A directory with one subdirectory per node.
     pub const NODES: &str = "nodes";
-    /// A folder with a folder per judgement that was stored later.
+    /// A directory with one subdirectory per later check.
     pub const CHECKS: &str = "checks";
-    /// The link to the youngest run.
+    /// The symlink to the newest run.
     pub const LATEST: &str = "latest";
 }
 
-/// How often another name is tried when runs with one seed start in the same second.
+/// The number of directory names to try when runs with the same seed start in the same second.
 const MAX_NAME_ATTEMPTS: u32 = 1000;
 
-/// The folder of one run.
+/// The directory of one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RunDir {
     path: PathBuf,
 }
 
-/// What names a run.
+/// The components of a run directory's path.
 #[derive(Clone, Copy, Debug)]
 pub struct RunName<'a> {
-    /// The system under test: `raft-kv`.
+    /// The system under test, such as `raft-kv`.
     pub target: &'a str,
-    /// What was done with it: `register`.
+    /// The workload, such as `register`.
     pub workload: &'a str,
-    /// The seed of every choice.
+    /// The random seed of the run.
     pub seed: u64,
-    /// When it began.
+    /// The start time of the run.
     pub began: SystemTime,
 }
 
 impl RunDir {
-    /// Makes the folder `<root>/<target>-<workload>/<time>-<seed>` and points the `latest` links
-    /// of the root and of `<target>-<workload>` at it.
+    /// Creates `<root>/<target>-<workload>/<time>-<seed>` and updates the `latest` symlinks in both
+    /// parent directories.
     ///
     /// # Errors
-    /// What the operating system says, with the path.
+    /// Returns [`StoreError::Io`] if a directory or symlink cannot be created.
     pub fn create(root: &Path, name: RunName<'_>) -> Result<Self, StoreError> {
         let kind = format!("{}-{}", safe_name(name.target), safe_name(name.workload));
         let parent = root.join(&kind);
-        fs::create_dir_all(&parent).at("create the folder", &parent)?;
+        fs::create_dir_all(&parent).at("create the directory", &parent)?;
         let stem = format!("{}-{}", time::stamp(name.began), name.seed);
         let (dir, path) = create_unique_dir(&parent, &stem)?;
         let nodes = path.join(file::NODES);
-        fs::create_dir(&nodes).at("create the folder", &nodes)?;
+        fs::create_dir(&nodes).at("create the directory", &nodes)?;
         replace_link(&parent.join(file::LATEST), Path::new(&dir))?;
         replace_link(&root.join(file::LATEST), &Path::new(&kind).join(&dir))?;
         Ok(RunDir { path })
     }
 
-    /// The folder of a run that exists. Links are followed, so that `runs/latest` can be given.
+    /// Opens an existing run directory. Follows symlinks such as `runs/latest`.
     ///
     /// # Errors
-    /// If there is no such folder, or nothing of a run in it.
+    /// Fails if the directory does not exist or contains no run.
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         let real = fs::canonicalize(path).at("open the run", path)?;
         let known = [file::PLAN, file::HISTORY, file::RESULTS];
@@ -114,20 +114,20 @@ impl RunDir {
         Ok(RunDir { path: real })
     }
 
-    /// Where it is.
+    /// Returns the path of the directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Where the file of this name is, or would be.
+    /// Returns the path of `name` in this directory. The file need not exist.
     pub fn join(&self, name: impl AsRef<Path>) -> PathBuf {
         self.path.join(name)
     }
 
-    /// Creates `history.jsonl` for a recorder, opened for appending.
+    /// Creates `history.jsonl` and opens it for appending.
     ///
     /// # Errors
-    /// If it exists already, and what the operating system says.
+    /// Returns [`StoreError::Io`] if the file already exists or cannot be created.
     pub fn create_history(&self) -> Result<File, StoreError> {
         let path = self.join(file::HISTORY);
         let history = File::options().append(true).create_new(true).open(&path).at("create", &path)?;
@@ -138,36 +138,36 @@ impl RunDir {
     /// Opens `stormglass.log` for appending.
     ///
     /// # Errors
-    /// What the operating system says, with the path.
+    /// Returns [`StoreError::Io`] if the file cannot be opened.
     pub fn create_log(&self) -> Result<File, StoreError> {
         let path = self.join(file::LOG);
         File::options().append(true).create(true).open(&path).at("create", &path)
     }
 
-    /// The folder for what was collected from a node; made if need be.
+    /// Returns the directory for the files collected from a node, creating it if necessary.
     ///
     /// # Errors
-    /// What the operating system says, with the path.
+    /// Returns [`StoreError::Io`] if the directory cannot be created.
     pub fn node_dir(&self, node: &str) -> Result<PathBuf, StoreError> {
         let path = self.join(file::NODES).join(safe_name(node));
-        fs::create_dir_all(&path).at("create the folder", &path)?;
+        fs::create_dir_all(&path).at("create the directory", &path)?;
         Ok(path)
     }
 
-    /// Makes a new folder `checks/<time>` for a judgement beside the run's own.
+    /// Creates `checks/<time>` for the results of an additional check.
     ///
     /// # Errors
-    /// What the operating system says, with the path.
+    /// Returns [`StoreError::Io`] if the directory cannot be created.
     pub fn create_check(&self, now: SystemTime) -> Result<PathBuf, StoreError> {
         let parent = self.join(file::CHECKS);
-        fs::create_dir_all(&parent).at("create the folder", &parent)?;
+        fs::create_dir_all(&parent).at("create the directory", &parent)?;
         Ok(create_unique_dir(&parent, &time::stamp(now))?.1)
     }
 
     /// Writes `plan.json`.
     ///
     /// # Errors
-    /// What the operating system says, with the path.
+    /// Returns [`StoreError::Io`] if the file cannot be written.
     pub fn write_plan(&self, plan: &serde_json::Value) -> Result<(), StoreError> {
         self.write_json(file::PLAN, plan)
     }
@@ -175,7 +175,7 @@ impl RunDir {
     /// Writes `schedule.json`.
     ///
     /// # Errors
-    /// What the operating system says, with the path.
+    /// Returns [`StoreError::Io`] if the file cannot be written.
     pub fn write_schedule(&self, schedule: &serde_json::Value) -> Result<(), StoreError> {
         self.write_json(file::SCHEDULE, schedule)
     }
@@ -183,15 +183,16 @@ impl RunDir {
     /// Writes `results.json`.
     ///
     /// # Errors
-    /// What the operating system says, with the path.
+    /// Returns [`StoreError::Io`] if the file cannot be written.
     pub fn write_results(&self, results: &RunResults) -> Result<(), StoreError> {
         self.write_json(file::RESULTS, results)
     }
 
-    /// Writes a file whole: a reader sees the old one or the new one, also after a power cut.
+    /// Writes a file atomically. Readers see either the old or the new contents, even after a power
+    /// loss.
     ///
     /// # Errors
-    /// What the operating system says, with the path.
+    /// Returns [`StoreError::Io`] if the file cannot be written.
     pub fn write_file(&self, name: &str, contents: &[u8]) -> Result<(), StoreError> {
         write_atomic(&self.path, name, contents)
     }
@@ -204,7 +205,7 @@ impl RunDir {
     }
 }
 
-/// Takes the first free name of `stem`, `stem-2`, `stem-3`, …
+/// Creates a directory with the first unused name among `stem`, `stem-2`, `stem-3`, …
 fn create_unique_dir(parent: &Path, stem: &str) -> Result<(String, PathBuf), StoreError> {
     for attempt in 1..=MAX_NAME_ATTEMPTS {
         let dir = if attempt == 1 { stem.to_owned() } else { format!("{stem}-{attempt}") };
@@ -212,14 +213,15 @@ fn create_unique_dir(parent: &Path, stem: &str) -> Result<(String, PathBuf), Sto
         match fs::create_dir(&path) {
             Ok(()) => return Ok((dir, path)),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-            Err(error) => return Err(at("create the folder", &path, error)),
+            Err(error) => return Err(at("create the directory", &path, error)),
         }
     }
     let path = parent.join(stem);
-    Err(at("create the folder", &path, io::Error::from(io::ErrorKind::AlreadyExists)))
+    Err(at("create the directory", &path, io::Error::from(io::ErrorKind::AlreadyExists)))
 }
 
-/// The name as part of a path: letters, digits, `.`, `_` and `-`; never one that climbs.
+/// Converts `name` to a path component of letters, digits, `.`, `_` and `-` that cannot escape its
+/// parent.
 fn safe_name(name: &str) -> String {
     let keep = |c: char| if c.is_ascii_alphanumeric() || "._-".contains(c) { c } else { '_' };
     let name: String = name.chars().take(100).map(keep).collect();

@@ -51,7 +51,7 @@ fn keeps_existing_directory_named_latest() {
 fn incomplete_run_lists_missing_parts() {
     let root = tempfile::tempdir().unwrap();
     let run = create(root.path());
-    assert!(RunDir::open(run.path()).unwrap_err().to_string().contains("is not the folder of a run"));
+    assert!(RunDir::open(run.path()).unwrap_err().to_string().contains("is not a run directory"));
 
     run.write_plan(&json!({"format": 1, "target": "raft-kv"})).unwrap();
     let mut history = run.create_history().unwrap();
@@ -63,8 +63,8 @@ fn incomplete_run_lists_missing_parts() {
     assert_eq!(stored.history.as_ref().unwrap().len(), 1);
     assert_eq!(
         stored.incomplete().unwrap(),
-        "The run is incomplete: results.json is missing; \
-         the last line of history.jsonl was never finished (5 bytes, left out)."
+        "The run is incomplete: results.json is missing; the last line of history.jsonl is truncated (5 \
+         bytes ignored)."
     );
     assert!(run.create_history().is_err(), "a recorded history must never be opened for another run");
 }
@@ -104,7 +104,7 @@ fn full_disk_error_suggests_a_remedy() {
     let error = error::at("write", Path::new("/runs/x/results.json"), io::Error::from_raw_os_error(28));
     assert_eq!(
         error.to_string(),
-        "cannot write /runs/x/results.json: No space left on device (os error 28); \
-         make room there, or choose another place with --out"
+        "cannot write /runs/x/results.json: No space left on device (os error 28); free some space or \
+         choose another directory with --out"
     );
 }

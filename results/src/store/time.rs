@@ -1,8 +1,8 @@
-//! Times of day in names of folders.
+//! Formats UTC timestamps and dates.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// `20261121T005608Z`. Times before 1970 are taken for 1970.
+/// Formats a time as `20261121T005608Z`. Times before 1970 are clamped to the epoch.
 pub(super) fn stamp(time: SystemTime) -> String {
     let seconds = time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
     let (days, of_day) = (seconds / 86_400, seconds % 86_400);
@@ -11,14 +11,14 @@ pub(super) fn stamp(time: SystemTime) -> String {
     format!("{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}Z")
 }
 
-/// `2026-11-21`, which sorts as days do.
+/// Formats a date as `2026-11-21`, which sorts chronologically.
 pub(crate) fn day(time: SystemTime) -> String {
     let seconds = time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
     let (year, month, day) = civil(seconds / 86_400);
     format!("{year:04}-{month:02}-{day:02}")
 }
 
-/// Year, month and day of a count of days since 1970-01-01.
+/// Converts days since 1970-01-01 to year, month and day.
 ///
 /// Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms", `civil_from_days`: years begin
 /// in March there, so that the leap day comes last.

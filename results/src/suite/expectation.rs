@@ -1,4 +1,4 @@
-//! What a run should come to.
+//! Parses and formats the `expect` value of a suite case.
 
 use std::fmt::{self, Display};
 use std::str::FromStr;
@@ -6,15 +6,15 @@ use std::str::FromStr;
 use checkers::registry::anomaly_summary;
 use serde::{Deserialize, Serialize};
 
-/// What a run should come to.
+/// The expected result of each run of a case.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Expectation {
-    /// Every promise is kept.
+    /// No violation is found.
     Valid,
-    /// A promise is broken, in one of these ways; in any, if none is named.
+    /// One of the listed anomalies is found, or any anomaly if the list is empty.
     Invalid(Vec<String>),
-    /// Safety holds, but the system does not recover.
+    /// No violation is found, but the system does not recover.
     NotRecovered,
 }
 
@@ -30,15 +30,13 @@ impl FromStr for Expectation {
             "not-recovered" if names.is_empty() => Ok(Expectation::NotRecovered),
             "invalid" if names.iter().all(|name| !name.is_empty()) => {
                 match names.iter().find(|name| anomaly_summary(name).is_none()) {
-                    Some(name) => Err(format!(
-                        "no checker ever finds `{name}`; `stormglass list anomalies` has what they do find"
-                    )),
+                    Some(name) => Err(format!("unknown anomaly `{name}`; see `stormglass list anomalies`")),
                     None => Ok(Expectation::Invalid(names)),
                 }
             }
             _ => Err(format!(
-                "`{text}` is nothing that can be expected; write valid, invalid, invalid:ANOMALY, \
-                 invalid:ONE|ANOTHER or not-recovered"
+                "unknown expectation `{text}`; use valid, invalid, invalid:ANOMALY, invalid:ONE|ANOTHER \
+                 or not-recovered"
             )),
         }
     }

@@ -1,7 +1,8 @@
-//! A suite as JUnit XML, which every pipeline can show; readable for whatever reads nextest's.
+//! Renders suite results as JUnit XML, in the same dialect as nextest.
 //!
-//! `failure` means that a promise was broken, or that what should have been found was not. `error` means that the
-//! harness failed, `skipped` that nothing is known, and why. Tries that were repeated are told as flaky errors.
+//! `failure` means that a violation was found or an expected one was missed. `error` means that the
+//! harness failed. `skipped` means that the result is unknown, and gives the reason. Retried attempts
+//! are reported as flaky errors.
 
 use std::time::Duration;
 
@@ -10,14 +11,13 @@ use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, Te
 use super::{CaseResult, RunOutcome, Skipped, SuiteResults, SuiteRun};
 use crate::text::{shorten, visible};
 
-/// How long a message may be.
 const MAX_MESSAGE_CHARS: usize = 2000;
 
 impl SuiteResults {
-    /// The XML.
+    /// Renders the results as JUnit XML.
     ///
     /// # Errors
-    /// Never with what a suite contains; the writer's own errors.
+    /// Returns errors of the XML writer. The contents of a suite cannot cause any.
     pub fn junit(&self) -> Result<String, quick_junit::SerializeError> {
         let mut report = Report::new(sanitize(&self.title));
         let mut total = 0.0;
@@ -33,7 +33,7 @@ impl SuiteResults {
             suite.add_test_cases(case.missing_known_issues().filter(|known| known.always).map(|known| {
                 let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
                 status.set_type("vanished").set_message(sanitize(&format!(
-                    "the known issue {} is not there any more ({})",
+                    "the known issue {} no longer occurs ({})",
                     known.anomaly, known.link
                 )));
                 test_case(case, &format!("known issue {}", known.anomaly), status)
@@ -45,7 +45,7 @@ impl SuiteResults {
                     Skipped::CutOff => (TestCaseStatus::non_success(NonSuccessKind::Error), "cut-off"),
                 };
                 status.set_type(kind).set_message(sanitize(skipped.reason()));
-                suite.add_test_case(test_case(case, "all runs that are left", status));
+                suite.add_test_case(test_case(case, "remaining runs", status));
             }
             report.add_test_suite(suite);
         }
@@ -53,7 +53,7 @@ impl SuiteResults {
             let mut suite = TestSuite::new("shards");
             suite.add_test_cases(self.missing_shards.iter().map(|index| {
                 let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
-                status.set_type("missing").set_message("there are no results of this shard");
+                status.set_type("missing").set_message("the results of this shard are missing");
                 TestCase::new(format!("shard {index}"), status)
             }));
             report.add_test_suite(suite);
@@ -65,7 +65,7 @@ impl SuiteResults {
 
 fn of_run(case: &CaseResult, run: &SuiteRun) -> TestCase {
     let outcome = case.outcome(run);
-    // Of some cases not every run has to show what is expected.
+    // Some cases require the expected result in only some of their runs.
     let allowed = case.meets_minimum() && case.tolerates(outcome);
     let mut status = match outcome {
         RunOutcome::Expected | RunOutcome::Known => TestCaseStatus::success(),
@@ -92,7 +92,7 @@ fn of_run(case: &CaseResult, run: &SuiteRun) -> TestCase {
         kind,
         &match outcome {
             RunOutcome::Absent => {
-                format!("expected {}, and nothing was wrong: {}", case.expected, run.reason)
+                format!("expected {}, but the run was valid: {}", case.expected, run.reason)
             }
             _ => run.reason.clone(),
         },
@@ -111,7 +111,7 @@ fn of_control(case: &CaseResult, run: &SuiteRun) -> TestCase {
     with_properties(test_case(case, &format!("control, {}", run.name()), status), run)
 }
 
-/// Adds why, to whatever has a place for it.
+/// Sets the type and message of a status other than success.
 fn set_reason(status: &mut TestCaseStatus, kind: &str, reason: &str) {
     if !matches!(status, TestCaseStatus::Success { .. }) {
         status.set_type(sanitize(kind)).set_message(sanitize(reason));
@@ -148,7 +148,7 @@ fn seconds(seconds: f64) -> Duration {
     Duration::try_from_secs_f64(seconds).unwrap_or_default()
 }
 
-/// Text that a person can read in whatever shows it.
+/// Shortens and escapes text for display.
 fn sanitize(text: &str) -> String {
     visible(&shorten(text, MAX_MESSAGE_CHARS)).into_owned()
 }

@@ -1,4 +1,4 @@
-//! Violations that somebody knows of, and for how long that is an excuse.
+//! Known issues: violations that a suite accepts until an expiry date.
 
 use std::time::SystemTime;
 
@@ -7,28 +7,28 @@ use serde::{Deserialize, Serialize};
 use super::SuiteRun;
 use crate::store::day;
 
-/// A violation that is known, and may occur until it is mended.
+/// A known violation that does not fail the suite until it expires.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownIssue {
-    /// The anomaly, by its name.
+    /// The name of the anomaly.
     pub anomaly: String,
-    /// Where it is written about.
+    /// A link to the bug report.
     pub link: String,
-    /// The last day on which it is an excuse, `2027-03-31`.
+    /// The last day on which the violation is accepted, such as `2027-03-31`.
     pub until: String,
-    /// Whether it must occur in each suite, so that its absence is a failure.
+    /// Whether the suite fails if the violation does not occur.
     #[serde(default)]
     pub always: bool,
-    /// Whether that day had passed when the suite ran.
+    /// Whether `until` had passed when the suite ran.
     #[serde(default)]
     pub expired: bool,
 }
 
 impl KnownIssue {
-    /// Checks the day, and whether it has passed.
+    /// Validates `until` and sets `expired` relative to `now`.
     ///
     /// # Errors
-    /// What is wrong with the day.
+    /// Returns a message if `until` is not a date.
     pub fn at(mut self, now: SystemTime) -> Result<Self, String> {
         let digits =
             |text: &str, length: usize| text.len() == length && text.bytes().all(|b| b.is_ascii_digit());
@@ -37,13 +37,13 @@ impl KnownIssue {
             if digits(year, 4) && digits(month, 2) && digits(day, 2)
                 && ("01"..="12").contains(month) && ("01"..="31").contains(day));
         if !is_day {
-            return Err(format!("`{}` is no day; write one as 2027-03-31", self.until));
+            return Err(format!("`{}` is not a date; use the format 2027-03-31", self.until));
         }
         self.expired = day(now) > self.until;
         Ok(self)
     }
 
-    /// Whether a run is excused: all that went wrong in it is known, this among it.
+    /// Returns whether the run shows this issue and all its anomalies are unexpired known issues.
     pub(super) fn accepts(&self, run: &SuiteRun, all: &[KnownIssue]) -> bool {
         let is_known = |name: &String| all.iter().any(|known| known.anomaly == *name && !known.expired);
         !self.expired && run.anomalies.contains(&self.anomaly) && run.anomalies.iter().all(is_known)

@@ -1,17 +1,16 @@
-//! A suite as Markdown, for the page of a pipeline.
+//! Renders suite results as Markdown for a CI job summary.
 
 use std::fmt::Write as _;
 
 use super::{CaseResult, RunOutcome, Skipped, SuiteResults, SuiteRun};
 use crate::text::{shorten, visible};
 
-/// How much of a reason stands in a table.
 const MAX_REASON_CHARS: usize = 160;
-/// How many runs are told of that were not as they should be.
+/// The maximum number of notes below the table.
 const MAX_NOTES: usize = 100;
 
 impl SuiteResults {
-    /// A table, with what was not as it should be below it.
+    /// Renders a table of the cases, followed by a list of unexpected results.
     pub fn markdown(&self) -> String {
         let mut out = format!("# {}\n\n{}\n\n", cell(&self.title), self.summary_line());
         out.push_str(
@@ -30,14 +29,15 @@ impl SuiteResults {
         out
     }
 
-    /// `3 runs: 2 as expected, 1 violation`.
+    /// Returns a one-line summary such as `not as expected (3 runs): 2 as expected, 1 found a
+    /// violation`.
     pub fn summary_line(&self) -> String {
         let runs: usize = self.cases.iter().map(|case| case.runs.len()).sum();
         let counts = [
             (RunOutcome::Expected, "as expected"),
             (RunOutcome::Known, "known"),
-            (RunOutcome::Violation, "violated a promise"),
-            (RunOutcome::Absent, "lacked what was expected"),
+            (RunOutcome::Violation, "found a violation"),
+            (RunOutcome::Absent, "missed the expected failure"),
             (RunOutcome::NotRecovered, "did not recover"),
             (RunOutcome::Unknown, "unknown"),
             (RunOutcome::Harness, "harness failures"),
@@ -86,7 +86,7 @@ impl CaseResult {
         )
     }
 
-    /// What was not as it should be, run by run, and what is known.
+    /// Returns a note for each unexpected run and each missing or expired known issue.
     fn notes(&self) -> Vec<String> {
         let unexpected = self.runs.iter().filter(|run| !run.meets(&self.expected)).map(|run| ("", run));
         let controls = self.controls.iter().filter(|run| run.exit_code != 0).map(|run| ("control, ", run));
@@ -112,33 +112,34 @@ impl CaseResult {
                 cell(&known.link)
             )
         };
-        notes.extend(self.missing_known_issues().map(|known| {
-            about(known, "no run shows it any more; if it is mended, take it out of the suite")
-        }));
+        notes.extend(
+            self.missing_known_issues()
+                .map(|known| about(known, "no longer occurs; if it is fixed, remove it from the suite")),
+        );
         let expired = self.known.iter().filter(|known| known.expired);
-        notes.extend(expired.map(|known| about(known, &format!("its excuse ended on {}", known.until))));
+        notes.extend(expired.map(|known| about(known, &format!("expired after {}", known.until))));
         notes
     }
 }
 
 impl Skipped {
-    /// In words.
+    /// Returns the reason as text.
     pub fn reason(&self) -> &str {
         match self {
             Skipped::Missing(what) => what,
-            Skipped::Budget => "the budget was over",
-            Skipped::CutOff => "the suite was cut off",
+            Skipped::Budget => "the time budget ran out",
+            Skipped::CutOff => "the suite was interrupted",
         }
     }
 }
 
-/// Text that stays in its cell and is no markup.
+/// Shortens and escapes text for a table cell.
 fn cell(text: &str) -> String {
     let text = visible(&shorten(text, MAX_REASON_CHARS)).replace('|', "\\|");
     text.replace('<', "&lt;")
 }
 
-/// The same where it stands between backticks.
+/// Like [`cell`], for text between backticks.
 fn code(text: &str) -> String {
     cell(text).replace('`', "'")
 }

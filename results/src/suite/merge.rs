@@ -1,4 +1,4 @@
-//! One suite out of the results of its shards.
+//! Merges the results of a suite's shards.
 
 use std::collections::BTreeSet;
 
@@ -6,46 +6,50 @@ use thiserror::Error;
 
 use super::{CaseResult, RunOutcome, SuiteResults, SuiteRun};
 
-/// Why results do not belong together.
+/// An error while merging shard results.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum MergeError {
-    /// Nothing was given.
+    /// The input is empty.
     #[error("there are no results to merge")]
     Nothing,
-    /// Of another suite.
-    #[error("`{other}` is another suite than `{title}`; merge the shards of one")]
+    /// The results belong to different suites.
+    #[error("`{other}` and `{title}` are different suites; merge the shards of one suite")]
     OtherSuite {
-        /// The first title.
+        /// The title of the first suite.
         title: String,
-        /// The other one.
+        /// The conflicting title.
         other: String,
     },
-    /// One case means two things.
-    #[error("the case `{case}` runs `{one}` here and `{other}` there; merge the shards of one suite file")]
+    /// Two shards define the same case differently.
+    #[error(
+        "the case `{case}` runs `{one}` in one shard and `{other}` in another; merge the shards of \
+         one suite file"
+    )]
     OtherCase {
-        /// Its name.
+        /// The name of the case.
         case: String,
-        /// What it runs.
+        /// The command in the earlier shard.
         one: String,
-        /// What it runs elsewhere.
+        /// The command in the later shard.
         other: String,
     },
-    /// Shards that were cut differently.
-    #[error("some shards are of {one}, some of {other}; merge those of one run of the suite")]
+    /// The shards disagree on the total number of shards.
+    #[error("the shard counts differ ({one} and {other}); merge the shards of one suite run")]
     OtherCount {
-        /// How many there are.
+        /// The count in the earlier shard.
         one: usize,
-        /// How many there are elsewhere.
+        /// The count in the later shard.
         other: usize,
     },
 }
 
 impl SuiteResults {
-    /// Joins the results of shards, in any order. Of what is there twice the worse counts; shards that are not there are named.
+    /// Merges shard results given in any order. If a run appears twice, the worse result counts. Absent
+    /// shards are listed in `missing_shards`.
     ///
     /// # Errors
-    /// They are not of one suite.
+    /// Fails if `parts` is empty or the results do not belong to the same suite.
     pub fn merge(parts: impl IntoIterator<Item = SuiteResults>) -> Result<Self, MergeError> {
         let mut parts = parts.into_iter();
         let mut merged = parts.next().ok_or(MergeError::Nothing)?;
@@ -75,7 +79,7 @@ impl SuiteResults {
         Ok(merged)
     }
 
-    /// Which shards these are.
+    /// Returns the indexes of the shards that these results contain.
     fn present(&self) -> BTreeSet<usize> {
         match self.shard {
             Some(shard) => BTreeSet::from([shard.index]),
@@ -106,7 +110,7 @@ impl CaseResult {
         });
         (self.runs, self.controls) = (runs, controls);
         self.skipped = match (self.skipped.take(), other.skipped) {
-            // Whoever has run it knows more than whoever could not.
+            // A shard that ran the case overrides a shard that skipped it.
             (Some(_), None) | (None, Some(_)) if !self.runs.is_empty() => None,
             (one, another) => one.or(another),
         };
@@ -114,7 +118,8 @@ impl CaseResult {
     }
 }
 
-/// Both lists in one. A shard that ran twice has run twice, and what went wrong once counts.
+/// Merges two lists of runs. Keeps the worse of two duplicates, so that rerunning a shard cannot hide a
+/// failure.
 fn joined(runs: &[SuiteRun], others: Vec<SuiteRun>, severity: impl Fn(&SuiteRun) -> u8) -> Vec<SuiteRun> {
     let mut all = runs.to_vec();
     for run in others {

@@ -1,6 +1,6 @@
-//! What came of a suite: many runs, each with what was expected of it.
+//! The results of a suite: many runs, each compared with its expected result.
 //!
-//! Start at [`SuiteResults`]. What it comes to is told four times, for whoever reads: [`SuiteResults::exit_code`],
+//! Start at [`SuiteResults`]. It has four outputs: [`SuiteResults::exit_code`],
 //! [`SuiteResults::markdown`], [`SuiteResults::junit`] and [`SuiteResults::page`].
 
 mod expectation;
@@ -25,27 +25,27 @@ use crate::compose::exit_code;
 #[doc(hidden)]
 pub use crate::compat::suite::*;
 
-/// How a run stands to what was expected of its case.
+/// The result of a run compared with the expectation of its case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunOutcome {
-    /// It came to what was expected.
+    /// The run had the expected result.
     Expected,
-    /// It broke its promise, in a way that is known.
+    /// The run found only violations that are known issues.
     Known,
-    /// It broke a promise that should be kept.
+    /// The run found an unexpected violation.
     Violation,
-    /// Nothing was broken, but something should have been.
+    /// The run was valid although a failure was expected.
     Absent,
-    /// Safety held, but the system did not recover, which it should.
+    /// No violation was found, but the system unexpectedly did not recover.
     NotRecovered,
-    /// Nobody knows.
+    /// The verdict was `unknown`.
     Unknown,
-    /// The harness failed, or the run did not come to its end.
+    /// The harness failed, or the run did not finish.
     Harness,
 }
 
 impl RunOutcome {
-    /// What a suite exits with because of it.
+    /// Returns the suite exit code for this outcome.
     pub fn exit_code(self) -> u8 {
         match self {
             RunOutcome::Expected | RunOutcome::Known => exit_code::VALID,
@@ -57,56 +57,56 @@ impl RunOutcome {
     }
 }
 
-/// Why a case has no runs, or not all of them.
+/// The reason why some or all runs of a case were skipped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "why", content = "what", rename_all = "kebab-case")]
 pub enum Skipped {
-    /// Something is not on this machine, and what would help.
+    /// A prerequisite is missing on this machine. The message includes a remedy.
     Missing(String),
-    /// The time that was given to the suite was over.
+    /// The suite's time budget ran out.
     Budget,
-    /// The suite was cut off.
+    /// The suite was interrupted.
     CutOff,
 }
 
-/// Several runs of one command, by which something is to be shown.
+/// The results of a case: several runs of one command with one expectation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CaseResult {
     /// The name of the case.
     pub name: String,
-    /// Where this really happened, or who warns of it.
+    /// The real incident or publication that the case is based on.
     #[serde(default)]
     pub precedent: String,
     /// The command, without the seed.
     pub command: String,
-    /// What each run should come to.
+    /// The expected result of each run of a case.
     pub expected: Expectation,
-    /// How many runs there should be.
+    /// The number of planned runs.
     pub planned: usize,
-    /// How many of them must be as expected.
+    /// The minimum number of planned runs that must meet the expectation.
     pub least: usize,
-    /// What came of them.
+    /// The finished runs.
     #[serde(default)]
     pub runs: Vec<SuiteRun>,
-    /// The command that must be valid, because what is to be shown is not there; empty if there is none.
+    /// The control command, which omits the bug and must be valid. Empty if the case has no control.
     #[serde(default)]
     pub control: String,
-    /// How many runs of that there should be.
+    /// The number of planned control runs.
     #[serde(default)]
     pub planned_controls: usize,
-    /// What came of them.
+    /// The finished control runs.
     #[serde(default)]
     pub controls: Vec<SuiteRun>,
-    /// Violations that are known and may occur.
+    /// The known issues that the case accepts.
     #[serde(default)]
     pub known: Vec<KnownIssue>,
-    /// Why it was not tried, or not to the end.
+    /// The reason why some or all runs of a case were skipped.
     #[serde(default)]
     pub skipped: Option<Skipped>,
 }
 
 impl CaseResult {
-    /// How a run of this case stands to what was expected.
+    /// Compares a run with the expectation and known issues of this case.
     pub fn outcome(&self, run: &SuiteRun) -> RunOutcome {
         if run.meets(&self.expected) {
             return RunOutcome::Expected;
@@ -123,27 +123,28 @@ impl CaseResult {
         }
     }
 
-    /// How many runs are as expected, or wrong in a way that is known.
+    /// Returns the number of runs that met the expectation or found only known issues.
     pub fn met(&self) -> usize {
         self.runs.iter().filter(|run| self.outcome(run).exit_code() == exit_code::VALID).count()
     }
 
-    /// How many controls are valid.
+    /// Returns the number of valid control runs.
     pub fn valid_controls(&self) -> usize {
         self.controls.iter().filter(|run| run.exit_code == exit_code::VALID).count()
     }
 
-    /// How many runs must be as expected of those that there were time for.
+    /// Returns `least`, scaled to the number of runs that actually finished.
     pub fn needed(&self) -> usize {
         (self.least * self.runs.len()).div_ceil(self.planned.max(1))
     }
 
-    /// Whether enough runs came to what was expected.
+    /// Returns whether enough runs met the expectation.
     pub fn meets_minimum(&self) -> bool {
         self.met() >= self.needed()
     }
 
-    /// Whether a run may stand so where enough others are as expected. What a system promised it must keep in each.
+    /// Returns whether this outcome is acceptable when enough other runs met the expectation. A case
+    /// that expects no violation never tolerates one.
     pub fn tolerates(&self, outcome: RunOutcome) -> bool {
         match outcome {
             RunOutcome::Expected | RunOutcome::Known | RunOutcome::Unknown | RunOutcome::Absent => true,
@@ -153,14 +154,14 @@ impl CaseResult {
         }
     }
 
-    /// The known issues that no run has shown.
+    /// Returns the known issues that no run reproduced, provided that all planned runs finished.
     pub fn missing_known_issues(&self) -> impl Iterator<Item = &KnownIssue> {
         let shown = |known: &KnownIssue| self.runs.iter().any(|run| run.anomalies.contains(&known.anomaly));
         let whole = self.runs.len() >= self.planned && self.planned > 0;
         self.known.iter().filter(move |known| whole && !shown(known))
     }
 
-    /// What the suite exits with because of this: 0 if all is as it should be, else the code of the worst that is not.
+    /// Returns 0 if the case passed, or else the exit code of its worst result.
     pub fn exit_code(&self) -> u8 {
         let outcomes: Vec<RunOutcome> = self.runs.iter().map(|run| self.outcome(run)).collect();
         let harness = |run: &SuiteRun| run.exit_code > exit_code::NOT_RECOVERED;
@@ -170,17 +171,17 @@ impl CaseResult {
         let counts = |outcome: &RunOutcome| !self.meets_minimum() || !self.tolerates(*outcome);
         let runs = outcomes.iter().filter(|outcome| counts(outcome)).map(|outcome| outcome.exit_code());
         let lacks_control = self.planned_controls > 0 && self.controls.is_empty() && !self.runs.is_empty();
-        // For what there was no time is nobody's fault, and the table says so.
+        // Running out of time budget is not a failure. The summary table reports it.
         let cut_off = matches!(self.skipped, Some(Skipped::CutOff | Skipped::Missing(_)))
             || lacks_control && self.skipped.is_none();
-        // A control that is merely thin shows nothing, and breaks nothing.
+        // A control with insufficient coverage makes the case unknown rather than invalid.
         let controls = self.controls.iter().map(|run| run.exit_code);
         let missing_known_issues =
             self.missing_known_issues().filter(|known| known.always).map(|_| exit_code::INVALID);
         worst(runs.chain(controls).chain(missing_known_issues).chain(cut_off.then_some(exit_code::UNKNOWN)))
     }
 
-    /// The median time to detection of the runs that are as expected, s.
+    /// Returns the median time to detection in seconds, over the runs that met the expectation.
     pub fn median_seconds(&self) -> Option<f64> {
         let met = self.runs.iter().filter(|run| run.meets(&self.expected));
         let mut seconds: Vec<f64> = met.filter_map(|run| run.seconds).collect();
@@ -188,7 +189,7 @@ impl CaseResult {
         seconds.get(seconds.len() / 2).copied()
     }
 
-    /// The anomaly that was named most, among those expected if some are.
+    /// Returns the most frequent anomaly. If the expectation names anomalies, only those count.
     pub fn most_frequent_anomaly(&self) -> Option<String> {
         let wanted = match &self.expected {
             Expectation::Invalid(names) if !names.is_empty() => names.clone(),
@@ -202,7 +203,7 @@ impl CaseResult {
         counts.into_iter().max_by_key(|(_, count)| *count).map(|(name, _)| name)
     }
 
-    /// What the runs came to, in a word: an anomaly, or the worst of their verdicts.
+    /// Returns the most frequent anomaly, or else the worst verdict of the runs.
     pub fn found(&self) -> String {
         let verdict = || match worst(self.runs.iter().map(|run| run.exit_code)) {
             exit_code::VALID => "valid",
@@ -215,7 +216,7 @@ impl CaseResult {
     }
 }
 
-/// The worst of exit codes, in the order 255, 1, 3, 2, 0.
+/// Returns the worst exit code, in the order 255, 1, 3, 2, 0.
 fn worst(codes: impl Iterator<Item = u8>) -> u8 {
     const ORDER: [u8; 5] = [
         exit_code::VALID,
@@ -224,46 +225,47 @@ fn worst(codes: impl Iterator<Item = u8>) -> u8 {
         exit_code::INVALID,
         exit_code::HARNESS_FAILURE,
     ];
-    // What is in no order is worse than all that are.
+    // An unlisted code ranks worst.
     let rank = |code: &u8| ORDER.iter().position(|known| known == code).unwrap_or(ORDER.len());
     codes.max_by_key(rank).unwrap_or(exit_code::VALID)
 }
 
-/// Which part of a suite this is.
+/// Identifies one part of a sharded suite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Shard {
-    /// From 1 on.
+    /// The shard's number, starting at 1.
     pub index: usize,
-    /// Of how many.
+    /// The total number of shards.
     pub count: usize,
 }
 
-/// A whole suite, or a shard of one.
+/// The results of a whole suite or of one shard.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct SuiteResults {
-    /// Version of the format.
+    /// The format version.
     #[serde(default)]
     pub format: u32,
-    /// Its title.
+    /// The title from the suite file.
     pub title: String,
-    /// Which part of it this is; absent for a whole one.
+    /// The shard that produced these results, or `None` for a whole suite.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shard: Option<Shard>,
-    /// Of how many shards these are the results; absent if there were none.
+    /// The total number of shards in merged results, or `None` if the suite was not sharded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shards: Option<usize>,
-    /// The program that ran it, as far as it can be told from another one.
+    /// Identifies the build of the program that ran the suite.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub program: String,
-    /// Shards that were looked for in vain.
+    /// The shards whose results were missing during the merge.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_shards: Vec<usize>,
-    /// Its cases, in their order.
+    /// The cases in suite order.
     pub cases: Vec<CaseResult>,
 }
 
 impl SuiteResults {
-    /// The worst of all cases, in the order 255, 1, 3, 2, 0. A suite of which nothing ran shows nothing.
+    /// Returns the worst exit code of all cases, in the order 255, 1, 3, 2, 0. A suite in which nothing
+    /// ran is unknown.
     pub fn exit_code(&self) -> u8 {
         let ran = self.cases.iter().any(|case| !case.runs.is_empty());
         let absent = !self.missing_shards.is_empty() || !ran && !self.cases.is_empty();
@@ -271,24 +273,24 @@ impl SuiteResults {
         worst(self.cases.iter().map(CaseResult::exit_code).chain([whole]))
     }
 
-    /// How many runs there were of each standing, controls apart.
+    /// Returns the number of runs with this outcome, excluding controls.
     pub fn count(&self, outcome: RunOutcome) -> usize {
         let of = |case: &CaseResult| case.runs.iter().filter(|run| case.outcome(run) == outcome).count();
         self.cases.iter().map(of).sum()
     }
 
-    /// How many tries of runs the harness failed in that were repeated.
+    /// Returns the number of attempts that were retried after a harness failure.
     pub fn retried(&self) -> usize {
         let runs = self.cases.iter().flat_map(|case| case.runs.iter().chain(&case.controls));
         runs.map(|run| run.harness_failures.len()).sum()
     }
 
-    /// The exit code in a few words.
+    /// Returns a short description of the exit code.
     pub fn verdict(&self) -> &'static str {
         match self.exit_code() {
             exit_code::VALID => "all as expected",
             exit_code::INVALID => "not as expected",
-            exit_code::UNKNOWN => "not all is known",
+            exit_code::UNKNOWN => "inconclusive",
             exit_code::NOT_RECOVERED => "a system did not recover",
             _ => "the harness failed",
         }

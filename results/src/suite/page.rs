@@ -1,4 +1,4 @@
-//! A suite as one page: a cell for each run, which leads to its report.
+//! Renders suite results as an HTML page that links to the report of each run.
 
 use serde_json::json;
 
@@ -6,7 +6,6 @@ use super::{CaseResult, SuiteResults, SuiteRun};
 use crate::page::{Page, script_json};
 use crate::text::{shorten, visible};
 
-/// How much of a reason is shown.
 const MAX_REASON_CHARS: usize = 500;
 
 const SCRIPTS: [&str; 3] = [
@@ -16,7 +15,7 @@ const SCRIPTS: [&str; 3] = [
 ];
 
 impl SuiteResults {
-    /// `index.html`.
+    /// Renders `index.html`.
     pub fn page(&self) -> String {
         let cases: Vec<serde_json::Value> = self.cases.iter().map(of_case).collect();
         let data = json!({

@@ -1,4 +1,4 @@
-//! One run of a suite.
+//! Condenses the results of a run for a suite.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,46 +10,47 @@ use crate::compose::exit_code;
 use crate::headline::{NOT_LINEARIZABLE, SYMPTOMS, anomaly, quoted};
 use crate::run_results::RunResults;
 
-/// One run of a suite.
+/// The result of one run in a suite.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct SuiteRun {
-    /// Its seed.
+    /// The random seed of the run.
     pub seed: u64,
-    /// Which of several runs with this seed, from 1 on.
+    /// The repetition number among runs with the same seed, starting at 1.
     #[serde(default = "one")]
     pub attempt: usize,
-    /// What it exited with; 255 if it did not come to its end.
+    /// The exit code, or 255 if the run did not finish.
     pub exit_code: u8,
-    /// One sentence: why.
+    /// One sentence that explains the verdict and the exit code.
     pub reason: String,
-    /// Whether it ended without telling anything: it was killed, or died.
+    /// Whether the process crashed or was killed before it reported results.
     #[serde(default)]
     pub crashed: bool,
-    /// What was found to be wrong, by name, the most telling first.
+    /// The names of the anomalies found, most informative first.
     #[serde(default)]
     pub anomalies: Vec<String>,
-    /// When the earliest violation that is quoted was complete, s since the run began.
+    /// The time at which the earliest reported violation was complete, in seconds since the start of the
+    /// run.
     #[serde(default)]
     pub seconds: Option<f64>,
-    /// How many operations were answered, of how many.
+    /// The number of successful operations.
     #[serde(default)]
     pub ok_count: usize,
-    /// How many there were.
+    /// The total number of operations.
     #[serde(default)]
     pub count: usize,
-    /// How long all of it took, s.
+    /// The total duration in seconds.
     #[serde(default)]
     pub took: f64,
-    /// Why earlier tries failed in which the harness did, and which were repeated.
+    /// The harness failures of earlier attempts that were retried.
     #[serde(default)]
     pub harness_failures: Vec<String>,
-    /// The exact command that runs it again.
+    /// The exact command that repeats the run.
     #[serde(default)]
     pub rerun: String,
-    /// Versions of the programs.
+    /// The version of each program involved.
     #[serde(default)]
     pub versions: BTreeMap<String, String>,
-    /// Where its files are, if they were kept, beside the suite's results.
+    /// The run directory relative to the suite's results, if it was kept.
     #[serde(default)]
     pub folder: Option<String>,
 }
@@ -81,7 +82,7 @@ impl From<&RunResults> for SuiteRun {
 }
 
 impl SuiteRun {
-    /// One that nothing came of.
+    /// Creates the record of a run that produced no results.
     pub fn failed(seed: u64, reason: String) -> Self {
         SuiteRun {
             seed,
@@ -93,7 +94,7 @@ impl SuiteRun {
         }
     }
 
-    /// Whether it is as expected.
+    /// Returns whether the run meets the expectation.
     pub fn meets(&self, expected: &Expectation) -> bool {
         match expected {
             Expectation::Valid => self.exit_code == exit_code::VALID,
@@ -105,7 +106,7 @@ impl SuiteRun {
         }
     }
 
-    /// `seed 7`, or `seed 7, the 2nd time`.
+    /// Returns a name such as `seed 7`, or `seed 7 again (2)` for a repetition.
     pub fn name(&self) -> String {
         match self.attempt {
             0 | 1 => format!("seed {}", self.seed),
@@ -114,7 +115,7 @@ impl SuiteRun {
     }
 }
 
-/// What is wrong with a run, by the names of the field, each once.
+/// Returns the distinct names of the anomalies in a run.
 fn anomalies(results: &RunResults) -> Vec<String> {
     let mut names: Vec<String> = Vec::new();
     for (_, result) in results.checkers.0.iter().filter(|(_, result)| result.verdict == Verdict::Invalid) {
@@ -122,7 +123,7 @@ fn anomalies(results: &RunResults) -> Vec<String> {
         let symptoms = symptoms.filter(|symptoms| !symptoms.is_empty());
         names.extend(symptoms.into_iter().flatten().filter_map(|name| Some(name.as_str()?.to_owned())));
         let named = result.evidence.iter().map(|evidence| anomaly(evidence).to_owned());
-        // Where there are symptoms, they name every violation of registers.
+        // Symptoms, if present, already name every register violation.
         names.extend(named.filter(|name| symptoms.is_none() || name != NOT_LINEARIZABLE));
     }
     let mut seen = BTreeSet::new();
@@ -130,7 +131,7 @@ fn anomalies(results: &RunResults) -> Vec<String> {
     names
 }
 
-/// When the earliest violation was complete: the end of the last operation that it quotes, s.
+/// Returns the end time of the last operation quoted by the earliest violation, in seconds.
 fn detection_time(results: &RunResults) -> Option<f64> {
     let ends = results.evidence().filter_map(|(_, evidence)| {
         quoted(evidence).iter().map(|operation| operation.ret_time.unwrap_or(operation.call_time)).max()

@@ -57,7 +57,7 @@ fn suite_takes_worst_exit_code_and_reports_skipped_cases() {
     let missing = Some(Skipped::Missing("no redis".to_owned()));
     let skipped = CaseResult { skipped: missing, ..case("valid", &[], &[]) };
     let fine = case("valid", &[(0, ""), (0, "")], &[]);
-    assert_eq!(suite(vec![skipped.clone(), fine.clone()]).exit_code(), 2, "what was skipped has not passed");
+    assert_eq!(suite(vec![skipped.clone(), fine.clone()]).exit_code(), 2, "a skipped case does not pass");
     let all = suite(vec![skipped, fine.clone(), case("invalid", &[(1, "lost"), (1, "lost"), (0, "")], &[2])]);
     assert_eq!(all.exit_code(), 2);
     let table = all.markdown();
@@ -65,11 +65,11 @@ fn suite_takes_worst_exit_code_and_reports_skipped_cases() {
         "| – | `one` | skipped: no redis |",
         "| ? | `one` | 2 of 3 | 2.5 | lost | valid 0 of 1 |",
         "- `one`, seed 1: exit code 0, because \\| of &lt;that>",
-        "not all is known (5 runs): 4 as expected, 1 lacked what was expected, 1 cases skipped or cut short",
+        "inconclusive (5 runs): 4 as expected, 1 missed the expected failure, 1 cases skipped or cut short",
     ] {
         assert!(table.contains(part), "{part} is missing in\n{table}");
     }
-    // For what there was no time is nobody's fault, unless there was time for nothing.
+    // Running out of time budget is acceptable unless nothing ran.
     let late = CaseResult { skipped: Some(Skipped::Budget), ..case("valid", &[], &[]) };
     assert_eq!(suite(vec![fine, late.clone()]).exit_code(), 0);
     assert_eq!(suite(vec![late]).exit_code(), 2);
@@ -89,20 +89,24 @@ fn known_issue_accepts_only_its_anomaly_until_expiry() {
     let lost = [(0, ""), (1, "lost")];
     assert_eq!(with(known("lost", false, false), &lost).exit_code(), 0);
     let unnamed = [(0, ""), (1, "not-linearizable")];
-    assert_eq!(with(known("lost", false, false), &unnamed).exit_code(), 1, "nobody knows that one");
-    assert_eq!(with(known("lost", false, true), &lost).exit_code(), 1, "its time is over");
-    assert_eq!(with(known("stale", false, false), &lost).exit_code(), 1, "that is another one");
+    assert_eq!(
+        with(known("lost", false, false), &unnamed).exit_code(),
+        1,
+        "the anomaly is not a known issue"
+    );
+    assert_eq!(with(known("lost", false, true), &lost).exit_code(), 1, "the issue has expired");
+    assert_eq!(
+        with(known("stale", false, false), &lost).exit_code(),
+        1,
+        "the known issue is a different anomaly"
+    );
     let mut both = with(known("lost", false, false), &lost);
     both.runs[1].anomalies.push("stale".to_owned());
-    assert_eq!(both.exit_code(), 1, "one of two is new");
+    assert_eq!(both.exit_code(), 1, "one of the two anomalies is new");
     let clean = [(0, ""), (0, "")];
     assert_eq!(with(known("lost", false, false), &clean).exit_code(), 0);
-    assert_eq!(with(known("lost", true, false), &clean).exit_code(), 1, "it should have been there");
-    assert!(
-        suite(vec![with(known("lost", false, false), &clean)])
-            .markdown()
-            .contains("no run shows it any more")
-    );
+    assert_eq!(with(known("lost", true, false), &clean).exit_code(), 1, "the issue must occur");
+    assert!(suite(vec![with(known("lost", false, false), &clean)]).markdown().contains("no longer occurs"));
 }
 
 #[test]
@@ -112,7 +116,7 @@ fn single_violation_fails_and_missing_control_is_unknown() {
     assert_eq!(
         case("valid", &[(0, ""), (0, ""), (2, "")], &[]).exit_code(),
         0,
-        "that one is merely in doubt"
+        "one unknown run is tolerated"
     );
     let lacks_control =
         CaseResult { planned_controls: 1, ..case("invalid", &[(1, "lost"), (1, "lost")], &[]) };
@@ -163,18 +167,22 @@ fn merges_shards_and_lists_missing_ones() {
     let again = SuiteResults::merge([merged.clone()]).unwrap();
     assert_eq!(again.missing_shards, [2], "it is still missing");
     assert!(SuiteResults::merge([merged, shard(2, "c", 1)]).unwrap().missing_shards.is_empty());
-    // What went wrong once counts, whoever comes first.
+    // The worse result counts, regardless of order.
     let mut worse = shard(1, "a", 1);
     worse.cases[0].runs[0].exit_code = 1;
     let mut missed = shard(1, "a", 1);
     missed.cases[0].expected = "invalid:lost".parse().unwrap();
     let mut found = missed.clone();
     (found.cases[0].runs[0].exit_code, found.cases[0].runs[0].anomalies) = (1, vec!["lost".to_owned()]);
-    assert_eq!(SuiteResults::merge([found, missed]).unwrap().exit_code(), 1, "once it was not found");
+    assert_eq!(
+        SuiteResults::merge([found, missed]).unwrap().exit_code(),
+        1,
+        "one of the duplicates missed the bug"
+    );
     for parts in [[shard(1, "a", 1), worse.clone()], [worse.clone(), shard(1, "a", 1)]] {
         assert_eq!(SuiteResults::merge(parts).unwrap().cases[0].runs[0].exit_code, 1);
     }
-    // A violation counts though another machine lacked the program, and this one the time.
+    // A violation counts even if its shard ran out of time and another shard lacked the server.
     let mut absent = shard(2, "a", 1);
     (absent.cases[0].runs, absent.cases[0].skipped) =
         (Vec::new(), Some(Skipped::Missing("no redis".to_owned())));

@@ -48,10 +48,10 @@ fn terminal_summary_matches_snapshot() {
   set: element 7 was acknowledged and never seen again.
 
   checkers   ✕ set: invalid (set-full, 1.2 s)
-  coverage   thin: The fault `kill` was requested but never tried.
+  coverage   insufficient: The fault `kill` was requested but never tried.
              kill: 0 installed, 0 healed
   operations 33: 90.9 % ok, 6.1 % fail, 3.0 % info in 0.0 s; write p50 1.0 ms, p99 1.0 ms
-  recovery   served again after 1.2 s
+  recovery   recovered after 1.2 s
   report     runs/latest/report.html
   run again  stormglass run raft-kv --seed 7
 ";
