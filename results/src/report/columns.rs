@@ -1,6 +1,6 @@
 //! Encodes columns of numbers compactly: values or deltas as LEB128, then base64.
 
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+use base64::prelude::{BASE64_STANDARD, Engine};
 
 #[derive(Default)]
 pub(super) struct Column {
@@ -29,16 +29,7 @@ impl Column {
     }
 
     pub(super) fn base64(&self) -> String {
-        let mut out = String::with_capacity(self.bytes.len().div_ceil(3) * 4);
-        for chunk in self.bytes.chunks(3) {
-            let byte = |n: usize| u32::from(chunk.get(n).copied().unwrap_or(0));
-            let bits = byte(0) << 16 | byte(1) << 8 | byte(2);
-            for n in 0..4 {
-                let digit = ALPHABET[(bits >> (18 - 6 * n) & 63) as usize];
-                out.push(if n <= chunk.len() { digit as char } else { '=' });
-            }
-        }
-        out
+        BASE64_STANDARD.encode(&self.bytes)
     }
 }
 
