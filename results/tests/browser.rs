@@ -1,7 +1,7 @@
 //! Loads the pages in a real browser and checks that they render without errors or network requests.
 //!
-//! The tests need Chromium, or the browser that `STORMGLASS_BROWSER` names. Without one they are
-//! skipped.
+//! The tests need Chromium, or the browser that `STORMGLASS_BROWSER` names. Without one they are skipped,
+//! or fail if `STORMGLASS_REQUIRE_SERVERS=1` is set.
 
 #[path = "../examples/sample_report/run.rs"]
 mod sample_run;
@@ -23,7 +23,18 @@ use serde_json::json;
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 
+/// Returns the browser to use, or `None` if the test should be skipped.
 fn browser() -> Option<PathBuf> {
+    let browser = find_browser();
+    if browser.is_none() {
+        let is_required = std::env::var_os("STORMGLASS_REQUIRE_SERVERS").is_some_and(|value| value == "1");
+        assert!(!is_required, "no Chromium found in PATH; install it or set STORMGLASS_BROWSER");
+        println!("skipped: no Chromium found in PATH");
+    }
+    browser
+}
+
+fn find_browser() -> Option<PathBuf> {
     if let Some(named) = std::env::var_os("STORMGLASS_BROWSER") {
         return Some(named.into());
     }
@@ -140,10 +151,7 @@ return steps.join("; ");
 
 #[test]
 fn report_controls_work() {
-    let Some(browser) = browser() else {
-        println!("skipped: no Chromium found in PATH");
-        return;
-    };
+    let Some(browser) = browser() else { return };
     let dir = tempfile::tempdir().expect("a temporary directory");
     let sample = sample_run::sample(2_000, 3);
     let check_result = CheckResult::invalid("wgl", vec![sample.evidence]);
@@ -173,10 +181,7 @@ fn report_controls_work() {
 
 #[test]
 fn draws_transaction_cycle_with_edge_labels() {
-    let Some(browser) = browser() else {
-        println!("skipped: no Chromium found in PATH");
-        return;
-    };
+    let Some(browser) = browser() else { return };
     let dir = tempfile::tempdir().expect("a temporary directory");
     // The second transaction began when the first had ended, and missed its append.
     let lines = r#"{"time":0,"process":0,"type":"invoke","f":"txn","value":[["append","x",1]]}
@@ -206,10 +211,7 @@ fn draws_transaction_cycle_with_edge_labels() {
 
 #[test]
 fn suite_page_works_in_a_browser() {
-    let Some(browser) = browser() else {
-        println!("skipped: no Chromium found in PATH");
-        return;
-    };
+    let Some(browser) = browser() else { return };
     let dir = tempfile::tempdir().expect("a temporary directory");
     let evil = "</script><img src=x onerror=\"document.documentElement.dataset.owned=1\">";
     let run = |seed, exit_code| SuiteRun {
@@ -236,10 +238,7 @@ fn suite_page_works_in_a_browser() {
 
 #[test]
 fn reports_work_in_a_browser() {
-    let Some(browser) = browser() else {
-        println!("skipped: no Chromium found in PATH");
-        return;
-    };
+    let Some(browser) = browser() else { return };
     let dir = tempfile::tempdir().expect("a temporary directory");
     let load = |name: &str, results: &RunResults, history: &History, hash: &str| {
         let page = render(&ReportInput::of_history(results, history));
