@@ -46,7 +46,7 @@ function verdictSection(data) {
   // An interrupted or broken run says more than its first violation.
   const more = data.headline && ![0, 1].includes(data.exit_code) ? el("p", {class: "small"}, data.reason) : null;
   const harness = data.checkers.find(checker => checker.name === "harness");
-  const failure = harness ? el("p", {class: "small"}, "The harness failed after this violation: " + harness.reason) : null;
+  const failure = harness && data.verdict === "invalid" ? el("p", {class: "small"}, "The harness failed after this violation: " + harness.reason) : null;
   return el("header", {class: "verdict is-" + data.verdict, id: "verdict"},
     el("div", {class: "icon", "aria-hidden": "true"}, ICONS[data.verdict] || "?"),
     el("div", {},

@@ -9,7 +9,7 @@ pub(crate) mod compose {
 
     #[deprecated(note = "use `RunResults::harness_failure`")]
     pub fn trouble_told(reason: &str) -> &str {
-        crate::compose::parse_failure(reason)
+        crate::run_results::legacy_failure(reason)
     }
 }
 
@@ -24,6 +24,32 @@ pub(crate) mod nemesis {
 }
 
 pub(crate) mod run_results {
+    use crate::compose::{Overall, RunError};
+    use crate::run_results::{CheckerResults, Recovery, RunResults};
+
+    #[deprecated(note = "use `RunResults::new`")]
+    #[derive(Clone, Debug, PartialEq)]
+    pub struct RunFindings {
+        pub overall: Overall,
+        pub headline: Option<crate::headline::Headline>,
+        pub checkers: CheckerResults,
+        pub coverage: crate::coverage::Coverage,
+        pub stats: crate::stats::Stats,
+        pub recovery: Recovery,
+        pub seed: Option<u64>,
+        pub plan: serde_json::Value,
+    }
+
+    #[doc(hidden)]
+    impl From<RunFindings> for RunResults {
+        fn from(findings: RunFindings) -> Self {
+            let RunFindings { overall, headline, checkers, coverage, stats, recovery, seed, plan } = findings;
+            let Overall { verdict, exit_code, reason } = overall;
+            let rest = RunResults::new(checkers, coverage, recovery, &RunError::None);
+            RunResults { verdict, exit_code, reason, headline, stats, seed, plan, ..rest }
+        }
+    }
+
     #[deprecated(note = "use `Counterexample`")]
     pub type SmallestPart = crate::run_results::Counterexample;
 }

@@ -8,8 +8,8 @@
 
 use checkers::Verdict;
 
+use crate::check_results::{CheckerResults, Recovery};
 use crate::coverage::{Coverage, CoverageVerdict};
-use crate::run_results::{CheckerResults, Recovery};
 
 #[doc(hidden)]
 pub use crate::compat::compose::*;
@@ -56,20 +56,6 @@ pub struct Overall {
     pub reason: String,
 }
 
-/// The prefix of the reason after a harness failure.
-const FAILED: &str = "The harness failed: ";
-/// Separates a violation from a later failure of the harness.
-const FAILED_LATER: &str = " The harness failed later: ";
-/// Separates a failure from a violation in the results of earlier versions.
-const LEGACY_VIOLATION: &str = " Up to there a checker found a violation: ";
-
-/// Extracts the cause of a harness failure from a reason that [`compose`] produced.
-pub(crate) fn parse_failure(reason: &str) -> &str {
-    let reason =
-        reason.rsplit_once(FAILED_LATER).map_or(reason, |(_, cause)| cause).trim_start_matches(FAILED);
-    reason.split_once(LEGACY_VIOLATION).map_or(reason, |(cause, _)| cause)
-}
-
 /// Combines check results, coverage, recovery and any harness error into the overall result.
 pub fn compose(
     checkers: &CheckerResults,
@@ -85,10 +71,10 @@ pub fn compose(
     let finding = finding(checkers, worst);
     let (verdict, exit_code, reason) = match (error, worst, coverage.verdict, recovery.recovered) {
         (RunError::Failed(cause), Invalid, _, _) => {
-            (Invalid, exit_code::INVALID, format!("{finding}{FAILED_LATER}{}", sentence(cause)))
+            (Invalid, exit_code::INVALID, format!("{finding} The harness failed later: {}", sentence(cause)))
         }
         (RunError::Failed(cause), Unknown | Valid, _, _) => {
-            (Unknown, exit_code::HARNESS_FAILURE, format!("{FAILED}{}", sentence(cause)))
+            (Unknown, exit_code::HARNESS_FAILURE, format!("The harness failed: {}", sentence(cause)))
         }
         // A violation in a prefix of a history is a violation regardless of what follows.
         (RunError::Interrupted, Invalid, _, _) => (
@@ -167,8 +153,8 @@ mod tests {
     use checkers::CheckResult;
     use checkers::evidence::{Evidence, SetElementEvidence};
 
+    use crate::check_results::CheckerResult;
     use crate::coverage::OperationCounts;
-    use crate::run_results::CheckerResult;
 
     fn check_result(verdict: Verdict) -> CheckResult {
         match verdict {

@@ -7,8 +7,8 @@ use checkers::registry::anomaly_summary;
 use checkers::{Evidence, History, Value, Verdict};
 use serde::{Deserialize, Serialize};
 
+use crate::check_results::{CheckerResult, CheckerResults};
 use crate::nemesis::{NemesisLog, Outcome};
-use crate::run_results::{CheckerResult, CheckerResults};
 
 /// The key in a check result's details that lists the register anomalies found.
 pub const SYMPTOMS: &str = "symptoms";
@@ -168,7 +168,6 @@ mod tests {
 
     use checkers::{CheckResult, evidence::Finding};
 
-    use crate::run_results::CheckerResult;
     use crate::testing::history;
 
     #[test]

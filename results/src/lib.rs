@@ -26,10 +26,10 @@
 //! use std::time::Duration;
 //!
 //! use checkers::{CheckResult, jsonl::{self, TornTail}};
-//! use results::compose::{RunError, compose};
+//! use results::compose::RunError;
 //! use results::coverage::{Coverage, Requirements};
 //! use results::report::{ReportInput, render};
-//! use results::run_results::{CheckerResult, CheckerResults, Recovery, RunFindings, RunResults};
+//! use results::run_results::{CheckerResult, CheckerResults, Recovery, RunResults};
 //! use results::stats::Stats;
 //! use results::summary::{Color, Summary};
 //!
@@ -41,17 +41,10 @@
 //! let check_result = CheckerResult::new(CheckResult::valid("wgl"), Duration::from_millis(3));
 //! let checkers = CheckerResults(vec![("linearizable".to_owned(), check_result)]);
 //! let coverage = Coverage::of(&history, &Requirements::of_file());
-//! let recovery = Recovery::default();
-//! let results = RunResults::from(RunFindings {
-//!     overall: compose(&checkers, &coverage, &recovery, &RunError::None),
+//! let results = RunResults {
 //!     stats: Stats::of(&history),
-//!     seed: None,
-//!     plan: serde_json::Value::Null,
-//!     checkers,
-//!     coverage,
-//!     recovery,
-//!     headline: None,
-//! });
+//!     ..RunResults::new(checkers, coverage, Recovery::default(), &RunError::None)
+//! };
 //! assert_eq!(results.exit_code, 0);
 //!
 //! let page = render(&ReportInput::of_history(&results, &history));
@@ -62,6 +55,7 @@
 //! ```
 
 pub mod catalog;
+mod check_results;
 mod compat;
 pub mod compose;
 pub mod coverage;

@@ -1,14 +1,11 @@
 //! The schema of `results.json`.
 
-use std::fmt;
 use std::time::Duration;
 
-use checkers::evidence::QuotedOperation;
 use checkers::{CheckResult, Evidence, Verdict};
-use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
-use serde::ser::{Serialize, SerializeMap, Serializer};
 
-use crate::compose::{Overall, exit_code, parse_failure};
+pub use crate::check_results::{CheckerResult, CheckerResults, Counterexample, Recovery};
+use crate::compose::{Overall, RunError, compose, exit_code};
 use crate::coverage::Coverage;
 use crate::headline::Headline;
 use crate::stats::Stats;
@@ -19,7 +16,7 @@ pub use crate::compat::run_results::*;
 /// The version of the formats that this crate writes, and the newest that it reads.
 pub const FORMAT: u32 = 1;
 
-/// The entry among the checkers that records a harness failure when the verdict is `invalid`.
+/// The entry among the checkers that records the cause of a harness failure.
 pub const HARNESS: &str = "harness";
 
 /// The contents of `results.json`.
@@ -59,48 +56,38 @@ pub struct RunResults {
     pub plan: serde_json::Value,
 }
 
-/// The parts from which [`RunResults`] is built.
-#[derive(Clone, Debug, PartialEq)]
-pub struct RunFindings {
-    /// The verdict composed from the other fields.
-    pub overall: Overall,
-    /// A summary of the first violation, if there is one.
-    pub headline: Option<Headline>,
-    /// The result of each checker, in the requested order.
-    pub checkers: CheckerResults,
-    /// The operations and faults that the run exercised, and whether they were sufficient.
-    pub coverage: Coverage,
-    /// Operation counts, latencies, errors and availability.
-    pub stats: Stats,
-    /// Whether the system became available again after all faults were healed.
-    pub recovery: Recovery,
-    /// The seed of the run, or `None` for an imported history.
-    pub seed: Option<u64>,
-    /// The validated plan.
-    pub plan: serde_json::Value,
-}
-
-impl From<RunFindings> for RunResults {
-    fn from(findings: RunFindings) -> Self {
-        let RunFindings { overall, headline, checkers, coverage, stats, recovery, seed, plan } = findings;
-        let Overall { verdict, exit_code, reason } = overall;
+impl RunResults {
+    /// Composes the overall verdict and records a harness failure under [`HARNESS`].
+    ///
+    /// Fields that do not affect the verdict are left empty. Set them with struct update syntax.
+    pub fn new(
+        mut checkers: CheckerResults,
+        coverage: Coverage,
+        recovery: Recovery,
+        error: &RunError,
+    ) -> Self {
+        let Overall { verdict, exit_code, reason } = compose(&checkers, &coverage, &recovery, error);
+        if let RunError::Failed(cause) = error
+            && checkers.0.iter().all(|(name, _)| name != HARNESS)
+        {
+            let failure = CheckerResult::new(CheckResult::unknown("none", cause), Duration::ZERO);
+            checkers.0.push((HARNESS.to_owned(), failure));
+        }
         RunResults {
             format: FORMAT,
             verdict,
             exit_code,
             reason,
-            headline,
+            headline: None,
             checkers,
             coverage,
-            stats,
+            stats: Stats::default(),
             recovery,
-            seed,
-            plan,
+            seed: None,
+            plan: serde_json::Value::Null,
         }
     }
-}
 
-impl RunResults {
     /// Returns a string field of the plan.
     pub fn plan_text(&self, field: &str) -> Option<&str> {
         self.plan.get(field)?.as_str()
@@ -121,9 +108,9 @@ impl RunResults {
     /// Returns the cause of a harness failure, if any. A run with a proven violation is `invalid`
     /// regardless.
     pub fn harness_failure(&self) -> Option<&str> {
-        match self.exit_code {
-            exit_code::HARNESS_FAILURE => Some(parse_failure(&self.reason)),
-            _ => self.checker(HARNESS).map(|result| result.reason.as_str()),
+        match self.checker(HARNESS) {
+            Some(failure) => Some(&failure.reason),
+            None => (self.exit_code == exit_code::HARNESS_FAILURE).then(|| legacy_failure(&self.reason)),
         }
     }
 
@@ -137,121 +124,47 @@ impl RunResults {
     }
 }
 
-/// The stored form of a [`CheckResult`].
-#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
-pub struct CheckerResult {
-    /// The verdict of this checker alone.
-    pub verdict: Verdict,
-    /// The algorithm that produced the verdict.
-    pub algorithm: String,
-    /// The duration of the check in milliseconds.
-    pub millis: u64,
-    /// One sentence that explains the verdict. It may be empty only for `valid`.
-    #[serde(default)]
-    pub reason: String,
-    /// The evidence for an `invalid` verdict.
-    #[serde(default)]
-    pub evidence: Vec<Evidence>,
-    /// The minimized counterexample, if one was computed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub smallest: Option<Counterexample>,
-    /// Additional checker-specific data.
-    #[serde(default)]
-    pub details: serde_json::Map<String, serde_json::Value>,
-}
-
-/// A few operations that have no valid order, whether or not the other operations took effect.
-#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
-pub struct Counterexample {
-    /// The operations to display, in history order.
-    pub operations: Vec<QuotedOperation>,
-    /// The invocation positions of the operations whose results cause the contradiction. The other
-    /// operations are context.
-    #[serde(default)]
-    pub needed: Vec<usize>,
-    /// The number of additional writes that may or may not have taken effect.
-    pub open_writes: usize,
-    /// Whether dropping any one more result would remove the contradiction.
-    pub minimal: bool,
-}
-
-impl CheckerResult {
-    /// Converts a check result and its duration to the stored form.
-    pub fn new(check_result: CheckResult, took: Duration) -> Self {
-        let CheckResult { verdict, algorithm, reason, evidence, details } = check_result;
-        let millis = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
-        let details = details.iter().map(|(name, value)| (name.clone(), serde_json::json!(value))).collect();
-        CheckerResult {
-            verdict,
-            algorithm: algorithm.into_owned(),
-            millis,
-            reason,
-            evidence,
-            smallest: None,
-            details,
-        }
-    }
-}
-
-/// Check results by checker name, serialized as a JSON object that preserves their order.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct CheckerResults(pub Vec<(String, CheckerResult)>);
-
-impl FromIterator<(String, CheckerResult)> for CheckerResults {
-    fn from_iter<I: IntoIterator<Item = (String, CheckerResult)>>(results: I) -> Self {
-        CheckerResults(results.into_iter().collect())
-    }
-}
-
-impl Serialize for CheckerResults {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(Some(self.0.len()))?;
-        for (name, result) in &self.0 {
-            map.serialize_entry(name, result)?;
-        }
-        map.end()
-    }
-}
-
-impl<'de> Deserialize<'de> for CheckerResults {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct InOrder;
-        impl<'de> Visitor<'de> for InOrder {
-            type Value = CheckerResults;
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("an object that maps checker names to results")
-            }
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<CheckerResults, A::Error> {
-                let mut results = Vec::new();
-                while let Some(entry) = map.next_entry()? {
-                    results.push(entry);
-                }
-                Ok(CheckerResults(results))
-            }
-        }
-        deserializer.deserialize_map(InOrder)
-    }
-}
-
-/// Whether the system became available again after all faults were healed.
-#[derive(Clone, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
-pub struct Recovery {
-    /// Whether the system recovered, or `None` if recovery was not tested.
-    pub recovered: Option<bool>,
-    /// The recovery time in seconds or, without recovery, how long the harness waited.
-    #[serde(default)]
-    pub seconds: Option<f64>,
-    /// One sentence with details.
-    #[serde(default)]
-    pub reason: String,
+/// Extracts the cause of a harness failure from the `reason` of version 0.1, which did not always store
+/// it separately. The phrases are part of that format and must not follow changes to [`compose`].
+pub(crate) fn legacy_failure(reason: &str) -> &str {
+    let reason = reason.rsplit_once(" The harness failed later: ").map_or(reason, |(_, cause)| cause);
+    let reason = reason.trim_start_matches("The harness failed: ");
+    reason.split_once(" Up to there a checker found a violation: ").map_or(reason, |(cause, _)| cause)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compose::{RunError, compose};
     use crate::coverage::Requirements;
     use crate::testing::{history, writes};
+
+    fn failed_run(cause: &str) -> RunResults {
+        let coverage = Coverage::of(&history(""), &Requirements::of_file());
+        let error = RunError::Failed(cause.to_owned());
+        RunResults::new(CheckerResults::default(), coverage, Recovery::default(), &error)
+    }
+
+    #[test]
+    fn harness_failure_does_not_depend_on_the_reason_text() {
+        let results = RunResults { reason: String::new(), ..failed_run("n1 is gone") };
+        assert_eq!((results.verdict, results.exit_code), (Verdict::Unknown, exit_code::HARNESS_FAILURE));
+        assert_eq!(results.harness_failure(), Some("n1 is gone"));
+    }
+
+    #[test]
+    fn reads_harness_failure_from_old_results() {
+        for reason in [
+            "The harness failed: n1 is gone.",
+            "The harness failed: n1 is gone. Up to there a checker found a violation: set: lost.",
+        ] {
+            let old = RunResults {
+                reason: reason.to_owned(),
+                checkers: CheckerResults::default(),
+                ..failed_run("")
+            };
+            assert_eq!(old.harness_failure(), Some("n1 is gone."));
+        }
+    }
 
     #[test]
     fn serializes_expected_fields_and_keeps_checker_order() {
@@ -264,16 +177,12 @@ mod tests {
             .collect();
         let coverage = Coverage::of(&history, &Requirements::of_run([] as [&str; 0]));
         let recovery = Recovery::default();
-        let results = RunResults::from(RunFindings {
-            overall: compose(&checkers, &coverage, &recovery, &RunError::None),
-            headline: None,
-            checkers,
-            coverage,
+        let results = RunResults {
             stats: Stats::of(&history),
-            recovery,
             seed: Some(7),
             plan: serde_json::json!({"target": "raft-kv"}),
-        });
+            ..RunResults::new(checkers, coverage, recovery, &RunError::None)
+        };
         let text = serde_json::to_string(&results).unwrap();
         let object: serde_json::Map<String, serde_json::Value> = serde_json::from_str(&text).unwrap();
         assert_eq!(

@@ -104,7 +104,8 @@ impl Summary<'_> {
         if let Some(evidence) = self.other_evidence() {
             add("evidence", evidence, RowKind::Prose(2));
         }
-        if let Some(failure) = results.checker(HARNESS) {
+        // Without a violation, the reason already states the failure.
+        if let Some(failure) = results.checker(HARNESS).filter(|_| results.verdict == Verdict::Invalid) {
             add("harness", format!("failed: {}", failure.reason), RowKind::Prose(2));
         }
         let checkers: Vec<_> = results.checkers.0.iter().filter(|(name, _)| name != HARNESS).collect();

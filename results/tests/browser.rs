@@ -13,10 +13,10 @@ use std::time::{Duration, Instant};
 
 use checkers::jsonl::{self, TornTail};
 use checkers::{CheckResult, Checker, Event, EventType, History, Process};
-use results::compose::{RunError, compose};
+use results::compose::RunError;
 use results::coverage::{Coverage, Requirements};
 use results::report::{Log, ReportInput, render};
-use results::run_results::{CheckerResult, CheckerResults, Recovery, RunFindings, RunResults};
+use results::run_results::{CheckerResult, CheckerResults, Recovery, RunResults};
 use results::stats::Stats;
 use results::suite::{CaseResult, SuiteResults, SuiteRun};
 use serde_json::json;
@@ -81,16 +81,12 @@ fn results(
             .collect();
     let coverage = Coverage::of(history, requirements);
     let recovery = Recovery { recovered: Some(true), seconds: Some(1.5), reason: String::new() };
-    RunResults::from(RunFindings {
-        headline: None,
-        overall: compose(&checkers, &coverage, &recovery, &RunError::None),
-        checkers,
-        coverage,
+    RunResults {
         stats: Stats::of(history),
-        recovery,
         seed: Some(7),
         plan,
-    })
+        ..RunResults::new(checkers, coverage, recovery, &RunError::None)
+    }
 }
 
 /// Returns the `<html …>` tag, in which the page records script errors.

@@ -6,10 +6,10 @@ use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
 use checkers::{CheckResult, jsonl};
-use results::compose::{RunError, compose};
+use results::compose::RunError;
 use results::coverage::{Coverage, Requirements};
 use results::report;
-use results::run_results::{CheckerResult, CheckerResults, Recovery, RunFindings, RunResults};
+use results::run_results::{CheckerResult, CheckerResults, Recovery, RunResults};
 use results::stats::Stats;
 use results::store::{RunDir, RunName, file};
 use results::summary::{Color, Summary};
@@ -67,16 +67,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         seconds: Some(1.24),
         reason: "Every key was read and written by every node.".to_owned(),
     };
-    let results = RunResults::from(RunFindings {
-        headline: None,
-        overall: compose(&checkers, &coverage, &recovery, &RunError::None),
-        checkers,
-        coverage,
+    let results = RunResults {
         stats: Stats::of(&sample.history),
-        recovery,
         seed: Some(7),
         plan,
-    });
+        ..RunResults::new(checkers, coverage, recovery, &RunError::None)
+    };
     run.write_results(&results)?;
     let clock = Instant::now();
     report::write(&run, &results, &sample.history)?;

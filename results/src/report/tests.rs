@@ -4,9 +4,9 @@ use checkers::{CheckResult, Event, EventType, Evidence, Process, Value};
 use serde_json::json;
 
 use super::*;
-use crate::compose::{RunError, compose};
+use crate::compose::RunError;
 use crate::coverage::{Coverage, Requirements};
-use crate::run_results::{CheckerResult, CheckerResults, Recovery, RunFindings};
+use crate::run_results::{CheckerResult, CheckerResults, Recovery};
 use crate::stats::Stats;
 use crate::testing::{history, writes};
 
@@ -17,16 +17,12 @@ fn results(history: &History, check_result: CheckResult, plan: serde_json::Value
             .collect();
     let coverage = Coverage::of(history, &Requirements::of_file());
     let recovery = Recovery::default();
-    RunResults::from(RunFindings {
-        headline: None,
-        overall: compose(&checkers, &coverage, &recovery, &RunError::None),
-        checkers,
-        coverage,
+    RunResults {
         stats: Stats::of(history),
-        recovery,
         seed: Some(u64::MAX),
         plan,
-    })
+        ..RunResults::new(checkers, coverage, recovery, &RunError::None)
+    }
 }
 
 /// Extracts the embedded JSON data from a page.

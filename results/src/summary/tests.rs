@@ -5,9 +5,9 @@ use checkers::evidence::{Evidence, SetElementEvidence};
 use serde_json::json;
 
 use super::*;
-use crate::compose::{RunError, compose};
+use crate::compose::RunError;
 use crate::coverage::{Coverage, Requirements};
-use crate::run_results::{CheckerResult, CheckerResults, Recovery, RunFindings};
+use crate::run_results::{CheckerResult, CheckerResults, Recovery};
 use crate::stats::Stats;
 use crate::testing::{history, writes};
 
@@ -26,16 +26,12 @@ fn results(sentence: &str, plan: serde_json::Value, faults: &[&str]) -> RunResul
             .collect();
     let coverage = Coverage::of(&history, &Requirements::of_run(faults.iter().copied()));
     let recovery = Recovery { recovered: Some(true), seconds: Some(1.25), reason: String::new() };
-    RunResults::from(RunFindings {
-        headline: None,
-        overall: compose(&checkers, &coverage, &recovery, &RunError::None),
-        checkers,
-        coverage,
+    RunResults {
         stats: Stats::of(&history),
-        recovery,
         seed: Some(7),
         plan,
-    })
+        ..RunResults::new(checkers, coverage, recovery, &RunError::None)
+    }
 }
 
 #[test]
