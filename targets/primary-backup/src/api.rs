@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 use serving::NodeId;
-use serving::failpoints::Order;
+use serving::failpoints::FailpointCommand;
 
 /// A client's request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,7 +39,7 @@ pub enum Request {
     /// What this server knows about itself; answered by every server at once.
     Status,
     /// Something that the process is to do, rather than its core.
-    Order(Order),
+    Order(FailpointCommand),
 }
 
 /// A server's answer.

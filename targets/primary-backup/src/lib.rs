@@ -37,6 +37,7 @@
 
 pub mod api;
 pub mod bugs;
+mod compat;
 pub mod config;
 pub mod core;
 pub mod log;

@@ -8,6 +8,9 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use crate::compat::log::*;
+
 /// The time in office of one primary. 0 is the time before the first.
 ///
 /// No two servers ever have the same: epochs are dealt out to members in turn.
@@ -30,7 +33,7 @@ impl Epoch {
 /// Where a change stands. The greater of two is the newer, and whoever has it lacks nothing that was
 /// confirmed before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Place {
+pub struct Position {
     /// Whose primary ordered it.
     pub epoch: Epoch,
     /// How many changes there are up to it.
@@ -60,7 +63,7 @@ pub enum Change {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
     /// Where it stands.
-    pub place: Place,
+    pub place: Position,
     /// What it does.
     pub change: Change,
 }
@@ -69,19 +72,19 @@ pub struct Entry {
 #[derive(Debug)]
 pub struct Log {
     /// The place before the first that is kept.
-    before: Place,
+    before: Position,
     entries: VecDeque<Entry>,
     limit: usize,
 }
 
 impl Log {
     /// Goes on from a place, and keeps at most so many changes.
-    pub fn from(before: Place, limit: usize) -> Self {
+    pub fn from(before: Position, limit: usize) -> Self {
         Log { before, entries: VecDeque::new(), limit }
     }
 
     /// The place of the latest change.
-    pub fn last(&self) -> Place {
+    pub fn last(&self) -> Position {
         self.entries.back().map_or(self.before, |entry| entry.place)
     }
 
@@ -96,7 +99,7 @@ impl Log {
     }
 
     /// What follows a place; `None` if that is forgotten, or was never part of this order.
-    pub fn after(&self, place: Place) -> Option<Vec<Entry>> {
+    pub fn after(&self, place: Position) -> Option<Vec<Entry>> {
         if place == self.before {
             return Some(self.entries.iter().cloned().collect());
         }
@@ -110,12 +113,12 @@ impl Log {
 mod tests {
     use super::*;
 
-    fn place(epoch: u64, number: u64) -> Place {
-        Place { epoch: Epoch(epoch), number }
+    fn position(epoch: u64, number: u64) -> Position {
+        Position { epoch: Epoch(epoch), number }
     }
 
     #[test]
-    fn epochs_belong_to_one_member_each_and_grow() {
+    fn epochs_increase_and_belong_to_one_member() {
         let mut taken = vec![Epoch(0)];
         for rank in [0, 2, 2, 1, 0] {
             let newest = taken[taken.len() - 1];
@@ -127,13 +130,13 @@ mod tests {
     }
 
     #[test]
-    fn who_lags_gets_what_follows_and_who_went_astray_gets_nothing() {
-        let mut log = Log::from(place(3, 10), 3);
+    fn returns_entries_only_after_known_positions() {
+        let mut log = Log::from(position(3, 10), 3);
         for (epoch, number) in [(3, 11), (4, 12), (4, 13), (4, 14)] {
-            log.push(Entry { place: place(epoch, number), change: Change::Nothing });
+            log.push(Entry { place: position(epoch, number), change: Change::Nothing });
         }
-        let after = |epoch, number| log.after(place(epoch, number)).map(|entries| entries.len());
-        assert_eq!(log.last(), place(4, 14));
+        let after = |epoch, number| log.after(position(epoch, number)).map(|entries| entries.len());
+        assert_eq!(log.last(), position(4, 14));
         assert_eq!([after(3, 11), after(4, 12), after(4, 14)], [Some(3), Some(2), Some(0)]);
         assert_eq!([after(3, 10), after(3, 12), after(4, 15), after(0, 0)], [None; 4]);
     }

@@ -19,7 +19,7 @@ use crate::core::Node;
 pub struct Args {
     /// Where it is and who the others are.
     #[command(flatten)]
-    pub place: server::Place,
+    pub place: server::NodeArgs,
 
     /// Who must have a change before it is answered: sync (a majority), semi-sync (one backup) or async
     #[arg(long, default_value = "sync", value_name = "HOW")]
@@ -95,12 +95,12 @@ pub async fn serve(args: Args, shutdown: impl Future<Output = ()>) -> Result<(),
     };
     let failpoints = Failpoints::default();
     let (disk, identity, stored) =
-        Store::open(&args.place.data, args.place.newborn()?, syncing, &failpoints)?;
+        Store::open(&args.place.data, args.place.initial_identity()?, syncing, &failpoints)?;
     let seed = args.place.seed_of_node();
     let core = Node::new(args.config(identity.id), identity.founders, &stored, seed);
-    let core = core.map_err(|unfit| match unfit {
-        crate::core::Unfit::Stored { .. } => ServerError::Stored(unfit.to_string()),
-        _ => ServerError::Setup(unfit.to_string()),
+    let core = core.map_err(|error| match error {
+        crate::core::InitError::Stored { .. } => ServerError::Stored(error.to_string()),
+        _ => ServerError::Setup(error.to_string()),
     })?;
     server::serve(&args.place, Ready { id: identity.id, core, disk, failpoints }, shutdown).await
 }

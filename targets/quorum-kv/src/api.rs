@@ -4,10 +4,10 @@
 //! effect.
 
 use serde::{Deserialize, Serialize};
-use serving::failpoints::Order;
+use serving::failpoints::FailpointCommand;
 use serving::{Members, NodeId};
 
-use crate::version::Clock;
+use crate::version::VersionVector;
 
 /// A client's request.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -27,7 +27,7 @@ pub enum Request {
         value: Option<String>,
         /// What the writer had read, where versions are causal. `None`: whatever the node asked
         /// knows of is replaced.
-        seen: Option<Clock>,
+        seen: Option<VersionVector>,
         /// How many replicas must have it (W), if not as many as this node asks for by default.
         quorum: Option<usize>,
     },
@@ -62,7 +62,7 @@ pub enum Request {
         id: NodeId,
     },
     /// Something that the process is to do, rather than its core.
-    Order(Order),
+    Order(FailpointCommand),
 }
 
 /// A node's answer.
@@ -73,7 +73,7 @@ pub enum Response {
         /// Nothing, one value, or several that were written without knowing of each other.
         values: Vec<String>,
         /// What a write that is to replace these must say that it has seen.
-        seen: Clock,
+        seen: VersionVector,
     },
     /// It is written.
     Written,

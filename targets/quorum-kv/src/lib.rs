@@ -17,6 +17,7 @@
 
 pub mod api;
 pub mod bugs;
+mod compat;
 pub mod config;
 pub mod core;
 pub mod ring;

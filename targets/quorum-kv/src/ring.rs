@@ -7,14 +7,17 @@ use std::collections::BTreeSet;
 
 use serving::NodeId;
 
+#[doc(hidden)]
+pub use crate::compat::ring::*;
+
 /// At how many places of the ring a node is. With 64 the fullest of five has a sixth more than its share.
-const PLACES: u64 = 64;
+const VIRTUAL_NODES: u64 = 64;
 
 /// A ring of nodes.
 #[derive(Clone, Debug, Default)]
 pub struct Ring {
     /// In the order of places; a node has the keys from the place before its own up to its own.
-    places: Vec<(u64, NodeId)>,
+    points: Vec<(u64, NodeId)>,
     /// How many nodes have each key.
     copies: usize,
 }
@@ -22,17 +25,18 @@ pub struct Ring {
 impl Ring {
     /// These nodes, `copies` of which have each key; all, if there are fewer.
     pub fn new(nodes: impl IntoIterator<Item = NodeId>, copies: usize) -> Self {
-        let places_of =
-            |node: NodeId| (0..PLACES).map(move |n| (place(format!("{node}/{n}").as_bytes()), node));
-        let mut places: Vec<_> = nodes.into_iter().flat_map(places_of).collect();
-        places.sort_unstable();
-        Ring { places, copies }
+        let points_of = |node: NodeId| {
+            (0..VIRTUAL_NODES).map(move |n| (ring_hash(format!("{node}/{n}").as_bytes()), node))
+        };
+        let mut points: Vec<_> = nodes.into_iter().flat_map(points_of).collect();
+        points.sort_unstable();
+        Ring { points, copies }
     }
 
     /// All nodes in the order in which they are to have `key`.
     pub fn preference(&self, key: &str) -> impl Iterator<Item = NodeId> {
-        let at = place(key.as_bytes());
-        self.from(self.places.partition_point(|(place, _)| *place < at))
+        let at = ring_hash(key.as_bytes());
+        self.from(self.points.partition_point(|(point, _)| *point < at))
     }
 
     /// The nodes that have `key`.
@@ -42,11 +46,11 @@ impl Ring {
 
     /// Each set of nodes that has keys in common.
     pub fn replica_sets(&self) -> BTreeSet<BTreeSet<NodeId>> {
-        (0..self.places.len()).map(|start| self.from(start).take(self.copies).collect()).collect()
+        (0..self.points.len()).map(|start| self.from(start).take(self.copies).collect()).collect()
     }
 
     fn from(&self, start: usize) -> impl Iterator<Item = NodeId> {
-        let (before, after) = self.places.split_at(start);
+        let (before, after) = self.points.split_at(start);
         let mut passed = BTreeSet::new();
         after.iter().chain(before).map(|(_, node)| *node).filter(move |node| passed.insert(*node))
     }
@@ -54,7 +58,7 @@ impl Ring {
 
 /// Where on the ring something is: FNV-1a, and the finalizer of MurmurHash3, without which names that
 /// differ at their end are neighbours.
-pub fn place(bytes: &[u8]) -> u64 {
+pub fn ring_hash(bytes: &[u8]) -> u64 {
     let fnv = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
     let mut hash = bytes.iter().copied().fold(0xcbf2_9ce4_8422_2325, fnv);
     for factor in [0xff51_afd7_ed55_8ccd, 0xc4ce_b9fe_1a85_ec53] {
@@ -90,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_ring_has_everything_everywhere() {
+    fn small_ring_stores_every_key_on_every_node() {
         let ring = Ring::new(nodes(2), 3);
         assert_eq!(ring.replicas("x").len(), 2);
         assert_eq!(ring.replica_sets().len(), 1);

@@ -17,7 +17,7 @@ use crate::core::Node;
 pub struct Args {
     /// Where it is and who the others are.
     #[command(flatten)]
-    pub place: server::Place,
+    pub place: server::NodeArgs,
 
     /// What the knobs below are set to unless they are given: strong, quorum, eventual,
     /// write-optimised, read-optimised or sloppy
@@ -98,7 +98,7 @@ pub async fn serve(args: Args, shutdown: impl Future<Output = ()>) -> Result<(),
     };
     let failpoints = Failpoints::default();
     let (disk, identity, stored) =
-        Store::open(&args.place.data, args.place.newborn()?, syncing, &failpoints)?;
+        Store::open(&args.place.data, args.place.initial_identity()?, syncing, &failpoints)?;
     // Not from the seed: what this node numbers must not have the numbers of an earlier life.
     let core = Node::new(args.config(identity.id), identity.founders, &stored, rand::random());
     let core = core.map_err(|bad| ServerError::Stored(bad.to_string()))?;

@@ -5,8 +5,11 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serving::NodeId;
 
+#[doc(hidden)]
+pub use crate::compat::version::*;
+
 /// How many changes of each coordinator are covered.
-pub type Clock = BTreeMap<NodeId, u64>;
+pub type VersionVector = BTreeMap<NodeId, u64>;
 
 /// When a version was written, in one of the two senses of the word.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -26,7 +29,7 @@ pub enum Stamp {
         /// Its how-manieth write of the key.
         count: u64,
         /// The writes that this one replaces.
-        seen: Clock,
+        seen: VersionVector,
     },
 }
 
@@ -123,8 +126,8 @@ impl Versions {
     }
 
     /// All writes that these versions know of, their own among them.
-    pub fn seen(&self) -> Clock {
-        let mut clock = Clock::new();
+    pub fn seen(&self) -> VersionVector {
+        let mut clock = VersionVector::new();
         let mut see = |by: NodeId, count: u64| {
             let known = clock.entry(by).or_default();
             *known = count.max(*known);
@@ -171,12 +174,12 @@ mod tests {
     }
 
     #[test]
-    fn the_last_write_wins_and_ties_have_a_winner() {
+    fn last_write_wins_and_nonce_breaks_ties() {
         assert_eq!(merged(&[last(1, 9, "a"), last(2, 1, "b"), last(2, 3, "c")]), ["c"]);
     }
 
     #[test]
-    fn writes_that_know_nothing_of_each_other_both_stay() {
+    fn concurrent_writes_become_siblings() {
         let (a1, b1) = (causal("a", 1, &[], "x"), causal("b", 1, &[], "y"));
         assert_eq!(merged(&[a1.clone(), b1.clone()]), ["x", "y"]);
         let both = causal("a", 2, &[("a", 1), ("b", 1)], "z");
@@ -187,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tombstone_outlives_what_it_deleted() {
+    fn tombstone_supersedes_older_write() {
         let mut versions = last(5, 0, "a");
         let deleted = Versions::one(Version { stamp: Stamp::Last { time: 6, nonce: 0 }, value: None });
         assert!(versions.merge(&deleted));

@@ -75,7 +75,7 @@ pub enum Response {
 #[non_exhaustive]
 pub enum Failure {
     /// This server does not lead, so it did nothing.
-    #[error("not the leader; {}", referral(hint.as_ref()))]
+    #[error("not the leader; {}", leader_hint(hint.as_ref()))]
     NotLeader {
         /// Who leads, as far as this server knows.
         hint: Option<NodeId>,
@@ -103,7 +103,7 @@ pub enum Failure {
     Malformed(String),
 }
 
-fn referral(leader: Option<&NodeId>) -> String {
+fn leader_hint(leader: Option<&NodeId>) -> String {
     leader.map_or_else(|| "nobody is, as far as it knows".to_owned(), |leader| format!("ask {leader}"))
 }
 

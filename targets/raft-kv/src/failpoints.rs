@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use serving::failpoints::Place;
+use serving::failpoints::FailpointId;
 
 /// A place at which a server can be told to die.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -131,7 +131,7 @@ impl FromStr for Failpoint {
     }
 }
 
-impl Place for Failpoint {
+impl FailpointId for Failpoint {
     fn position(self) -> u32 {
         self as u32
     }

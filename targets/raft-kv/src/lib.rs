@@ -18,6 +18,7 @@
 
 pub mod api;
 pub mod bugs;
+mod compat;
 pub mod core;
 pub mod failpoints;
 pub mod machine;

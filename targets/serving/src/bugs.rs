@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bug_is_on_if_it_was_named() {
+    fn only_named_bugs_are_enabled() {
         let large = Mistake::named("test.large").expect("there is one");
         let bugs = Bugs::from_iter([large]);
         assert!(bugs.has(Mistake::Large) && !bugs.has(Mistake::Small));

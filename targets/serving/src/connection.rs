@@ -9,11 +9,11 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::core::Core;
-use crate::wire::{self, FrameError, MAX_CLIENT_FRAME, Parcel};
+use crate::wire::{self, Encodable, FrameError, MAX_CLIENT_FRAME};
 
 /// Appends a request or an answer as a frame. Both carry the number that the client chose; answers may
 /// come in any order.
-pub(crate) fn put_numbered(number: u64, body: &impl Parcel, out: &mut Vec<u8>) {
+pub(crate) fn put_numbered(number: u64, body: &impl Encodable, out: &mut Vec<u8>) {
     wire::put_frame(out, |out| {
         number.put(out);
         body.put(out);
@@ -30,7 +30,7 @@ pub struct Connection<C> {
     received: BytesMut,
     last_number: u64,
     is_usable: bool,
-    speaks: PhantomData<fn() -> C>,
+    core: PhantomData<fn() -> C>,
 }
 
 /// Why there is no answer.
@@ -86,7 +86,7 @@ impl<C: Core> Connection<C> {
             received: BytesMut::new(),
             last_number: 0,
             is_usable: true,
-            speaks: PhantomData,
+            core: PhantomData,
         })
     }
 
@@ -118,7 +118,7 @@ impl<C: Core> Connection<C> {
     async fn answer_to(&mut self, number: u64) -> Result<C::Response, ConnectionError> {
         loop {
             while let Some(body) = wire::next_frame(&mut self.received, MAX_CLIENT_FRAME)? {
-                let (answered, response) = wire::beginning::<u64>(&body).map_err(FrameError::from)?;
+                let (answered, response) = wire::decode_prefix::<u64>(&body).map_err(FrameError::from)?;
                 if answered == number {
                     return Ok(C::Response::take(response).map_err(FrameError::from)?);
                 }

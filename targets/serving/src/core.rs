@@ -3,19 +3,19 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use crate::failpoints::Order;
+use crate::failpoints::FailpointCommand;
 use crate::identity::{Members, NodeId};
-use crate::wire::Parcel;
+use crate::wire::Encodable;
 
 /// A server without I/O. All that it does follows from what it is told, and from the seed that it
 /// was made with.
 pub trait Core: Sized + Send + 'static {
     /// What a client asks.
-    type Request: Parcel;
+    type Request: Encodable;
     /// What it is answered.
-    type Response: Parcel;
+    type Response: Encodable;
     /// What servers say to each other. Messages may be lost, delayed, doubled and reordered.
-    type Message: Parcel;
+    type Message: Encodable;
     /// What the disk is told.
     type Write: Clone + Debug + Send + 'static;
 
@@ -39,7 +39,7 @@ pub trait Core: Sized + Send + 'static {
     fn meet(&mut self, _id: NodeId, _client_address: &str) {}
 
     /// What a request wants of the process that the core lives in; such a request never gets to the core.
-    fn order(_request: &Self::Request) -> Option<Order> {
+    fn order(_request: &Self::Request) -> Option<FailpointCommand> {
         None
     }
 

@@ -16,8 +16,11 @@ use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
+#[doc(hidden)]
+pub use crate::compat::failpoints::*;
+
 /// A place in a server's program, of at most 32 in an enum.
-pub trait Place: Copy + Display {
+pub trait FailpointId: Copy + Display {
     /// Its position in the enum.
     fn position(self) -> u32;
 }
@@ -53,7 +56,7 @@ impl Failpoint {
     }
 }
 
-impl Place for Failpoint {
+impl FailpointId for Failpoint {
     fn position(self) -> u32 {
         self as u32
     }
@@ -61,14 +64,14 @@ impl Place for Failpoint {
 
 /// What a client can want of a process rather than of its core.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Order {
+pub enum FailpointCommand {
     /// That it dies the next time that it passes this failpoint.
     Arm(String),
     /// That it lives after all.
     Disarm,
 }
 
-/// What a core says to an [`Order`], which only simulated clients bring to one.
+/// What a core says to an [`FailpointCommand`], which only simulated clients bring to one.
 pub const NO_PROCESS: &str = "there is no process here that could obey";
 
 /// The failpoints of one server that are armed. Clones arm and pass the same ones.
@@ -91,7 +94,7 @@ impl<P> Default for Failpoints<P> {
     }
 }
 
-impl<P: Place> Failpoints<P> {
+impl<P: FailpointId> Failpoints<P> {
     /// Lets the process die the next time that it passes `failpoint`.
     pub fn arm(&self, failpoint: P) {
         self.armed.fetch_or(1 << failpoint.position(), Relaxed);
@@ -108,7 +111,7 @@ impl<P: Place> Failpoints<P> {
     }
 
     /// Marks the place: if it is armed, the process ends here.
-    pub fn pass(&self, failpoint: P) {
+    pub fn hit(&self, failpoint: P) {
         if self.armed.load(Relaxed) & (1 << failpoint.position()) != 0 {
             warn!(%failpoint, "dies here, as it was told");
             let _ = kill(Pid::this(), Signal::SIGKILL);
@@ -123,12 +126,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_that_is_not_armed_is_passed_alive() {
+    fn unarmed_failpoint_does_nothing() {
         let failpoints = Failpoints::default();
         failpoints.clone().arm(Failpoint::BeforeFsync);
-        failpoints.pass(Failpoint::BeforeReply);
+        failpoints.hit(Failpoint::BeforeReply);
         assert!(failpoints.any());
         failpoints.disarm();
-        failpoints.pass(Failpoint::BeforeFsync);
+        failpoints.hit(Failpoint::BeforeFsync);
     }
 }

@@ -23,7 +23,7 @@ pub struct NodeId {
 }
 
 /// What parts a name from the mark of one who joined.
-const MARK: char = '#';
+const SUFFIX_SEPARATOR: char = '#';
 
 /// A node name that is empty or too long.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -39,15 +39,15 @@ impl NodeId {
 
     /// The name without a mark: what people and command lines call the server.
     pub fn name(&self) -> &str {
-        self.as_str().split(MARK).next().unwrap_or_default()
+        self.as_str().split(SUFFIX_SEPARATOR).next().unwrap_or_default()
     }
 
     /// Another server of the same name.
     ///
     /// # Errors
     /// The name is too long to bear a mark.
-    pub fn marked(&self, mark: u32) -> Result<NodeId, BadNodeName> {
-        format!("{}{MARK}{mark:08x}", self.name()).parse()
+    pub fn with_suffix(&self, suffix: u32) -> Result<NodeId, BadNodeName> {
+        format!("{}{SUFFIX_SEPARATOR}{suffix:08x}", self.name()).parse()
     }
 }
 
@@ -57,7 +57,7 @@ impl FromStr for NodeId {
     fn from_str(name: &str) -> Result<Self, Self::Err> {
         let bad = name.is_empty()
             || name.len() > MAX_NODE_NAME
-            || name.starts_with(MARK)
+            || name.starts_with(SUFFIX_SEPARATOR)
             || name.chars().any(|c| c.is_control() || c == '=');
         if bad {
             return Err(BadNodeName(name.chars().take(64).collect()));

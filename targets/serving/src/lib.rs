@@ -15,9 +15,10 @@
 //! | [`named!`] | choices that are made by name |
 //! | [`connection`] | a client's connection to one server |
 //! | [`wire`] | how all of it travels |
-//! | [`sim`] | a cluster, its network and its disks in virtual time; clients and faults for it in [`sim::world`] |
+//! | [`sim`] | a cluster, its network and its disks in virtual time; clients and faults for it in [`sim::scenario`] |
 
 pub mod bugs;
+mod compat;
 pub mod connection;
 pub mod core;
 pub mod failpoints;

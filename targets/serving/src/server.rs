@@ -2,18 +2,18 @@
 //!
 //! One thread runs everything except the disk, which has its own, so that heartbeats go on while
 //! an fsync takes its time. Start with `driver`, the loop that owns the core: every other task only
-//! sends it events. `clients` and `peers` own the sockets, `disk` the thread that writes, `place` the
+//! sends it events. `clients` and `peers` own the sockets, `disk` the thread that writes, `args` the
 //! part of the command line that all servers share.
 //!
 //! A server ends when it is killed, or by itself when its disk can no longer be relied on: with the
 //! exit code [`EXIT_DISK_FAILED`] or [`EXIT_DATA_CORRUPT`], and the reason in the last line of its
 //! log.
 
+mod args;
 mod clients;
 mod disk;
 mod driver;
 mod peers;
-mod place;
 
 use std::future::Future;
 use std::io;
@@ -23,14 +23,17 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tracing::{error, info};
 
+pub use args::{NodeArgs, PeerAddress, parse_duration};
 pub use disk::Disk;
-pub use place::{PeerAddress, Place, parse_duration};
 
 use crate::core::Core;
 use crate::failpoints::{Failpoint, Failpoints};
 use crate::identity::{BadNodeName, Members, NodeId};
 use crate::store::StorageError;
-use driver::{Driver, Mortality};
+use driver::{Driver, FailpointControl};
+
+#[doc(hidden)]
+pub use crate::compat::server::*;
 
 /// Events that may wait for the driver; a socket that has more to say waits.
 const EVENT_QUEUE: usize = 8192;
@@ -142,7 +145,7 @@ where
 /// # Errors
 /// As [`run`].
 pub async fn serve<C, D>(
-    place: &Place,
+    args: &NodeArgs,
     ready: Ready<C, D>,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), ServerError>
@@ -151,15 +154,15 @@ where
     D: Disk<C::Write>,
 {
     let Ready { id, core, disk, failpoints } = ready;
-    if id.name() != place.id.name() {
-        return Err(ServerError::Foreign { owner: id, name: place.id });
+    if id.name() != args.id.name() {
+        return Err(ServerError::Foreign { owner: id, name: args.id });
     }
-    let peer_listener = listen(&place.listen_peer).await?;
-    let client_listener = listen(&place.listen_client).await?;
+    let peer_listener = listen(&args.listen_peer).await?;
+    let client_listener = listen(&args.listen_client).await?;
     let hello = Hello {
         id,
         to: id,
-        peer_address: place.own_peer_address(&address(&peer_listener)?),
+        peer_address: args.own_peer_address(&address(&peer_listener)?),
         client_address: address(&client_listener)?,
     };
     info!(node = %id, listen_peer = hello.peer_address, listen_client = hello.client_address, "serving");
@@ -171,11 +174,11 @@ where
     let mut tasks = tokio::task::JoinSet::new();
     tasks.spawn(peers::accept(peer_listener, id, events.clone()));
     tasks.spawn(clients::accept(client_listener, events.clone()));
-    let mut addresses = place.peers();
+    let mut addresses = args.peers();
     // Who joined goes by another name than the command line's; it need not call itself.
-    addresses.remove(&place.id);
-    let mortality = Mortality { failpoints, may_be_armed: place.failpoints };
-    let ended = Driver::new(core, jobs, hello, addresses, mortality).run(inbox, shutdown).await;
+    addresses.remove(&args.id);
+    let control = FailpointControl { failpoints, may_be_armed: args.failpoints };
+    let ended = Driver::new(core, jobs, hello, addresses, control).run(inbox, shutdown).await;
     // Whoever starts a server on the same directory next must not find it in use.
     let _ = disk_thread.join();
     ended

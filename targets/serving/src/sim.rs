@@ -1,11 +1,11 @@
 //! A cluster, its network and its disks in virtual time: a seed decides everything, so whatever goes
 //! wrong is replayed by its seed.
 //!
-//! Clients are whoever calls [`Cluster::next`]: they ask, and are told what became of it. [`world`] has
+//! Clients are whoever calls [`Cluster::next`]: they ask, and are told what became of it. [`scenario`] has
 //! some that use registers, with faults around them.
 
 mod disk;
-pub mod world;
+pub mod scenario;
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap, VecDeque};
@@ -19,12 +19,15 @@ use crate::identity::NodeId;
 use crate::store::{Stored, Syncing, Write};
 use disk::Disk;
 
+#[doc(hidden)]
+pub use crate::compat::sim::*;
+
 /// When the world begins, since 1970.
 const EPOCH: Duration = Duration::from_secs(1_700_000_000);
 
 /// What the network does to each message.
 #[derive(Clone, Copy, Debug)]
-pub struct Weather {
+pub struct LinkConditions {
     /// Chance that a message is lost.
     pub loss: f64,
     /// Chance that it comes twice; the second may come much later.
@@ -33,15 +36,15 @@ pub struct Weather {
     pub delay: Duration,
 }
 
-impl Default for Weather {
+impl Default for LinkConditions {
     fn default() -> Self {
-        Weather { loss: 0.02, duplication: 0.02, delay: Duration::from_millis(10) }
+        LinkConditions { loss: 0.02, duplication: 0.02, delay: Duration::from_millis(10) }
     }
 }
 
 /// What a server is made from.
 #[derive(Debug)]
-pub struct Birth<'a> {
+pub struct Startup<'a> {
     /// Who it is.
     pub id: NodeId,
     /// What is on its disk.
@@ -54,7 +57,7 @@ pub struct Birth<'a> {
 
 /// What a server loses when it dies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Death {
+pub enum CrashKind {
     /// What it had in memory.
     Kill,
     /// Also what was written and not fsynced.
@@ -63,7 +66,7 @@ pub enum Death {
 
 /// Something that happened to a client.
 #[derive(Clone, Debug)]
-pub enum Happened<R> {
+pub enum ClientEvent<R> {
     /// What became of a request.
     Answered {
         /// The number that [`Cluster::ask`] gave.
@@ -87,7 +90,7 @@ pub enum Answer<R> {
 }
 
 /// Makes a core.
-type Make<C> = Box<dyn Fn(Birth<'_>) -> C>;
+type CoreFactory<C> = Box<dyn Fn(Startup<'_>) -> C>;
 
 /// Servers of one kind, and the network between them.
 pub struct Cluster<C: Core> {
@@ -96,12 +99,12 @@ pub struct Cluster<C: Core> {
     /// The chances of this world, also for whoever makes its faults.
     pub rng: ChaCha8Rng,
     /// What the network does.
-    pub weather: Weather,
+    pub weather: LinkConditions,
     /// Directed pairs that cannot talk.
     pub cut: BTreeSet<(NodeId, NodeId)>,
     /// When servers take for durable what they have written.
     pub syncing: Syncing,
-    make: Make<C>,
+    make: CoreFactory<C>,
     servers: BTreeMap<NodeId, Server<C>>,
     queue: BinaryHeap<Reverse<Event<C>>>,
     numbers: u64,
@@ -114,30 +117,30 @@ struct Server<C: Core> {
     disk: Disk,
     joins: bool,
     /// Counts lives: events for an earlier life are void.
-    life: u64,
+    incarnation: u64,
     started: Duration,
     persisted: u64,
     held: VecDeque<(u64, Envelope<C::Message>)>,
     disk_free_at: Duration,
     tick_at: Duration,
     /// What came while it was paused.
-    asleep: Option<Vec<What<C>>>,
+    paused: Option<Vec<EventKind<C>>>,
     /// How far its wall clock is ahead, in microseconds.
     ahead_us: i64,
 }
 
-enum What<C: Core> {
+enum EventKind<C: Core> {
     Deliver { from: NodeId, to: NodeId, message: C::Message },
-    Fsynced { id: NodeId, life: u64, batch: u64 },
-    Tick { id: NodeId, life: u64 },
-    Ask { id: NodeId, ask: u64, request: C::Request },
-    Tell(Happened<C::Response>),
+    Fsynced { id: NodeId, incarnation: u64, batch: u64 },
+    Tick { id: NodeId, incarnation: u64 },
+    Request { id: NodeId, ask: u64, request: C::Request },
+    Notify(ClientEvent<C::Response>),
 }
 
 struct Event<C: Core> {
     at: Duration,
     number: u64,
-    what: What<C>,
+    kind: EventKind<C>,
 }
 
 impl<C: Core> PartialEq for Event<C> {
@@ -162,11 +165,11 @@ impl<C: Core> Ord for Event<C> {
 
 impl<C: Core<Write = Write>> Cluster<C> {
     /// A world without servers, in which `make` makes them.
-    pub fn new(seed: u64, make: impl Fn(Birth<'_>) -> C + 'static) -> Self {
+    pub fn new(seed: u64, make: impl Fn(Startup<'_>) -> C + 'static) -> Self {
         Cluster {
             now: Duration::ZERO,
             rng: ChaCha8Rng::seed_from_u64(seed),
-            weather: Weather::default(),
+            weather: LinkConditions::default(),
             cut: BTreeSet::new(),
             syncing: Syncing::Always,
             make: Box::new(make),
@@ -183,13 +186,13 @@ impl<C: Core<Write = Write>> Cluster<C> {
             core: None,
             disk: Disk::default(),
             joins,
-            life: 0,
+            incarnation: 0,
             started: self.now,
             persisted: 0,
             held: VecDeque::new(),
             disk_free_at: Duration::ZERO,
             tick_at: Duration::MAX,
-            asleep: None,
+            paused: None,
             ahead_us: 0,
         };
         self.servers.insert(id, server);
@@ -198,7 +201,7 @@ impl<C: Core<Write = Write>> Cluster<C> {
 
     /// Takes a server away with its disk.
     pub fn remove(&mut self, id: NodeId) {
-        self.kill(id, Death::PowerFailure);
+        self.kill(id, CrashKind::PowerFailure);
         self.servers.remove(&id);
     }
 
@@ -218,7 +221,7 @@ impl<C: Core<Write = Write>> Cluster<C> {
         let now = self.now;
         let Some(server) = self.servers.get_mut(&id).filter(|server| server.core.is_none()) else { return };
         let joins = server.joins;
-        server.core = Some((self.make)(Birth { id, stored: server.disk.open(), seed, joins }));
+        server.core = Some((self.make)(Startup { id, stored: server.disk.open(), seed, joins }));
         server.started = now;
         server.tick_at = Duration::MAX;
         self.flush(id);
@@ -226,17 +229,17 @@ impl<C: Core<Write = Write>> Cluster<C> {
     }
 
     /// Lets a server die, if it runs.
-    pub fn kill(&mut self, id: NodeId, death: Death) {
+    pub fn kill(&mut self, id: NodeId, crash: CrashKind) {
         let now = self.now;
         let Some(server) = self.servers.get_mut(&id) else { return };
-        if server.core.take().is_none() && death == Death::Kill {
+        if server.core.take().is_none() && crash == CrashKind::Kill {
             return;
         }
-        server.life += 1;
+        server.incarnation += 1;
         server.persisted = 0;
         server.held.clear();
-        server.asleep = None;
-        server.disk.crash(death, &mut self.rng);
+        server.paused = None;
+        server.disk.crash(crash, &mut self.rng);
         server.disk_free_at = now;
         // Its clients see the connection close.
         let mut open: Vec<_> =
@@ -245,7 +248,7 @@ impl<C: Core<Write = Write>> Cluster<C> {
         for ask in open {
             self.at(
                 Duration::from_micros(300),
-                What::Tell(Happened::Answered { ask, answer: Answer::Closed }),
+                EventKind::Notify(ClientEvent::Answered { ask, answer: Answer::Closed }),
             );
         }
     }
@@ -253,15 +256,15 @@ impl<C: Core<Write = Write>> Cluster<C> {
     /// Stops a server where it is, as SIGSTOP does.
     pub fn pause(&mut self, id: NodeId) {
         if let Some(server) = self.servers.get_mut(&id).filter(|server| server.core.is_some()) {
-            server.asleep.get_or_insert_default();
+            server.paused.get_or_insert_default();
         }
     }
 
     /// Lets a paused server go on.
     pub fn resume(&mut self, id: NodeId) {
-        let missed = self.servers.get_mut(&id).and_then(|server| server.asleep.take());
-        for what in missed.into_iter().flatten() {
-            self.at(Duration::ZERO, what);
+        let missed = self.servers.get_mut(&id).and_then(|server| server.paused.take());
+        for kind in missed.into_iter().flatten() {
+            self.at(Duration::ZERO, kind);
         }
     }
 
@@ -287,83 +290,86 @@ impl<C: Core<Write = Write>> Cluster<C> {
     pub fn ask(&mut self, id: NodeId, request: C::Request) -> u64 {
         let delay = Duration::from_micros(self.rng.random_range(50..1000));
         let ask = self.numbers + 1;
-        self.at(delay, What::Ask { id, ask, request });
+        self.at(delay, EventKind::Request { id, ask, request });
         ask
     }
 
     /// Tells a client when this much time has passed, by the number that it gives.
     pub fn wake(&mut self, after: Duration) -> u64 {
         let number = self.numbers + 1;
-        self.at(after, What::Tell(Happened::Woke(number)));
+        self.at(after, EventKind::Notify(ClientEvent::Woke(number)));
         number
     }
 
     /// Lets time pass until something happens to a client, or at most until `until`.
-    pub fn next(&mut self, until: Duration) -> Option<Happened<C::Response>> {
+    pub fn next(&mut self, until: Duration) -> Option<ClientEvent<C::Response>> {
         while let Some(Reverse(next)) = self.queue.peek()
             && next.at <= until
             && let Some(Reverse(event)) = self.queue.pop()
         {
             self.now = event.at;
-            if let Some(happened) = self.happen(event.what) {
-                return Some(happened);
+            if let Some(client_event) = self.handle(event.kind) {
+                return Some(client_event);
             }
         }
         self.now = self.now.max(until);
         None
     }
 
-    fn at(&mut self, delay: Duration, what: What<C>) {
+    fn at(&mut self, delay: Duration, kind: EventKind<C>) {
         self.numbers += 1;
-        self.queue.push(Reverse(Event { at: self.now + delay, number: self.numbers, what }));
+        self.queue.push(Reverse(Event { at: self.now + delay, number: self.numbers, kind }));
     }
 
-    fn happen(&mut self, what: What<C>) -> Option<Happened<C::Response>> {
-        let id = match &what {
-            What::Deliver { to: id, .. }
-            | What::Fsynced { id, .. }
-            | What::Tick { id, .. }
-            | What::Ask { id, .. } => *id,
-            What::Tell(_) => match what {
-                What::Tell(happened) => return Some(happened),
+    fn handle(&mut self, kind: EventKind<C>) -> Option<ClientEvent<C::Response>> {
+        let id = match &kind {
+            EventKind::Deliver { to: id, .. }
+            | EventKind::Fsynced { id, .. }
+            | EventKind::Tick { id, .. }
+            | EventKind::Request { id, .. } => *id,
+            EventKind::Notify(_) => match kind {
+                EventKind::Notify(client_event) => return Some(client_event),
                 _ => return None,
             },
         };
-        if let Some(asleep) = self.servers.get_mut(&id).and_then(|server| server.asleep.as_mut()) {
-            asleep.push(what);
+        if let Some(paused) = self.servers.get_mut(&id).and_then(|server| server.paused.as_mut()) {
+            paused.push(kind);
             return None;
         }
-        match what {
-            What::Deliver { from, to, message } => {
+        match kind {
+            EventKind::Deliver { from, to, message } => {
                 if !self.cut.contains(&(from, to)) {
                     self.input(to, Input::Message { from, message });
                 }
             }
-            What::Fsynced { id, life, batch } => {
+            EventKind::Fsynced { id, incarnation, batch } => {
                 let syncing = self.syncing;
-                if let Some(server) = self.servers.get_mut(&id).filter(|server| server.life == life) {
+                if let Some(server) =
+                    self.servers.get_mut(&id).filter(|server| server.incarnation == incarnation)
+                {
                     server.disk.fsync(batch, syncing);
                     server.persisted = batch;
                     self.input(id, Input::Persisted { batch });
                 }
             }
-            What::Tick { id, life } => {
+            EventKind::Tick { id, incarnation } => {
                 let now = self.now;
-                let due = |server: &&mut Server<C>| server.life == life && server.tick_at <= now;
+                let due =
+                    |server: &&mut Server<C>| server.incarnation == incarnation && server.tick_at <= now;
                 if let Some(server) = self.servers.get_mut(&id).filter(due) {
                     server.tick_at = Duration::MAX;
                     self.input(id, Input::Tick);
                 }
             }
-            What::Ask { id, ask, request } => {
+            EventKind::Request { id, ask, request } => {
                 if self.core(id).is_none() {
-                    return Some(Happened::Answered { ask, answer: Answer::Refused });
+                    return Some(ClientEvent::Answered { ask, answer: Answer::Refused });
                 }
                 let token = Token(ask);
                 self.open.insert((id, token), ask);
                 self.input(id, Input::Request { token, request });
             }
-            What::Tell(_) => {}
+            EventKind::Notify(_) => {}
         }
         None
     }
@@ -391,8 +397,8 @@ impl<C: Core<Write = Write>> Cluster<C> {
                 let batch = server.disk.write(writes);
                 let latency = Duration::from_micros(self.rng.random_range(100..4000));
                 server.disk_free_at = server.disk_free_at.max(self.now) + latency;
-                let (delay, life) = (server.disk_free_at - self.now, server.life);
-                self.at(delay, What::Fsynced { id, life, batch });
+                let (delay, incarnation) = (server.disk_free_at - self.now, server.incarnation);
+                self.at(delay, EventKind::Fsynced { id, incarnation, batch });
             }
             let Some(server) = self.servers.get_mut(&id) else { return };
             let last = server.disk.last_batch();
@@ -410,7 +416,7 @@ impl<C: Core<Write = Write>> Cluster<C> {
                 if let Some(ask) = self.open.remove(&(id, token)) {
                     let delay = Duration::from_micros(self.rng.random_range(50..1000));
                     let answer = Answer::Response(response);
-                    self.at(delay, What::Tell(Happened::Answered { ask, answer }));
+                    self.at(delay, EventKind::Notify(ClientEvent::Answered { ask, answer }));
                 }
             }
             if own.is_empty() {
@@ -433,24 +439,24 @@ impl<C: Core<Write = Write>> Cluster<C> {
         let due = server.started.saturating_add(core.next_deadline()).max(now);
         if due < server.tick_at {
             server.tick_at = due;
-            let life = server.life;
-            self.at(due - now, What::Tick { id, life });
+            let incarnation = server.incarnation;
+            self.at(due - now, EventKind::Tick { id, incarnation });
         }
     }
 
     fn send(&mut self, from: NodeId, envelope: Envelope<C::Message>) {
         let Envelope { to, message } = envelope;
-        let Weather { loss, duplication, delay } = self.weather;
+        let LinkConditions { loss, duplication, delay } = self.weather;
         if self.cut.contains(&(from, to)) || self.rng.random_bool(loss) {
             return;
         }
         if self.rng.random_bool(duplication) {
             let late = self.rng.random_range(Duration::ZERO..20 * delay);
-            self.at(late, What::Deliver { from, to, message: message.clone() });
+            self.at(late, EventKind::Deliver { from, to, message: message.clone() });
         }
         let least = Duration::from_micros(100);
         let delay = self.rng.random_range(least..delay.max(2 * least));
-        self.at(delay, What::Deliver { from, to, message });
+        self.at(delay, EventKind::Deliver { from, to, message });
     }
 }
 

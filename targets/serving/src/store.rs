@@ -65,7 +65,7 @@ pub enum StorageError {
         source: io::Error,
     },
     /// A file's content is damaged where no crash of ours can have damaged it.
-    #[error("{} is corrupt{}: {reason}", path.display(), place(*offset))]
+    #[error("{} is corrupt{}: {reason}", path.display(), offset_note(*offset))]
     Corrupt {
         /// The file.
         path: PathBuf,
@@ -76,7 +76,7 @@ pub enum StorageError {
     },
 }
 
-fn place(offset: Option<u64>) -> String {
+fn offset_note(offset: Option<u64>) -> String {
     offset.map(|offset| format!(" at offset {offset}")).unwrap_or_default()
 }
 
@@ -109,13 +109,13 @@ pub struct Store {
 
 impl Store {
     /// Opens a data directory and reads what it holds. An empty one, or one that has to be made,
-    /// becomes that of `newborn`; any other keeps the identity that it has. `failpoints` are passed.
+    /// becomes that of `initial_identity`; any other keeps the identity that it has. `failpoints` are passed.
     ///
     /// # Errors
     /// A file cannot be read or written, or is corrupt.
     pub fn open(
         directory: &Path,
-        newborn: Identity,
+        initial_identity: Identity,
         syncing: Syncing,
         failpoints: &Failpoints<Failpoint>,
     ) -> Result<(Self, Identity, Stored), StorageError> {
@@ -129,8 +129,8 @@ impl Store {
         // It is let go when the process ends, however that comes about.
         lock.try_lock().map_err(|busy| at("lock", directory)(busy.into()))?;
         let (identity, stored) = match path.try_exists().map_err(at("read", &path))? {
-            true => read(&path).map_err(|error| trouble("read", &path, error))?,
-            false => (newborn, Stored::new()),
+            true => read(&path).map_err(|error| storage_error("read", &path, error))?,
+            false => (initial_identity, Stored::new()),
         };
         let new = directory.join(NEW_FILE);
         // What an earlier crash may have left there.
@@ -138,8 +138,8 @@ impl Store {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(at("remove", &new)(error)),
             _ => {}
         }
-        let database =
-            write(&new, &identity, &stored, syncing, failpoints).map_err(|e| trouble("write", &new, e))?;
+        let database = write(&new, &identity, &stored, syncing, failpoints)
+            .map_err(|e| storage_error("write", &new, e))?;
         // Also for who never syncs again: a power failure is to take what came later, not make it no
         // database at all.
         fs::File::open(&new).and_then(|file| file.sync_all()).map_err(at("fsync", &new))?;
@@ -152,7 +152,7 @@ impl Store {
 
 impl Disk<Write> for Store {
     fn persist(&mut self, writes: Vec<Write>) -> Result<(), StorageError> {
-        commit(&self.database, &writes).map_err(|error| trouble("write", &self.path, error))
+        commit(&self.database, &writes).map_err(|error| storage_error("write", &self.path, error))
     }
 }
 
@@ -211,7 +211,7 @@ fn commit(database: &Database, writes: &[Write]) -> Result<(), redb::Error> {
     Ok(())
 }
 
-fn trouble(action: &'static str, path: &Path, error: redb::Error) -> StorageError {
+fn storage_error(action: &'static str, path: &Path, error: redb::Error) -> StorageError {
     let path = path.to_owned();
     match error {
         redb::Error::Io(source) if source.kind() == io::ErrorKind::InvalidData => {
@@ -246,7 +246,7 @@ impl StorageBackend for DatabaseFile {
     }
 
     fn sync_data(&self) -> Result<(), BackendError> {
-        self.failpoints.pass(Failpoint::BeforeFsync);
+        self.failpoints.hit(Failpoint::BeforeFsync);
         match self.syncing {
             Syncing::Always => self.file.sync_data(),
             Syncing::Never => Ok(()),
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_persisted_is_there_again_and_so_is_its_owner() {
+    fn recovers_data_and_identity() {
         let dir = tempfile::tempdir().expect("temp dir");
         let data = dir.path().join("a/b");
         for syncing in [Syncing::Always, Syncing::Never] {
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_has_one_server_at_a_time() {
+    fn directory_is_locked_while_open() {
         let dir = tempfile::tempdir().expect("temp dir");
         let first =
             Store::open(dir.path(), owner("n1"), Syncing::Always, &Failpoints::default()).expect("opens");
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_file_is_refused_and_left_as_it_is() {
+    fn rejects_corrupt_file_without_modifying_it() {
         let dir = tempfile::tempdir().expect("temp dir");
         fs::write(dir.path().join(FILE), vec![7; 5000]).expect("writes");
         let refused = Store::open(dir.path(), owner("n1"), Syncing::Always, &Failpoints::default())

@@ -1,6 +1,6 @@
 //! Frames: `length (u32, little endian) | version (u8) | body`. The length counts version and body.
 //!
-//! What is in a body is a [`Parcel`]'s own matter; what serde knows is encoded by
+//! What is in a body is a [`Encodable`]'s own matter; what serde knows is encoded by
 //! [postcard](https://postcard.jamesmunns.com/).
 
 use std::fmt::Debug;
@@ -9,8 +9,11 @@ use bytes::{Buf, Bytes, BytesMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+#[doc(hidden)]
+pub use crate::compat::wire::*;
+
 /// What can travel between processes.
-pub trait Parcel: Clone + Debug + Send + 'static {
+pub trait Encodable: Clone + Debug + Send + 'static {
     /// Appends it as bytes, which say themselves where they end.
     fn put(&self, out: &mut Vec<u8>);
 
@@ -21,7 +24,7 @@ pub trait Parcel: Clone + Debug + Send + 'static {
     fn take(bytes: &[u8]) -> Result<Self, Malformed>;
 }
 
-impl<T: Serialize + DeserializeOwned + Clone + Debug + Send + 'static> Parcel for T {
+impl<T: Serialize + DeserializeOwned + Clone + Debug + Send + 'static> Encodable for T {
     fn put(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&encode(self));
     }
@@ -82,7 +85,7 @@ pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
 /// # Errors
 /// They are none, or more than one.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Malformed> {
-    match beginning(bytes)? {
+    match decode_prefix(bytes)? {
         (value, []) => Ok(value),
         _ => Err(Malformed("something follows that does not belong to it".to_owned())),
     }
@@ -92,7 +95,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Malformed> {
 ///
 /// # Errors
 /// They begin with something else.
-pub fn beginning<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), Malformed> {
+pub fn decode_prefix<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), Malformed> {
     postcard::take_from_bytes(bytes).map_err(|error| Malformed(error.to_string()))
 }
 
@@ -140,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_frame_arrives_in_pieces() {
+    fn reassembles_a_fragmented_frame() {
         let mut bytes = Vec::new();
         put_frame(&mut bytes, |out| "hello".to_owned().put(out));
         let mut buffer = BytesMut::new();
@@ -155,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn hostile_prefixes_are_refused() {
+    fn rejects_invalid_frame_headers() {
         let check = |bytes: &[u8]| next_frame(&mut BytesMut::from(bytes), 100);
         let (length, limit) = (u32::MAX as usize, 100);
         let too_long = Err(FrameError::TooLong { length, limit });
@@ -165,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_a_value_is_not_ignored() {
+    fn rejects_trailing_bytes() {
         let mut bytes = encode(&7u32);
         assert_eq!(decode::<u32>(&bytes), Ok(7));
         bytes.push(0);

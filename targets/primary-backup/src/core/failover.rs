@@ -12,26 +12,26 @@ use rand::Rng;
 use serving::NodeId;
 use tracing::info;
 
-use super::primary::Office;
+use super::primary::PrimaryState;
 use super::{Message, Node, on_disk, write};
 use crate::bugs::Bug;
 use crate::config::Failover;
-use crate::log::{Change, Epoch, Place};
+use crate::log::{Change, Epoch, Position};
 
 /// What a server knows of the primary, and does about its absence.
 #[derive(Debug, Default)]
-pub(super) struct Watch {
+pub(super) struct ElectionState {
     /// Who was heard as primary, and when.
     heard: Option<(NodeId, Duration)>,
     /// When this server stands unless it hears a primary before.
-    stand_at: Duration,
-    candidacy: Option<Candidacy>,
+    deadline: Duration,
+    candidate: Option<CandidateState>,
     /// The newest epoch that it has heard of.
     newest: Epoch,
 }
 
 #[derive(Debug)]
-struct Candidacy {
+struct CandidateState {
     epoch: Epoch,
     votes: BTreeSet<NodeId>,
 }
@@ -40,48 +40,48 @@ impl Node {
     /// Whom this server takes for the primary.
     pub(super) fn primary(&self) -> Option<NodeId> {
         let is_recent = |at: Duration| at + self.config.failover_timeout > self.now.monotonic;
-        match self.watch.heard {
-            _ if self.office.is_some() => Some(self.config.id),
+        match self.election.heard {
+            _ if self.primary_state.is_some() => Some(self.config.id),
             Some((id, at)) if is_recent(at) => Some(id),
             _ => None,
         }
     }
 
     /// Whether this primary is to be obeyed.
-    pub(super) fn obeys(&mut self, primary: NodeId, epoch: Epoch) -> bool {
+    pub(super) fn accept_primary(&mut self, primary: NodeId, epoch: Epoch) -> bool {
         if epoch < self.epoch && self.config.is_fenced() {
             self.send(primary, Message::Refused { epoch: self.epoch });
             return false;
         }
-        if self.office.is_some() && epoch <= self.epoch {
+        if self.primary_state.is_some() && epoch <= self.epoch {
             return false;
         }
         if epoch > self.epoch {
-            self.promise(epoch);
+            self.accept_epoch(epoch);
         }
-        self.watch.heard = Some((primary, self.now.monotonic));
-        self.watch.candidacy = None;
-        self.wait_for_primary();
+        self.election.heard = Some((primary, self.now.monotonic));
+        self.election.candidate = None;
+        self.reset_election_timer();
         true
     }
 
     /// Never obeys an older primary from now on, not even itself.
-    fn promise(&mut self, epoch: Epoch) {
+    fn accept_epoch(&mut self, epoch: Epoch) {
         self.epoch = epoch;
-        self.watch.newest = self.watch.newest.max(epoch);
+        self.election.newest = self.election.newest.max(epoch);
         self.out.writes.push(write(vec![on_disk::EPOCH], &epoch));
         self.step_down();
     }
 
     pub(super) fn on_refused(&mut self, epoch: Epoch) {
-        self.watch.newest = self.watch.newest.max(epoch);
+        self.election.newest = self.election.newest.max(epoch);
         if epoch > self.epoch {
             self.step_down();
         }
     }
 
     /// Gives the primary time to be heard, and those before this server in rank to take its place.
-    pub(super) fn wait_for_primary(&mut self) {
+    pub(super) fn reset_election_timer(&mut self) {
         let timeout = self.config.failover_timeout;
         let (rank, members) = (self.rank(), self.members.len());
         // Downwards from the last primary: clients look for the next one upwards from their home, and most
@@ -90,63 +90,65 @@ impl Node {
             Some(last) => (last + members - rank - 1) % members,
             None => rank,
         };
-        let chance = self.rng.random_range(Duration::ZERO..timeout / 4);
-        self.watch.stand_at = self.now.monotonic + timeout + timeout / 2 * before as u32 + chance;
+        let jitter = self.rng.random_range(Duration::ZERO..timeout / 4);
+        self.election.deadline = self.now.monotonic + timeout + timeout / 2 * before as u32 + jitter;
     }
 
     fn rank(&self) -> usize {
         self.members.range(..self.config.id).count()
     }
 
-    pub(super) fn look_for_primary(&mut self) {
-        if self.now.monotonic >= self.watch.stand_at && !self.is_witness() {
-            self.stand();
+    pub(super) fn check_election_timer(&mut self) {
+        if self.now.monotonic >= self.election.deadline && !self.is_witness() {
+            self.start_election();
         }
     }
 
-    fn stand(&mut self) {
-        self.wait_for_primary();
-        let epoch = self.epoch.max(self.watch.newest).next(self.rank(), self.members.len());
-        self.watch.newest = epoch;
-        self.watch.candidacy = Some(Candidacy { epoch, votes: BTreeSet::new() });
+    fn start_election(&mut self) {
+        self.reset_election_timer();
+        let epoch = self.epoch.max(self.election.newest).next(self.rank(), self.members.len());
+        self.election.newest = epoch;
+        self.election.candidate = Some(CandidateState { epoch, votes: BTreeSet::new() });
         if self.config.failover == Failover::Majority {
-            let place = self.replica.place();
+            let place = self.replica.position();
             let others: Vec<NodeId> =
                 self.members.keys().copied().filter(|id| *id != self.config.id).collect();
             // What it says that it has, it must still have after a crash.
-            others.into_iter().for_each(|id| self.promise_to(id, Message::Elect { epoch, place }));
+            others.into_iter().for_each(|id| self.send_when_durable(id, Message::Elect { epoch, place }));
         }
         self.count_votes();
     }
 
-    pub(super) fn on_elect(&mut self, from: NodeId, epoch: Epoch, place: Place) {
-        let hears_primary = match self.office {
-            Some(_) => self.hears_majority(),
+    pub(super) fn on_elect(&mut self, from: NodeId, epoch: Epoch, place: Position) {
+        let has_live_primary = match self.primary_state {
+            Some(_) => self.reaches_majority(),
             None => self.primary().is_some(),
         };
-        if hears_primary {
+        if has_live_primary {
             return;
         }
         if epoch <= self.epoch {
             return self.send(from, Message::Refused { epoch: self.epoch });
         }
         // BUG backup.promotes-laggard: whoever asks first.
-        if place < self.replica.place() && !self.config.bugs.has(Bug::PromotesLaggard) {
+        if place < self.replica.position() && !self.config.bugs.has(Bug::PromotesLaggard) {
             return;
         }
-        self.promise(epoch);
-        self.watch.candidacy = None;
-        self.wait_for_primary();
-        self.promise_to(from, Message::Vote { epoch });
+        self.accept_epoch(epoch);
+        self.election.candidate = None;
+        self.reset_election_timer();
+        self.send_when_durable(from, Message::Vote { epoch });
     }
 
     pub(super) fn on_vote(&mut self, from: NodeId, epoch: Epoch) {
-        let Some(candidacy) = self.watch.candidacy.as_mut().filter(|own| own.epoch == epoch) else { return };
+        let Some(candidate) = self.election.candidate.as_mut().filter(|own| own.epoch == epoch) else {
+            return;
+        };
         if from != self.config.id {
-            candidacy.votes.insert(from);
+            candidate.votes.insert(from);
             self.count_votes();
         } else if epoch == self.epoch {
-            self.take_office();
+            self.become_primary();
         }
     }
 
@@ -158,18 +160,18 @@ impl Node {
             Failover::Majority => self.majority() - 1,
             Failover::Timeout => 0,
         };
-        let Some(candidacy) = &self.watch.candidacy else { return };
-        let epoch = candidacy.epoch;
-        if candidacy.votes.len() >= needed && epoch > self.epoch {
-            self.promise(epoch);
-            self.promise_to(self.config.id, Message::Vote { epoch });
+        let Some(candidate) = &self.election.candidate else { return };
+        let epoch = candidate.epoch;
+        if candidate.votes.len() >= needed && epoch > self.epoch {
+            self.accept_epoch(epoch);
+            self.send_when_durable(self.config.id, Message::Vote { epoch });
         }
     }
 
-    fn take_office(&mut self) {
-        self.watch.candidacy = None;
-        let (ids, place) = (self.members.keys().copied(), self.replica.place());
-        self.office = Some(Office::new(ids, place, self.now.monotonic));
+    fn become_primary(&mut self) {
+        self.election.candidate = None;
+        let (ids, place) = (self.members.keys().copied(), self.replica.position());
+        self.primary_state = Some(PrimaryState::new(ids, place, self.now.monotonic));
         self.replica.append(self.epoch, Change::Nothing, &mut self.out);
         info!(epoch = self.epoch.0, changes = place.number, "primary");
     }

@@ -16,16 +16,19 @@ use std::time::Duration;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
-use serving::failpoints::{NO_PROCESS, Order};
+use serving::failpoints::{FailpointCommand, NO_PROCESS};
 use serving::{Core, Envelope, Input, Members, NodeId, Now, Outputs, Stored, Token, Write, wire};
 
 use crate::api::{Failure, Request, Response, Status};
 use crate::bugs::Bug;
 use crate::config::{Config, Reads};
-use crate::log::{Change, Entry, Epoch, Place};
-use failover::Watch;
-use primary::Office;
+use crate::log::{Change, Entry, Epoch, Position};
+use failover::ElectionState;
+use primary::PrimaryState;
 use replica::Replica;
+
+#[doc(hidden)]
+pub use crate::compat::core::*;
 
 /// How often a server looks at what is due.
 const TICK: Duration = Duration::from_millis(10);
@@ -43,7 +46,7 @@ pub enum Message {
         /// Comes back with the answer.
         round: u64,
         /// The place before the first change.
-        after: Place,
+        after: Position,
         /// The changes, without a gap.
         entries: Vec<Entry>,
     },
@@ -54,7 +57,7 @@ pub enum Message {
         /// Comes back with the answer.
         round: u64,
         /// The place of the latest change in it.
-        place: Place,
+        place: Position,
         /// All that there is.
         data: Data,
     },
@@ -65,7 +68,7 @@ pub enum Message {
         /// As asked.
         round: u64,
         /// The place of the latest change.
-        place: Place,
+        place: Position,
         /// Whether something is missing between that and what came.
         has_gap: bool,
     },
@@ -79,7 +82,7 @@ pub enum Message {
         /// The epoch that is to begin.
         epoch: Epoch,
         /// The latest change that the sender has.
-        place: Place,
+        place: Position,
     },
     /// "I shall obey you, and nobody older."
     Vote {
@@ -97,8 +100,8 @@ pub struct Node {
     epoch: Epoch,
     replica: Replica,
     /// What it has to do as long as it is primary.
-    office: Option<Office>,
-    watch: Watch,
+    primary_state: Option<PrimaryState>,
+    election: ElectionState,
     now: Now,
     tick_at: Duration,
     rng: ChaCha8Rng,
@@ -108,7 +111,7 @@ pub struct Node {
 /// Why a server cannot be what it was told to be.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum Unfit {
+pub enum InitError {
     /// What is stored makes no sense.
     #[error("no value that this version wrote under the key {key:?}")]
     Stored {
@@ -124,7 +127,7 @@ pub enum Unfit {
 mod on_disk {
     pub(super) const DATA: u8 = b'd';
     pub(super) const EPOCH: u8 = b'e';
-    pub(super) const PLACE: u8 = b'p';
+    pub(super) const POSITION: u8 = b'p';
 }
 
 impl Node {
@@ -132,10 +135,10 @@ impl Node {
     ///
     /// # Errors
     /// What is stored was not written by this version, or this server or the witness is no member.
-    pub fn new(config: Config, members: Members, stored: &Stored, seed: u64) -> Result<Self, Unfit> {
+    pub fn new(config: Config, members: Members, stored: &Stored, seed: u64) -> Result<Self, InitError> {
         for id in [Some(config.id), config.witness].into_iter().flatten() {
             if !members.contains_key(&id) {
-                return Err(Unfit::NoMember(id));
+                return Err(InitError::NoMember(id));
             }
         }
         let epoch = match stored.get(&[on_disk::EPOCH][..]) {
@@ -147,15 +150,15 @@ impl Node {
             replica: Replica::recover(stored, config.backlog)?,
             members,
             epoch,
-            office: None,
-            watch: Watch::default(),
+            primary_state: None,
+            election: ElectionState::default(),
             now: Now::default(),
             tick_at: Duration::ZERO,
             rng: ChaCha8Rng::seed_from_u64(seed),
             out: Outputs::default(),
             config,
         };
-        node.wait_for_primary();
+        node.reset_election_timer();
         Ok(node)
     }
 
@@ -164,9 +167,9 @@ impl Node {
         Status {
             id: self.config.id,
             epoch: self.epoch.0,
-            is_primary: self.office.is_some(),
+            is_primary: self.primary_state.is_some(),
             primary: self.primary(),
-            changes: self.replica.place().number,
+            changes: self.replica.position().number,
         }
     }
 
@@ -196,8 +199,8 @@ impl Node {
                 self.respond(token, Response::Status(status));
             }
             (Request::Order(_), _) => self.fail(token, Failure::Refused(NO_PROCESS.to_owned())),
-            (_, Some(found)) if self.reads_at_once() => self.respond(token, found),
-            _ if self.office.is_none() => {
+            (_, Some(found)) if self.reads_locally() => self.respond(token, found),
+            _ if self.primary_state.is_none() => {
                 let reason = match self.primary() {
                     Some(primary) => format!("the primary is {primary}"),
                     None => "there is no primary that this server knows of".to_owned(),
@@ -217,10 +220,10 @@ impl Node {
     }
 
     /// Whether reads are answered without asking anybody.
-    fn reads_at_once(&self) -> bool {
+    fn reads_locally(&self) -> bool {
         // BUG backup.stale-primary-reads: whoever takes itself for the primary.
-        let believes = self.office.is_some() && self.config.bugs.has(Bug::StalePrimaryReads);
-        !self.is_witness() && (self.config.reads == Reads::Any || believes)
+        let skips_confirmation = self.primary_state.is_some() && self.config.bugs.has(Bug::StalePrimaryReads);
+        !self.is_witness() && (self.config.reads == Reads::Any || skips_confirmation)
     }
 
     fn on_message(&mut self, from: NodeId, message: Message) {
@@ -245,10 +248,10 @@ impl Node {
             return;
         }
         self.tick_at = self.now.monotonic + TICK;
-        if self.office.is_some() {
-            self.look_after_requests();
+        if self.primary_state.is_some() {
+            self.check_primary_timers();
         } else {
-            self.look_for_primary();
+            self.check_election_timer();
         }
     }
 
@@ -265,7 +268,7 @@ impl Node {
     }
 
     /// Sends what promises something about the disk.
-    fn promise_to(&mut self, to: NodeId, message: Message) {
+    fn send_when_durable(&mut self, to: NodeId, message: Message) {
         self.out.send_when_durable.push(Envelope { to, message });
     }
 }
@@ -288,7 +291,7 @@ impl Core for Node {
 
     fn flush(&mut self) -> Outputs<Self> {
         // Here, so that one message per backup serves all that was asked since.
-        self.tell_members();
+        self.replicate();
         std::mem::take(&mut self.out)
     }
 
@@ -300,7 +303,7 @@ impl Core for Node {
         &self.members
     }
 
-    fn order(request: &Request) -> Option<Order> {
+    fn order(request: &Request) -> Option<FailpointCommand> {
         match request {
             Request::Order(order) => Some(order.clone()),
             _ => None,
@@ -316,8 +319,8 @@ impl Core for Node {
     }
 }
 
-fn read<T: serde::de::DeserializeOwned>(key: &[u8], value: &[u8]) -> Result<T, Unfit> {
-    wire::decode(value).map_err(|_| Unfit::Stored { key: key.to_owned() })
+fn read<T: serde::de::DeserializeOwned>(key: &[u8], value: &[u8]) -> Result<T, InitError> {
+    wire::decode(value).map_err(|_| InitError::Stored { key: key.to_owned() })
 }
 
 fn write<T: Serialize>(key: Vec<u8>, value: &T) -> Write {

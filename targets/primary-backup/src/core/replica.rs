@@ -4,8 +4,8 @@ use std::ops::Bound;
 
 use serving::{NodeId, Outputs, Stored, Write};
 
-use super::{Data, Message, Node, Unfit, on_disk, read, write};
-use crate::log::{Change, Entry, Epoch, Log, Place};
+use super::{Data, InitError, Message, Node, on_disk, read, write};
+use crate::log::{Change, Entry, Epoch, Log, Position};
 
 /// What a server has. Changes are written behind: whoever promises something waits for the disk.
 #[derive(Debug)]
@@ -15,18 +15,18 @@ pub(super) struct Replica {
 }
 
 impl Replica {
-    pub(super) fn recover(stored: &Stored, backlog: usize) -> Result<Self, Unfit> {
+    pub(super) fn recover(stored: &Stored, backlog: usize) -> Result<Self, InitError> {
         let mut data = Data::new();
         for (key, value) in stored {
             if let Some((&on_disk::DATA, name)) = key.split_first() {
                 let name =
-                    String::from_utf8(name.to_vec()).map_err(|_| Unfit::Stored { key: key.clone() })?;
+                    String::from_utf8(name.to_vec()).map_err(|_| InitError::Stored { key: key.clone() })?;
                 data.insert(name, read(key, value)?);
             }
         }
-        let place = match stored.get(&[on_disk::PLACE][..]) {
-            Some(bytes) => read(&[on_disk::PLACE], bytes)?,
-            None => Place::default(),
+        let place = match stored.get(&[on_disk::POSITION][..]) {
+            Some(bytes) => read(&[on_disk::POSITION], bytes)?,
+            None => Position::default(),
         };
         Ok(Replica { data, log: Log::from(place, backlog) })
     }
@@ -42,25 +42,25 @@ impl Replica {
     }
 
     /// The place of its latest change.
-    pub(super) fn place(&self) -> Place {
+    pub(super) fn position(&self) -> Position {
         self.log.last()
     }
 
     /// The changes after a place, if they are still known.
-    pub(super) fn after(&self, place: Place) -> Option<Vec<Entry>> {
+    pub(super) fn after(&self, place: Position) -> Option<Vec<Entry>> {
         self.log.after(place)
     }
 
     /// Puts a new change into the order, as only the primary may.
     pub(super) fn append(&mut self, epoch: Epoch, change: Change, out: &mut Outputs<Node>) {
-        let place = Place { epoch, number: self.place().number + 1 };
-        self.make(Entry { place, change }, out);
-        self.keep_place(out);
+        let place = Position { epoch, number: self.position().number + 1 };
+        self.apply(Entry { place, change }, out);
+        self.persist_position(out);
     }
 
     /// Makes those changes that are new. Whether nothing is missing.
-    fn take(&mut self, after: Place, entries: Vec<Entry>, out: &mut Outputs<Node>) -> bool {
-        let own = self.place();
+    fn apply_entries(&mut self, after: Position, entries: Vec<Entry>, out: &mut Outputs<Node>) -> bool {
+        let own = self.position();
         let last = entries.last().map_or(after, |entry| entry.place);
         // An old message may come late.
         if own.epoch == last.epoch && own.number >= last.number {
@@ -73,12 +73,12 @@ impl Replica {
                 None => return false,
             },
         };
-        entries.into_iter().skip(known).for_each(|entry| self.make(entry, out));
-        self.keep_place(out);
+        entries.into_iter().skip(known).for_each(|entry| self.apply(entry, out));
+        self.persist_position(out);
         true
     }
 
-    fn make(&mut self, entry: Entry, out: &mut Outputs<Node>) {
+    fn apply(&mut self, entry: Entry, out: &mut Outputs<Node>) {
         match &entry.change {
             Change::Nothing => {}
             Change::Put { key, value } => {
@@ -95,23 +95,23 @@ impl Replica {
 
     /// Takes a copy for what it has. What is not in it goes, also if somebody was told that it is safe:
     /// the primary has no place for it.
-    fn replace(&mut self, place: Place, data: Data, backlog: usize, out: &mut Outputs<Node>) {
+    fn replace(&mut self, place: Position, data: Data, backlog: usize, out: &mut Outputs<Node>) {
         let gone = self.data.keys().filter(|key| !data.contains_key(*key));
         out.writes.extend(gone.map(|key| Write::Delete { key: disk_key(key) }));
         let new = data.iter().filter(|(key, value)| self.data.get(*key) != Some(value));
         out.writes.extend(new.map(|(key, value)| write(disk_key(key), value)));
         self.data = data;
-        self.stand_at(place, backlog, out);
+        self.reset_log(place, backlog, out);
     }
 
     /// Goes on from a place without the changes that lead there.
-    fn stand_at(&mut self, place: Place, backlog: usize, out: &mut Outputs<Node>) {
+    fn reset_log(&mut self, place: Position, backlog: usize, out: &mut Outputs<Node>) {
         self.log = Log::from(place, backlog);
-        self.keep_place(out);
+        self.persist_position(out);
     }
 
-    fn keep_place(&self, out: &mut Outputs<Node>) {
-        out.writes.push(write(vec![on_disk::PLACE], &self.place()));
+    fn persist_position(&self, out: &mut Outputs<Node>) {
+        out.writes.push(write(vec![on_disk::POSITION], &self.position()));
     }
 }
 
@@ -125,34 +125,34 @@ impl Node {
         from: NodeId,
         epoch: Epoch,
         round: u64,
-        after: Place,
+        after: Position,
         entries: Vec<Entry>,
     ) {
-        if !self.obeys(from, epoch) {
+        if !self.accept_primary(from, epoch) {
             return;
         }
         let mut has_gap = false;
         if !self.is_witness() {
-            has_gap = !self.replica.take(after, entries, &mut self.out);
-        } else if after > self.replica.place() {
+            has_gap = !self.replica.apply_entries(after, entries, &mut self.out);
+        } else if after > self.replica.position() {
             // A witness keeps in mind how far the others are, so that it votes for nobody who is behind.
-            self.replica.stand_at(after, 0, &mut self.out);
+            self.replica.reset_log(after, 0, &mut self.out);
         }
-        let place = self.replica.place();
-        self.promise_to(from, Message::Have { epoch, round, place, has_gap });
+        let place = self.replica.position();
+        self.send_when_durable(from, Message::Have { epoch, round, place, has_gap });
     }
 
-    pub(super) fn on_copy(&mut self, from: NodeId, epoch: Epoch, round: u64, place: Place, data: Data) {
-        if !self.obeys(from, epoch) {
+    pub(super) fn on_copy(&mut self, from: NodeId, epoch: Epoch, round: u64, place: Position, data: Data) {
+        if !self.accept_primary(from, epoch) {
             return;
         }
-        let own = self.replica.place();
+        let own = self.replica.position();
         // Of the same primary it has more by now.
         let is_late = own.epoch == place.epoch && own.number >= place.number;
         if !is_late {
             self.replica.replace(place, data, self.config.backlog, &mut self.out);
         }
-        let place = self.replica.place();
-        self.promise_to(from, Message::Have { epoch, round, place, has_gap: false });
+        let place = self.replica.position();
+        self.send_when_durable(from, Message::Have { epoch, round, place, has_gap: false });
     }
 }

@@ -3,9 +3,9 @@
 use checkers::Verdict;
 use primary_backup::bugs::{Bug, Bugs};
 use primary_backup::config::{Config, Failover, Reads, Replication};
-use serving::sim::world::{Fault, Rules};
+use serving::sim::scenario::{Fault, Scenario};
 
-use super::world::{Configure, agree, judge, rules};
+use super::simulation::{Configure, has_converged, scenario, simulate};
 
 use Fault::{Bridge, Clock, Kill, Partition, Pause, PowerFailure, Rolling};
 
@@ -13,76 +13,79 @@ use Fault::{Bridge, Clock, Kill, Partition, Pause, PowerFailure, Rolling};
 const SEEDS: u64 = 25;
 
 fn seeds() -> u64 {
-    let asked = std::env::var("PRIMARY_BACKUP_SIM_SEEDS").ok();
-    asked.and_then(|n| n.parse().ok()).unwrap_or(SEEDS)
+    let configured = std::env::var("PRIMARY_BACKUP_SIM_SEEDS").ok();
+    configured.and_then(|n| n.parse().ok()).unwrap_or(SEEDS)
 }
 
-fn always_linearizable(rules: Rules, config: Configure) {
-    let faults = rules.faults;
+fn always_linearizable(scenario: Scenario, config: Configure) {
+    let faults = scenario.faults;
     let mut done = 0;
     for seed in 0..seeds() {
-        let (world, verdict) = judge(rules.clone(), config, seed);
+        let (sim, verdict) = simulate(scenario.clone(), config, seed);
         assert_eq!(verdict, Verdict::Valid, "seed {seed} under {faults:?}");
-        assert!(agree(&world), "seed {seed} under {faults:?}: servers differ in the end");
-        done += world.done;
+        assert!(has_converged(&sim), "seed {seed} under {faults:?}: servers differ in the end");
+        done += sim.done;
     }
     println!("{faults:?}: {done} operations");
     assert!(done > 300 * seeds() as usize, "only {done} operations under {faults:?}");
 }
 
 /// The first seed whose history is not linearizable.
-fn first_invalid(rules: &Rules, config: Configure) -> Option<u64> {
-    (0..100).find(|seed| judge(rules.clone(), config, *seed).1 == Verdict::Invalid)
+fn first_invalid(scenario: &Scenario, config: Configure) -> Option<u64> {
+    (0..100).find(|seed| simulate(scenario.clone(), config, *seed).1 == Verdict::Invalid)
 }
 
 #[test]
-fn as_it_comes_it_is_linearizable_whatever_happens() {
-    always_linearizable(rules(&[Partition, Rolling, Bridge, Kill, PowerFailure, Pause, Clock]), Config::new);
-    always_linearizable(rules(&[Rolling, Bridge]), Config::new);
+fn default_config_is_linearizable_under_all_faults() {
+    always_linearizable(
+        scenario(&[Partition, Rolling, Bridge, Kill, PowerFailure, Pause, Clock]),
+        Config::new,
+    );
+    always_linearizable(scenario(&[Rolling, Bridge]), Config::new);
 }
 
 #[test]
-fn who_lags_behind_the_backlog_gets_a_whole_copy() {
+fn backup_behind_the_backlog_gets_a_full_copy() {
     let short = |id| Config { backlog: 3, ..Config::new(id) };
-    always_linearizable(rules(&[Partition, Kill, PowerFailure, Pause]), short);
+    always_linearizable(scenario(&[Partition, Kill, PowerFailure, Pause]), short);
 }
 
 #[test]
 fn two_servers_with_data_and_a_witness_fail_over_safely() {
     let witnessed = |id| Config { witness: "n3".parse().ok(), ..Config::new(id) };
-    let three = |faults| Rules { servers: 3, ..rules(faults) };
+    let three = |faults| Scenario { servers: 3, ..scenario(faults) };
     always_linearizable(three(&[Partition, Bridge, Kill, PowerFailure, Pause]), witnessed);
     always_linearizable(three(&[Kill]), witnessed);
 }
 
 #[test]
-fn one_backup_is_enough_for_three_servers_and_not_for_five() {
+fn semi_sync_is_safe_with_three_servers_but_not_five() {
     let semi_sync = |id| Config { replication: Replication::SemiSync, ..Config::new(id) };
-    always_linearizable(Rules { servers: 3, ..rules(&[Partition, Kill, Pause]) }, semi_sync);
-    assert!(first_invalid(&rules(&[Partition]), semi_sync).is_some());
+    always_linearizable(Scenario { servers: 3, ..scenario(&[Partition, Kill, Pause]) }, semi_sync);
+    assert!(first_invalid(&scenario(&[Partition]), semi_sync).is_some());
 }
 
 /// Each option that trades safety away is right as long as nothing happens, and wrong under what it
 /// ignores.
 #[test]
-fn options_that_trade_safety_away_are_found_out_by_faults() {
+fn faults_expose_unsafe_options() {
     let wrong: [(&str, Configure, &[Fault]); 3] = [
         ("async", |id| Config { replication: Replication::Async, ..Config::new(id) }, &[Partition]),
         ("timeout", |id| Config { failover: Failover::Timeout, ..Config::new(id) }, &[Pause]),
         ("no fencing", |id| Config { is_fenced: false, ..Config::new(id) }, &[Rolling]),
     ];
     for (name, config, faults) in wrong {
-        always_linearizable(rules(&[Clock]), config);
-        let seed = first_invalid(&rules(faults), config);
+        always_linearizable(scenario(&[Clock]), config);
+        let seed = first_invalid(&scenario(faults), config);
         println!("{name} under {faults:?}: {seed:?}");
         assert!(seed.is_some(), "{name} was not noticed under {faults:?}");
     }
 }
 
 #[test]
-fn backups_answer_reads_with_what_was_true_once() {
+fn reads_from_backups_are_stale() {
     let any = |id| Config { reads: Reads::Any, ..Config::new(id) };
-    assert!(first_invalid(&rules(&[]), any).is_some());
+    assert!(first_invalid(&scenario(&[]), any).is_some());
 }
 
 /// The proof that these tests can fail: each seeded bug is found, in worlds that are fine without.
@@ -91,11 +94,11 @@ fn every_seeded_bug_is_caught() {
     macro_rules! buggy {
         ($bug:ident, $faults:expr) => {{
             let config = |id| Config { bugs: Bugs::from_iter([Bug::$bug]), ..Config::new(id) };
-            let seed = first_invalid(&rules($faults), config);
+            let seed = first_invalid(&scenario($faults), config);
             println!("{:?}: {seed:?}", Bug::$bug);
             assert!(seed.is_some(), "{:?} was not noticed", Bug::$bug);
             for seed in 0..=seed.unwrap_or_default() {
-                assert_eq!(judge(rules($faults), Config::new, seed).1, Verdict::Valid);
+                assert_eq!(simulate(scenario($faults), Config::new, seed).1, Verdict::Valid);
             }
         }};
     }

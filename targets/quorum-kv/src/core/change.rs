@@ -22,7 +22,7 @@ use crate::bugs::Bug;
 /// How long a client waits for a change.
 const CHANGE_LIMIT: Duration = Duration::from_secs(5);
 /// After this long without progress it is said again.
-pub(super) const PATIENCE: Duration = Duration::from_millis(200);
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A proposal's number: higher ones win, and no two nodes use the same.
 type Ballot = (u64, NodeId);
@@ -61,9 +61,9 @@ pub(super) struct Promised {
 pub(super) struct Changes {
     promised: Promised,
     proposal: Option<Proposal>,
-    waiting: Vec<Wish>,
+    waiting: Vec<ChangeRequest>,
     pub(super) transfer: Transfer,
-    spread_at: Duration,
+    broadcast_at: Duration,
 }
 
 impl Changes {
@@ -73,14 +73,14 @@ impl Changes {
             proposal: None,
             waiting: Vec::new(),
             transfer: Transfer::default(),
-            spread_at: Duration::ZERO,
+            broadcast_at: Duration::ZERO,
         }
     }
 }
 
 /// What a client wants.
 #[derive(Debug, Clone)]
-struct Wish {
+struct ChangeRequest {
     token: Token,
     id: NodeId,
     /// Where to, or `None` if away.
@@ -107,60 +107,60 @@ impl Node {
             return self.fail(token, Failure::Unavailable("this node is no member".to_owned()));
         }
         let (deadline, epoch) = (self.now.monotonic + CHANGE_LIMIT, self.layout.views().now.epoch);
-        self.changes.waiting.push(Wish { token, id, address, epoch, deadline });
-        self.pursue_change();
+        self.changes.waiting.push(ChangeRequest { token, id, address, epoch, deadline });
+        self.advance_change();
     }
 
     /// Does what is due about changes of members.
-    pub(super) fn pursue_change(&mut self) {
+    pub(super) fn advance_change(&mut self) {
         let now = self.now.monotonic;
-        self.answer_wishes();
+        self.answer_change_requests();
         let give_up = |proposal: &mut Proposal| proposal.give_up_at <= now;
         self.changes.proposal.take_if(give_up);
         if self.layout.views().is_settled()
             && self.changes.proposal.is_none()
             && self.is_member()
-            && let Some(wish) = self.changes.waiting.first().cloned()
+            && let Some(request) = self.changes.waiting.first().cloned()
         {
-            self.propose(&wish);
+            self.propose(&request);
         }
-        if !self.layout.views().is_settled() && now >= self.changes.spread_at {
-            self.spread_views();
-            self.pursue_transfer();
+        if !self.layout.views().is_settled() && now >= self.changes.broadcast_at {
+            self.broadcast_views();
+            self.advance_transfer();
         }
     }
 
-    fn answer_wishes(&mut self) {
+    fn answer_change_requests(&mut self) {
         let (now, views) = (self.now.monotonic, self.layout.views().clone());
-        let is_decided = |wish: &Wish| views.is_settled() && views.now.epoch > wish.epoch;
-        let is_over = |wish: &mut Wish| now >= wish.deadline || is_decided(wish);
-        let over: Vec<Wish> = self.changes.waiting.extract_if(.., is_over).collect();
-        for wish in over {
-            if !is_decided(&wish) {
-                self.fail(wish.token, Failure::Indefinite("members are still changing".to_owned()));
-            } else if views.now.members.get(&wish.id) == wish.address.as_ref() {
-                self.respond(wish.token, Response::Members(views.now.members.clone()));
+        let is_decided = |request: &ChangeRequest| views.is_settled() && views.now.epoch > request.epoch;
+        let is_over = |request: &mut ChangeRequest| now >= request.deadline || is_decided(request);
+        let over: Vec<ChangeRequest> = self.changes.waiting.extract_if(.., is_over).collect();
+        for request in over {
+            if !is_decided(&request) {
+                self.fail(request.token, Failure::Indefinite("members are still changing".to_owned()));
+            } else if views.now.members.get(&request.id) == request.address.as_ref() {
+                self.respond(request.token, Response::Members(views.now.members.clone()));
             } else {
-                self.fail(wish.token, Failure::Unavailable("another change came first".to_owned()));
+                self.fail(request.token, Failure::Unavailable("another change came first".to_owned()));
             }
         }
     }
 
-    fn propose(&mut self, wish: &Wish) {
+    fn propose(&mut self, request: &ChangeRequest) {
         let mut view = self.layout.views().now.clone();
         view.epoch += 1;
-        match &wish.address {
-            Some(address) => drop(view.members.insert(wish.id, address.clone())),
-            None => drop(view.members.remove(&wish.id)),
+        match &request.address {
+            Some(address) => drop(view.members.insert(request.id, address.clone())),
+            None => drop(view.members.remove(&request.id)),
         }
         if view.members.is_empty() {
-            self.changes.waiting.retain(|other| other.token != wish.token);
-            return self.fail(wish.token, Failure::Refused("it is the last member".to_owned()));
+            self.changes.waiting.retain(|other| other.token != request.token);
+            return self.fail(request.token, Failure::Refused("it is the last member".to_owned()));
         }
         let highest = self.changes.promised.ballot.map_or(0, |(number, _)| number);
         let ballot = (highest + 1, self.config.id);
         // Two that propose at the same time must not do so for ever.
-        let patience = PATIENCE.mul_f64(self.rng.random_range(1.0..3.0));
+        let timeout = RETRY_INTERVAL.mul_f64(self.rng.random_range(1.0..3.0));
         let epoch = view.epoch;
         self.changes.proposal = Some(Proposal {
             ballot,
@@ -168,18 +168,18 @@ impl Node {
             promises: BTreeMap::new(),
             accepted_by: BTreeSet::new(),
             is_prepared: false,
-            give_up_at: self.now.monotonic + patience,
+            give_up_at: self.now.monotonic + timeout,
         });
         // On disk before anybody hears of it: the number must not be used again in another life.
         self.promise_ballot(epoch, ballot);
-        self.tell_electors(Paxos { epoch, ballot, step: Step::Prepare });
+        self.send_to_acceptors(Paxos { epoch, ballot, step: Step::Prepare });
     }
 
     /// Says something to those who decide on the next epoch: the members of now.
-    fn tell_electors(&mut self, paxos: Paxos) {
-        let electors = self.layout.views().now.members.keys();
+    fn send_to_acceptors(&mut self, paxos: Paxos) {
+        let acceptors = self.layout.views().now.members.keys();
         let envelope = |to: &NodeId| Envelope { to: *to, message: Message::Paxos(paxos.clone()) };
-        self.out.send_when_durable.extend(electors.map(envelope));
+        self.out.send_when_durable.extend(acceptors.map(envelope));
     }
 
     /// Answers nothing below this ballot any more; false if it is too low itself.
@@ -226,13 +226,13 @@ impl Node {
     }
 
     fn on_promise(&mut self, from: NodeId, epoch: u64, ballot: Ballot, accepted: Option<(Ballot, View)>) {
-        let electors = self.layout.views().now.members.len();
+        let acceptors = self.layout.views().now.members.len();
         let Some(proposal) = self.changes.proposal.as_mut().filter(|p| p.ballot == ballot && !p.is_prepared)
         else {
             return;
         };
         proposal.promises.insert(from, accepted);
-        if proposal.promises.len() <= electors / 2 {
+        if proposal.promises.len() <= acceptors / 2 {
             return;
         }
         proposal.is_prepared = true;
@@ -241,17 +241,17 @@ impl Node {
             proposal.view = view.clone();
         }
         let step = Step::Accept(proposal.view.clone());
-        self.tell_electors(Paxos { epoch, ballot, step });
+        self.send_to_acceptors(Paxos { epoch, ballot, step });
     }
 
     fn on_accepted(&mut self, from: NodeId, ballot: Ballot) {
-        let electors = self.layout.views().now.members.len();
+        let acceptors = self.layout.views().now.members.len();
         let Some(proposal) = self.changes.proposal.as_mut().filter(|proposal| proposal.ballot == ballot)
         else {
             return;
         };
         proposal.accepted_by.insert(from);
-        if proposal.accepted_by.len() > electors / 2 {
+        if proposal.accepted_by.len() > acceptors / 2 {
             let (now, before) = (proposal.view.clone(), self.layout.views().now.clone());
             // Where nobody comes or goes, no key moves.
             let moves = now.members != before.members;
@@ -260,11 +260,11 @@ impl Node {
     }
 
     pub(super) fn on_views(&mut self, from: NodeId, views: Views) {
-        let ours = self.layout.views();
-        if views.is_newer_than(ours) {
+        let local = self.layout.views();
+        if views.is_newer_than(local) {
             self.adopt(views);
-        } else if ours.is_newer_than(&views) {
-            self.send(from, Message::Views(ours.clone()));
+        } else if local.is_newer_than(&views) {
+            self.send(from, Message::Views(local.clone()));
         }
     }
 
@@ -289,15 +289,15 @@ impl Node {
         if is_new_epoch {
             self.changes.proposal = None;
             self.begin_transfer();
-            self.begin_again();
+            self.restart_operations();
         }
-        self.spread_views();
-        self.answer_wishes();
+        self.broadcast_views();
+        self.answer_change_requests();
     }
 
     /// Lets all those know whom it concerns, also who has just left.
-    fn spread_views(&mut self) {
-        self.changes.spread_at = self.now.monotonic + PATIENCE;
+    fn broadcast_views(&mut self) {
+        self.changes.broadcast_at = self.now.monotonic + RETRY_INTERVAL;
         let others: Vec<NodeId> =
             self.layout.peers().keys().copied().filter(|id| *id != self.config.id).collect();
         for other in others {

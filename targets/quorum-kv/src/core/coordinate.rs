@@ -15,21 +15,21 @@ use rand_chacha::ChaCha8Rng;
 use serving::{NodeId, Token};
 
 use super::layout::is_quorum;
-use super::replica::Wanted;
+use super::replica::KeySelector;
 use super::{Call, Data, Node, OpId};
 use crate::api::{Failure, Request, Response};
 use crate::bugs::Bug;
 use crate::config::{ReadRepair, Stamps};
-use crate::version::{Clock, Stamp, Version, Versions};
+use crate::version::{Stamp, Version, VersionVector, Versions};
 
 /// After this long replicas are asked again, and others in the place of those that are silent.
-const PATIENCE: Duration = Duration::from_millis(150);
+const RETRY_INTERVAL: Duration = Duration::from_millis(150);
 
 /// A longer value is refused: it would have to travel in one piece, again and again.
-const LONGEST_VALUE: usize = 1 << 20;
+const MAX_VALUE_BYTES: usize = 1 << 20;
 
 /// The number of what nobody waits for.
-const UNWATCHED: OpId = 0;
+const BACKGROUND_OP: OpId = 0;
 
 /// What is under way.
 #[derive(Debug)]
@@ -57,10 +57,10 @@ struct Operation {
     goal: Goal,
     /// How many replicas its client wants to take part, if it has said so.
     quorum: Option<usize>,
-    wanted: Wanted,
+    wanted: KeySelector,
     phase: Phase,
     deadline: Duration,
-    ask_again_at: Duration,
+    retry_at: Duration,
 }
 
 /// What it is to come to.
@@ -72,7 +72,7 @@ enum Goal {
     Members,
     Write {
         value: Option<String>,
-        seen: Option<Clock>,
+        seen: Option<VersionVector>,
     },
     CompareAndSet {
         from: String,
@@ -83,9 +83,9 @@ enum Goal {
 #[derive(Debug)]
 enum Phase {
     /// Asks replicas what they have: the answers so far.
-    Asking(BTreeMap<NodeId, Data>),
-    /// Gives them `data`, which `kept` have on disk.
-    Telling { data: Data, kept: BTreeSet<NodeId> },
+    Querying(BTreeMap<NodeId, Data>),
+    /// Gives them `data`, which `acked` have on disk.
+    Writing { data: Data, acked: BTreeSet<NodeId> },
 }
 
 impl Node {
@@ -98,25 +98,25 @@ impl Node {
             Request::Read { quorum, .. } | Request::Write { quorum, .. } => *quorum,
             _ => None,
         };
-        if quorum.is_some_and(|many| !(1..=self.config.copies).contains(&many)) {
+        if quorum.is_some_and(|size| !(1..=self.config.copies).contains(&size)) {
             let reason =
                 format!("each key has {} replicas, and at least one must take part", self.config.copies);
             return self.fail(token, Failure::Refused(reason));
         }
         let (wanted, goal) = match request {
-            Request::Read { key, .. } => (Wanted::Key(key), Goal::Read),
-            Request::Scan { prefix } => (Wanted::Prefix(prefix), Goal::Scan),
-            Request::Members => (Wanted::Nothing, Goal::Members),
+            Request::Read { key, .. } => (KeySelector::Key(key), Goal::Read),
+            Request::Scan { prefix } => (KeySelector::Prefix(prefix), Goal::Scan),
+            Request::Members => (KeySelector::Nothing, Goal::Members),
             Request::Write { value: Some(value), .. } | Request::CompareAndSet { to: value, .. }
-                if value.len() > LONGEST_VALUE =>
+                if value.len() > MAX_VALUE_BYTES =>
             {
-                let reason = format!("a value may have at most {LONGEST_VALUE} bytes");
+                let reason = format!("a value may have at most {MAX_VALUE_BYTES} bytes");
                 return self.fail(token, Failure::Refused(reason));
             }
-            Request::Write { key, value, seen, .. } => (Wanted::Key(key), Goal::Write { value, seen }),
+            Request::Write { key, value, seen, .. } => (KeySelector::Key(key), Goal::Write { value, seen }),
             // BUG quorum.cas-by-read-then-write: it is tried all the same.
             Request::CompareAndSet { key, from, to } if self.config.bugs.has(Bug::CasByReadThenWrite) => {
-                (Wanted::Key(key), Goal::CompareAndSet { from, to })
+                (KeySelector::Key(key), Goal::CompareAndSet { from, to })
             }
             Request::CompareAndSet { .. } => {
                 let reason = "quorums cannot compare and set: that needs consensus";
@@ -131,31 +131,31 @@ impl Node {
             goal,
             quorum,
             wanted,
-            phase: Phase::Asking(BTreeMap::new()),
+            phase: Phase::Querying(BTreeMap::new()),
             deadline: now + self.config.request_timeout,
-            ask_again_at: now + PATIENCE.min(self.config.request_timeout),
+            retry_at: now + RETRY_INTERVAL.min(self.config.request_timeout),
         };
         if let Goal::Write { value, seen } = &operation.goal
-            && let Wanted::Key(key) = &operation.wanted
-            && !self.asks_before_it_writes()
+            && let KeySelector::Key(key) = &operation.wanted
+            && !self.queries_before_writing()
         {
             let (key, value, seen) = (key.clone(), value.clone(), seen.clone());
             self.operations.open.insert(id, operation);
             let known = self.replica.get(&key).cloned().unwrap_or_default();
             let data = self.stamped(key, value, seen, known);
-            return self.tell(id, data, BTreeSet::new());
+            return self.begin_write(id, data, BTreeSet::new());
         }
         self.operations.open.insert(id, operation);
-        self.speak(id, false);
+        self.send_requests(id, false);
     }
 
-    fn asks_before_it_writes(&self) -> bool {
+    fn queries_before_writing(&self) -> bool {
         // BUG quorum.stamps-from-wall-clock: nobody is asked.
         self.config.stamps == Stamps::Logical && !self.config.bugs.has(Bug::StampsFromWallClock)
     }
 
     /// How many replicas must have what an operation writes, and answer what it asks.
-    fn needs(&self, operation: &Operation) -> (usize, usize) {
+    fn quorum_sizes(&self, operation: &Operation) -> (usize, usize) {
         let (mut writes, mut reads) = (self.config.writes, self.config.reads);
         match (&operation.goal, operation.quorum) {
             (Goal::Read, Some(wanted)) => reads = wanted,
@@ -170,18 +170,24 @@ impl Node {
     }
 
     /// Whether one that stands in for a replica counts like it.
-    fn stand_ins_count(&self) -> bool {
+    fn fallbacks_count(&self) -> bool {
         // BUG quorum.hints-count: also where quorums are strict.
         self.config.is_sloppy || self.config.bugs.has(Bug::HintsCount)
     }
 
     /// A new value, with a stamp that replaces `known` or what its writer has seen.
-    fn stamped(&mut self, key: String, value: Option<String>, seen: Option<Clock>, known: Versions) -> Data {
+    fn stamped(
+        &mut self,
+        key: String,
+        value: Option<String>,
+        seen: Option<VersionVector>,
+        known: Versions,
+    ) -> Data {
         // BUG quorum.ties-by-arrival: two writes may have the same stamp.
         let nonce = if self.config.bugs.has(Bug::TiesByArrival) { 0 } else { self.rng.random() };
         let mut versions = known;
         let stamp = match self.config.stamps {
-            Stamps::Logical if self.asks_before_it_writes() => {
+            Stamps::Logical if self.queries_before_writing() => {
                 Stamp::Last { time: versions.time() + 1, nonce }
             }
             Stamps::Logical | Stamps::WallClock => {
@@ -201,60 +207,60 @@ impl Node {
         // clocks say "up to". So the whole state travels, and stays here also if the key belongs elsewhere.
         versions.merge(&new);
         let data = Data::from([(key, versions)]);
-        self.replica.take(data.clone(), &mut self.out);
+        self.replica.merge(data.clone(), &mut self.out);
         data
     }
 
     /// Gives replicas `data`, which some have already.
-    fn tell(&mut self, id: OpId, data: Data, kept: BTreeSet<NodeId>) {
+    fn begin_write(&mut self, id: OpId, data: Data, acked: BTreeSet<NodeId>) {
         let Some(operation) = self.operations.open.get_mut(&id) else { return };
-        operation.phase = Phase::Telling { data, kept };
-        operation.ask_again_at = operation.deadline.min(self.now.monotonic + PATIENCE);
-        self.speak(id, false);
+        operation.phase = Phase::Writing { data, acked };
+        operation.retry_at = operation.deadline.min(self.now.monotonic + RETRY_INTERVAL);
+        self.send_requests(id, false);
         self.advance(id);
     }
 
-    /// Says what the phase has to say to each replica that has not answered, and if `again`, to those
+    /// Says what the phase has to say to each replica that has not answered, and if `is_retry`, to those
     /// that stand in for them.
-    fn speak(&mut self, id: OpId, again: bool) {
+    fn send_requests(&mut self, id: OpId, is_retry: bool) {
         let Some(operation) = self.operations.open.get(&id) else { return };
         let replicas: BTreeSet<NodeId> = self.layout.sets(&operation.wanted).into_iter().flatten().collect();
         let has_answered = |replica: &NodeId| match &operation.phase {
-            Phase::Asking(found) => found.contains_key(replica),
-            Phase::Telling { kept, .. } => kept.contains(replica),
+            Phase::Querying(found) => found.contains_key(replica),
+            Phase::Writing { acked, .. } => acked.contains(replica),
         };
         let silent: Vec<NodeId> = replicas.iter().copied().filter(|id| !has_answered(id)).collect();
         let mut calls: Vec<(NodeId, Call)> = Vec::new();
-        let mut stand_ins = match &operation.wanted {
-            Wanted::Key(key) => self.layout.stand_ins(key),
-            Wanted::Prefix(_) | Wanted::Nothing => Vec::new(),
+        let mut fallbacks = match &operation.wanted {
+            KeySelector::Key(key) => self.layout.fallbacks(key),
+            KeySelector::Prefix(_) | KeySelector::Nothing => Vec::new(),
         };
-        stand_ins.retain(|id| !replicas.contains(id) && !self.detector.is_down(*id));
-        stand_ins.reverse();
+        fallbacks.retain(|id| !replicas.contains(id) && !self.detector.is_down(*id));
+        fallbacks.reverse();
         for replica in silent {
-            calls.push((replica, self.words(id, operation, replica, None)));
-            let asks = matches!(operation.phase, Phase::Asking(_));
-            if (again || self.detector.is_down(replica))
-                && (!asks || self.stand_ins_count())
-                && let Some(stand_in) = stand_ins.pop()
+            calls.push((replica, self.request_for(id, operation, replica, None)));
+            let is_query = matches!(operation.phase, Phase::Querying(_));
+            if (is_retry || self.detector.is_down(replica))
+                && (!is_query || self.fallbacks_count())
+                && let Some(fallback) = fallbacks.pop()
             {
-                calls.push((stand_in, self.words(id, operation, replica, Some(replica))));
+                calls.push((fallback, self.request_for(id, operation, replica, Some(replica))));
             }
         }
         for (to, call) in calls {
             match (&call, self.config.stamps) {
                 // Its number must not be given again, so it is on disk before anybody hears of it.
-                (Call::Store { .. }, Stamps::Causal) => self.promise(to, call),
+                (Call::Store { .. }, Stamps::Causal) => self.call_when_durable(to, call),
                 _ => self.call(to, call),
             }
         }
     }
 
     /// What `replica` is told, or whoever stands in for it.
-    fn words(&self, op: OpId, operation: &Operation, replica: NodeId, owner: Option<NodeId>) -> Call {
+    fn request_for(&self, op: OpId, operation: &Operation, replica: NodeId, owner: Option<NodeId>) -> Call {
         match &operation.phase {
-            Phase::Asking(_) => Call::Fetch { op, wanted: operation.wanted.clone(), owner },
-            Phase::Telling { data, .. } => Call::Store { op, data: self.share_of(replica, data), owner },
+            Phase::Querying(_) => Call::Fetch { op, wanted: operation.wanted.clone(), owner },
+            Phase::Writing { data, .. } => Call::Store { op, data: self.share_of(replica, data), owner },
         }
     }
 
@@ -265,7 +271,7 @@ impl Node {
     }
 
     pub(super) fn on_fetched(&mut self, op: OpId, replica: NodeId, data: Data) {
-        if let Some(Operation { phase: Phase::Asking(found), .. }) = self.operations.open.get_mut(&op) {
+        if let Some(Operation { phase: Phase::Querying(found), .. }) = self.operations.open.get_mut(&op) {
             // A replica and one that stands in for it may both answer.
             let known = found.entry(replica).or_default();
             for (key, versions) in data {
@@ -277,17 +283,17 @@ impl Node {
 
     pub(super) fn on_stored(&mut self, op: OpId, from: NodeId, owner: Option<NodeId>) {
         let counted = match owner {
-            Some(owner) if self.stand_ins_count() => owner,
+            Some(owner) if self.fallbacks_count() => owner,
             Some(_) => return,
             None => from,
         };
         match self.operations.open.get_mut(&op) {
-            Some(Operation { phase: Phase::Telling { kept, .. }, .. }) => {
-                kept.insert(counted);
+            Some(Operation { phase: Phase::Writing { acked, .. }, .. }) => {
+                acked.insert(counted);
                 self.advance(op);
             }
             Some(_) => {}
-            None => self.on_returned(op),
+            None => self.on_hints_delivered(op),
         }
     }
 
@@ -295,17 +301,17 @@ impl Node {
     fn advance(&mut self, id: OpId) {
         let Some(operation) = self.operations.open.get(&id) else { return };
         let sets = self.layout.sets(&operation.wanted);
-        let (writes, mut reads) = self.needs(operation);
+        let (writes, mut reads) = self.quorum_sizes(operation);
         if matches!(operation.goal, Goal::Members) {
             reads = self.config.majority();
         }
         match &operation.phase {
-            Phase::Telling { kept, .. } => {
-                if is_quorum(&sets, writes, |id| kept.contains(id)) {
+            Phase::Writing { acked, .. } => {
+                if is_quorum(&sets, writes, |id| acked.contains(id)) {
                     self.finish(id);
                 }
             }
-            Phase::Asking(found) => {
+            Phase::Querying(found) => {
                 if is_quorum(&sets, reads, |id| found.contains_key(id)) {
                     let found = found.clone();
                     self.decide(id, &found);
@@ -323,19 +329,19 @@ impl Node {
         }
         let versions_of = |key: &String| newest.get(key).cloned().unwrap_or_default();
         match (operation.goal.clone(), operation.wanted.clone()) {
-            (Goal::Write { value, seen }, Wanted::Key(key)) => {
+            (Goal::Write { value, seen }, KeySelector::Key(key)) => {
                 let known = versions_of(&key);
                 let data = self.stamped(key, value, seen, known);
-                self.tell(id, data, BTreeSet::new());
+                self.begin_write(id, data, BTreeSet::new());
             }
-            (Goal::CompareAndSet { from, to }, Wanted::Key(key)) => {
+            (Goal::CompareAndSet { from, to }, KeySelector::Key(key)) => {
                 let known = versions_of(&key);
                 if !known.values().eq([from.as_str()]) {
                     let reason = "the register has another value".to_owned();
-                    return self.give_up(id, Failure::Refused(reason));
+                    return self.abort(id, Failure::Refused(reason));
                 }
                 let data = self.stamped(key, Some(to), None, known);
-                self.tell(id, data, BTreeSet::new());
+                self.begin_write(id, data, BTreeSet::new());
             }
             _ => self.write_back(id, found, newest),
         }
@@ -359,18 +365,18 @@ impl Node {
         };
         let Some(operation) = self.operations.open.get(&id) else { return };
         let sets = self.layout.sets(&operation.wanted);
-        let is_safe = is_quorum(&sets, self.needs(operation).0, |id| up_to_date.contains(id));
+        let is_safe = is_quorum(&sets, self.quorum_sizes(operation).0, |id| up_to_date.contains(id));
         if repair == ReadRepair::Blocking && !is_safe {
-            return self.tell(id, newest, up_to_date);
+            return self.begin_write(id, newest, up_to_date);
         }
         if repair != ReadRepair::Off {
             for replica in found.keys().filter(|id| !up_to_date.contains(id)) {
                 let data = self.share_of(*replica, &newest);
-                self.call(*replica, Call::Store { op: UNWATCHED, data, owner: None });
+                self.call(*replica, Call::Store { op: BACKGROUND_OP, data, owner: None });
             }
         }
         if let Some(operation) = self.operations.open.get_mut(&id) {
-            operation.phase = Phase::Telling { data: newest, kept: BTreeSet::new() };
+            operation.phase = Phase::Writing { data: newest, acked: BTreeSet::new() };
         }
         self.finish(id);
     }
@@ -378,8 +384,8 @@ impl Node {
     fn finish(&mut self, id: OpId) {
         let Some(operation) = self.operations.open.remove(&id) else { return };
         let data = match operation.phase {
-            Phase::Telling { data, .. } => data,
-            Phase::Asking(_) => Data::new(),
+            Phase::Writing { data, .. } => data,
+            Phase::Querying(_) => Data::new(),
         };
         let values = |versions: &Versions| versions.values().map(str::to_owned).collect::<Vec<_>>();
         let views = self.layout.views();
@@ -392,57 +398,59 @@ impl Node {
                 Response::Found { values: values(&versions), seen: versions.seen() }
             }
             Goal::Scan => {
-                let there = data.iter().filter(|(_, versions)| !versions.is_deleted());
-                Response::Scanned(there.map(|(key, versions)| (key.clone(), values(versions))).collect())
+                let live = data.iter().filter(|(_, versions)| !versions.is_deleted());
+                Response::Scanned(live.map(|(key, versions)| (key.clone(), values(versions))).collect())
             }
         };
         self.respond(operation.token, response);
     }
 
-    fn give_up(&mut self, id: OpId, failure: Failure) {
+    fn abort(&mut self, id: OpId, failure: Failure) {
         if let Some(operation) = self.operations.open.remove(&id) {
             self.fail(operation.token, failure);
         }
     }
 
     /// Looks after operations that take long.
-    pub(super) fn ask_again(&mut self) {
+    pub(super) fn retry_operations(&mut self) {
         let now = self.now.monotonic;
-        let due = self.operations.open.iter().filter(|(_, operation)| operation.ask_again_at <= now);
+        let due = self.operations.open.iter().filter(|(_, operation)| operation.retry_at <= now);
         let due: Vec<OpId> = due.map(|(id, _)| *id).collect();
         for id in due {
             let Some(operation) = self.operations.open.get_mut(&id) else { continue };
-            operation.ask_again_at = operation.deadline.min(now + PATIENCE);
+            operation.retry_at = operation.deadline.min(now + RETRY_INTERVAL);
             if now < operation.deadline {
-                self.speak(id, true);
+                self.send_requests(id, true);
                 continue;
             }
-            let (answers, may_be_there) = match (&operation.phase, &operation.goal) {
-                (Phase::Asking(found), _) => (found.len(), false),
+            let (answers, may_take_effect) = match (&operation.phase, &operation.goal) {
+                (Phase::Querying(found), _) => (found.len(), false),
                 // What a read writes back was written by others.
-                (Phase::Telling { kept, .. }, Goal::Read | Goal::Scan | Goal::Members) => (kept.len(), false),
-                (Phase::Telling { kept, .. }, _) => (kept.len(), true),
+                (Phase::Writing { acked, .. }, Goal::Read | Goal::Scan | Goal::Members) => {
+                    (acked.len(), false)
+                }
+                (Phase::Writing { acked, .. }, _) => (acked.len(), true),
             };
             let reason = format!("only {answers} replicas answered in time");
             // BUG quorum.timeout-is-failure: nobody confirmed it, so it did not happen.
-            let failure = match may_be_there && !self.config.bugs.has(Bug::TimeoutIsFailure) {
+            let failure = match may_take_effect && !self.config.bugs.has(Bug::TimeoutIsFailure) {
                 true => Failure::Indefinite(reason),
                 false => Failure::Unavailable(reason),
             };
-            self.give_up(id, failure);
+            self.abort(id, failure);
         }
     }
 
     /// Members have changed: what was answered by the former ones does not count.
-    pub(super) fn begin_again(&mut self) {
+    pub(super) fn restart_operations(&mut self) {
         let ids: Vec<OpId> = self.operations.open.keys().copied().collect();
         for id in ids {
             match self.operations.open.get_mut(&id).map(|operation| &mut operation.phase) {
-                Some(Phase::Asking(found)) => found.clear(),
-                Some(Phase::Telling { kept, .. }) => kept.clear(),
+                Some(Phase::Querying(found)) => found.clear(),
+                Some(Phase::Writing { acked, .. }) => acked.clear(),
                 None => {}
             }
-            self.speak(id, false);
+            self.send_requests(id, false);
         }
     }
 }

@@ -17,32 +17,32 @@ use serving::{Members, NodeId};
 use super::{Message, Node};
 
 /// How long a node has for an answer; after half of it others are asked to ask.
-const PATIENCE: Duration = Duration::from_millis(200);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
 /// How many are asked to ask.
-const GO_BETWEENS: usize = 2;
+const INDIRECT_PROBES: usize = 2;
 /// How many must suspect a node before it is taken for down.
-const VOICES: usize = 2;
+const MIN_SUSPICIONS: usize = 2;
 
 /// A question or an answer, with all that the sender has heard.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Rumours {
-    purpose: Purpose,
-    about: BTreeMap<NodeId, Rumour>,
+pub struct Gossip {
+    kind: ProbeKind,
+    suspicions: BTreeMap<NodeId, Suspicion>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-enum Purpose {
+enum ProbeKind {
     /// "Are you there?", perhaps on behalf of another.
-    Question { on_behalf_of: Option<NodeId> },
+    Ping { on_behalf_of: Option<NodeId> },
     /// "Ask it whether it is there."
-    AskFor(NodeId),
+    PingRequest(NodeId),
     /// "I am", or "it is".
-    Answer { of: NodeId, on_behalf_of: Option<NodeId> },
+    Ack { of: NodeId, on_behalf_of: Option<NodeId> },
 }
 
 /// What is said of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Rumour {
+struct Suspicion {
     incarnation: u64,
     suspected_by: BTreeSet<NodeId>,
 }
@@ -52,18 +52,18 @@ struct Rumour {
 pub(super) struct Detector {
     me: NodeId,
     members: BTreeSet<NodeId>,
-    about: BTreeMap<NodeId, Rumour>,
+    suspicions: BTreeMap<NodeId, Suspicion>,
     /// Whom to ask in this round.
-    to_ask: Vec<NodeId>,
-    asking: Option<Asking>,
+    to_probe: Vec<NodeId>,
+    pending: Option<PendingProbe>,
     rng: ChaCha8Rng,
 }
 
 #[derive(Debug)]
-struct Asking {
-    whom: NodeId,
+struct PendingProbe {
+    target: NodeId,
     since: Duration,
-    others_ask: bool,
+    is_indirect: bool,
 }
 
 impl Detector {
@@ -72,79 +72,79 @@ impl Detector {
         Detector {
             me,
             members: BTreeSet::new(),
-            about: BTreeMap::from([(me, Rumour::default())]),
-            to_ask: Vec::new(),
-            asking: None,
+            suspicions: BTreeMap::from([(me, Suspicion::default())]),
+            to_probe: Vec::new(),
+            pending: None,
             rng: ChaCha8Rng::from_rng(rng),
         }
     }
 
     pub(super) fn watch(&mut self, members: &Members) {
         self.members = members.keys().copied().collect();
-        self.about.retain(|id, _| members.contains_key(id) || *id == self.me);
-        self.to_ask.clear();
-        self.asking = None;
+        self.suspicions.retain(|id, _| members.contains_key(id) || *id == self.me);
+        self.to_probe.clear();
+        self.pending = None;
     }
 
     pub(super) fn is_down(&self, id: NodeId) -> bool {
         let others = self.members.iter().filter(|other| **other != id).count();
-        let voices = self.about.get(&id).map_or(0, |rumour| rumour.suspected_by.len());
-        voices >= VOICES.min(others).max(1)
+        let count = self.suspicions.get(&id).map_or(0, |suspicion| suspicion.suspected_by.len());
+        count >= MIN_SUSPICIONS.min(others).max(1)
     }
 
     /// Whom to say what to, now.
-    fn turn(&mut self, now: Duration) -> Vec<(NodeId, Purpose)> {
-        match &mut self.asking {
-            Some(asking) if now >= asking.since + PATIENCE => {
-                let whom = asking.whom;
-                self.about.entry(whom).or_default().suspected_by.insert(self.me);
-                self.asking = None;
+    fn tick(&mut self, now: Duration) -> Vec<(NodeId, ProbeKind)> {
+        match &mut self.pending {
+            Some(pending) if now >= pending.since + PROBE_TIMEOUT => {
+                let target = pending.target;
+                self.suspicions.entry(target).or_default().suspected_by.insert(self.me);
+                self.pending = None;
             }
-            Some(asking) if now >= asking.since + PATIENCE / 2 && !asking.others_ask => {
-                asking.others_ask = true;
-                let whom = asking.whom;
-                let others = self.members.iter().filter(|id| **id != whom && **id != self.me);
+            Some(pending) if now >= pending.since + PROBE_TIMEOUT / 2 && !pending.is_indirect => {
+                pending.is_indirect = true;
+                let target = pending.target;
+                let others = self.members.iter().filter(|id| **id != target && **id != self.me);
                 let others: Vec<NodeId> = others.copied().collect();
-                let some = others.choose_multiple(&mut self.rng, GO_BETWEENS);
-                return some.map(|id| (*id, Purpose::AskFor(whom))).collect();
+                let some = others.choose_multiple(&mut self.rng, INDIRECT_PROBES);
+                return some.map(|id| (*id, ProbeKind::PingRequest(target))).collect();
             }
             Some(_) => return Vec::new(),
             None => {}
         }
-        if self.to_ask.is_empty() {
-            self.to_ask = self.members.iter().copied().filter(|id| *id != self.me).collect();
-            self.to_ask.shuffle(&mut self.rng);
+        if self.to_probe.is_empty() {
+            self.to_probe = self.members.iter().copied().filter(|id| *id != self.me).collect();
+            self.to_probe.shuffle(&mut self.rng);
         }
-        let Some(whom) = self.to_ask.pop() else { return Vec::new() };
-        self.asking = Some(Asking { whom, since: now, others_ask: false });
-        vec![(whom, Purpose::Question { on_behalf_of: None })]
+        let Some(target) = self.to_probe.pop() else { return Vec::new() };
+        self.pending = Some(PendingProbe { target, since: now, is_indirect: false });
+        vec![(target, ProbeKind::Ping { on_behalf_of: None })]
     }
 
     /// Takes note of what another has heard.
-    fn hear(&mut self, about: BTreeMap<NodeId, Rumour>) {
-        for (id, heard) in about {
+    fn merge(&mut self, suspicions: BTreeMap<NodeId, Suspicion>) {
+        for (id, received) in suspicions {
             if !self.members.contains(&id) && id != self.me {
                 continue;
             }
-            let known = self.about.entry(id).or_default();
-            if heard.incarnation > known.incarnation {
-                known.incarnation = heard.incarnation;
-                known.suspected_by = heard.suspected_by;
-            } else if heard.incarnation == known.incarnation {
-                known.suspected_by.extend(heard.suspected_by);
+            let known = self.suspicions.entry(id).or_default();
+            if received.incarnation > known.incarnation {
+                known.incarnation = received.incarnation;
+                known.suspected_by = received.suspected_by;
+            } else if received.incarnation == known.incarnation {
+                known.suspected_by.extend(received.suspected_by);
             }
         }
         // Nobody knows better than oneself.
-        let own = self.about.entry(self.me).or_default();
+        let own = self.suspicions.entry(self.me).or_default();
         if !own.suspected_by.is_empty() {
             own.incarnation += 1;
             own.suspected_by.clear();
         }
     }
 
-    fn heard_of(&mut self, id: NodeId) {
-        if self.asking.as_ref().is_some_and(|asking| asking.whom == id) {
-            self.asking = None;
+    fn on_ack(&mut self, id: NodeId) {
+        if self.pending.as_ref().is_some_and(|pending| pending.target == id) {
+            self.pending = None;
         }
     }
 }
@@ -152,27 +152,31 @@ impl Detector {
 impl Node {
     /// Asks whom it is the turn of.
     pub(super) fn probe(&mut self) {
-        for (to, purpose) in self.detector.turn(self.now.monotonic) {
-            self.say(to, purpose);
+        for (to, kind) in self.detector.tick(self.now.monotonic) {
+            self.send_gossip(to, kind);
         }
     }
 
-    pub(super) fn on_rumours(&mut self, from: NodeId, rumours: Rumours) {
-        self.detector.hear(rumours.about);
+    pub(super) fn on_gossip(&mut self, from: NodeId, gossip: Gossip) {
+        self.detector.merge(gossip.suspicions);
         let me = self.config.id;
-        match rumours.purpose {
-            Purpose::Question { on_behalf_of } => self.say(from, Purpose::Answer { of: me, on_behalf_of }),
-            Purpose::AskFor(whom) => self.say(whom, Purpose::Question { on_behalf_of: Some(from) }),
-            Purpose::Answer { of, on_behalf_of: Some(asker) } if asker != me => {
-                self.say(asker, Purpose::Answer { of, on_behalf_of: Some(asker) });
+        match gossip.kind {
+            ProbeKind::Ping { on_behalf_of } => {
+                self.send_gossip(from, ProbeKind::Ack { of: me, on_behalf_of })
             }
-            Purpose::Answer { of, .. } => self.detector.heard_of(of),
+            ProbeKind::PingRequest(target) => {
+                self.send_gossip(target, ProbeKind::Ping { on_behalf_of: Some(from) })
+            }
+            ProbeKind::Ack { of, on_behalf_of: Some(requester) } if requester != me => {
+                self.send_gossip(requester, ProbeKind::Ack { of, on_behalf_of: Some(requester) });
+            }
+            ProbeKind::Ack { of, .. } => self.detector.on_ack(of),
         }
     }
 
-    fn say(&mut self, to: NodeId, purpose: Purpose) {
-        let about = self.detector.about.clone();
-        self.send(to, Message::Rumours(Rumours { purpose, about }));
+    fn send_gossip(&mut self, to: NodeId, kind: ProbeKind) {
+        let suspicions = self.detector.suspicions.clone();
+        self.send(to, Message::Rumours(Gossip { kind, suspicions }));
     }
 }
 
@@ -193,34 +197,34 @@ mod tests {
     }
 
     /// Lets a detector ask in vain until it has given up on everybody.
-    fn in_vain(detector: &mut Detector) {
-        for turn in 0..100 {
-            detector.turn(PATIENCE / 2 * turn);
+    fn probe_without_replies(detector: &mut Detector) {
+        for tick in 0..100 {
+            detector.tick(PROBE_TIMEOUT / 2 * tick);
         }
     }
 
     #[test]
-    fn one_voice_is_not_enough_and_the_suspect_can_speak_for_itself() {
+    fn down_needs_two_suspicions_and_can_be_refuted() {
         let members = ["a", "b", "c"];
         let (mut a, mut b, mut c) =
             (detector("a", &members), detector("b", &members), detector("c", &members));
-        in_vain(&mut a);
+        probe_without_replies(&mut a);
         assert!(!a.is_down(node("c")));
-        in_vain(&mut b);
-        a.hear(b.about.clone());
+        probe_without_replies(&mut b);
+        a.merge(b.suspicions.clone());
         assert!(a.is_down(node("c")));
-        c.hear(a.about.clone());
-        a.hear(c.about.clone());
+        c.merge(a.suspicions.clone());
+        a.merge(c.suspicions.clone());
         assert!(!a.is_down(node("c")));
         // What is still said of its former incarnation does not count.
-        a.hear(b.about.clone());
+        a.merge(b.suspicions.clone());
         assert!(!a.is_down(node("c")));
     }
 
     #[test]
-    fn of_two_one_must_do() {
+    fn one_suspicion_suffices_with_two_nodes() {
         let mut a = detector("a", &["a", "b"]);
-        in_vain(&mut a);
+        probe_without_replies(&mut a);
         assert!(a.is_down(node("b")) && !a.is_down(node("a")));
     }
 }

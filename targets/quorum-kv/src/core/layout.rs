@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serving::{Members, NodeId};
 
-use super::replica::Wanted;
+use super::replica::KeySelector;
 use crate::ring::Ring;
 
 /// The members as of one change.
@@ -90,25 +90,27 @@ impl Layout {
     }
 
     /// Who could stand in for replicas of `key`, the nearest first.
-    pub(super) fn stand_ins(&self, key: &str) -> Vec<NodeId> {
+    pub(super) fn fallbacks(&self, key: &str) -> Vec<NodeId> {
         self.now.preference(key).skip(self.copies).collect()
     }
 
     /// The sets of nodes in each of which enough must answer for what is `wanted`.
-    pub(super) fn sets(&self, wanted: &Wanted) -> BTreeSet<BTreeSet<NodeId>> {
+    pub(super) fn sets(&self, wanted: &KeySelector) -> BTreeSet<BTreeSet<NodeId>> {
         match wanted {
-            Wanted::Key(key) => self.rings().map(|ring| ring.replicas(key)).collect(),
-            Wanted::Prefix(_) | Wanted::Nothing => self.rings().flat_map(Ring::replica_sets).collect(),
+            KeySelector::Key(key) => self.rings().map(|ring| ring.replicas(key)).collect(),
+            KeySelector::Prefix(_) | KeySelector::Nothing => {
+                self.rings().flat_map(Ring::replica_sets).collect()
+            }
         }
     }
 
     /// The sets by the members of before.
-    pub(super) fn former_sets(&self) -> BTreeSet<BTreeSet<NodeId>> {
+    pub(super) fn previous_sets(&self) -> BTreeSet<BTreeSet<NodeId>> {
         self.before.iter().flat_map(Ring::replica_sets).collect()
     }
 
     /// The sets by the members of now.
-    pub(super) fn present_sets(&self) -> BTreeSet<BTreeSet<NodeId>> {
+    pub(super) fn current_sets(&self) -> BTreeSet<BTreeSet<NodeId>> {
         self.now.replica_sets()
     }
 

@@ -24,7 +24,7 @@ use std::time::Duration;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
-use serving::failpoints::{NO_PROCESS, Order};
+use serving::failpoints::{FailpointCommand, NO_PROCESS};
 use serving::{Core, Envelope, Input, Members, NodeId, Now, Outputs, Stored, Token, Write, wire};
 
 use crate::api::{Failure, Request, Response, Status};
@@ -32,11 +32,11 @@ use crate::config::Config;
 use crate::version::Versions;
 use change::{Changes, Paxos};
 use coordinate::Operations;
-use detector::{Detector, Rumours};
+use detector::{Detector, Gossip};
 use layout::Layout;
 pub use layout::{View, Views};
 use repair::Summary;
-use replica::{Replica, Wanted};
+use replica::{KeySelector, Replica};
 
 /// How often a node looks at what is due.
 const TICK: Duration = Duration::from_millis(25);
@@ -61,7 +61,7 @@ pub enum Message {
     /// Who the members are, for whoever does not know.
     Views(Views),
     /// Who is up, and what is said of the others.
-    Rumours(Rumours),
+    Rumours(Gossip),
     /// About the next members.
     Paxos(Paxos),
 }
@@ -74,7 +74,7 @@ pub enum Call {
         /// Comes back with the answer.
         op: OpId,
         /// Of what.
-        wanted: Wanted,
+        wanted: KeySelector,
         /// For whom the receiver stands in.
         owner: Option<NodeId>,
     },
@@ -133,7 +133,7 @@ pub struct Node {
     detector: Detector,
     changes: Changes,
     repair_at: Duration,
-    hand_at: Duration,
+    handoff_at: Duration,
     now: Now,
     tick_at: Duration,
     rng: ChaCha8Rng,
@@ -179,7 +179,7 @@ impl Node {
             detector: Detector::new(config.id, &mut rng),
             changes: Changes::new(promised),
             repair_at: repair::INTERVAL,
-            hand_at: replica::HINT_INTERVAL,
+            handoff_at: replica::HINT_INTERVAL,
             now: Now::default(),
             tick_at: Duration::ZERO,
             rng,
@@ -238,15 +238,15 @@ impl Node {
     fn on_message(&mut self, from: NodeId, message: Message) {
         match message {
             Message::Agreed { epoch, call } => {
-                let ours = self.layout.views().now.epoch;
-                if epoch == ours {
+                let local = self.layout.views().now.epoch;
+                if epoch == local {
                     return self.on_call(from, call);
                 }
                 // Whichever of the two is behind learns it; what was said is said again.
                 self.send(from, Message::Views(self.layout.views().clone()));
             }
             Message::Views(views) => self.on_views(from, views),
-            Message::Rumours(rumours) => self.on_rumours(from, rumours),
+            Message::Rumours(gossip) => self.on_gossip(from, gossip),
             Message::Paxos(paxos) => self.on_paxos(from, paxos),
         }
     }
@@ -255,17 +255,17 @@ impl Node {
         match call {
             Call::Fetch { op, wanted, owner } => {
                 let data = self.replica.find(&wanted, owner.is_some());
-                self.promise(from, Call::Fetched { op, data, owner });
+                self.call_when_durable(from, Call::Fetched { op, data, owner });
             }
             Call::Fetched { op, data, owner } => self.on_fetched(op, owner.unwrap_or(from), data),
             Call::Store { op, data, owner } => {
                 match owner {
                     Some(owner) if owner != self.config.id => {
-                        self.replica.keep_for(owner, data, &mut self.out)
+                        self.replica.store_hints(owner, data, &mut self.out)
                     }
-                    _ => self.replica.take(data, &mut self.out),
+                    _ => self.replica.merge(data, &mut self.out),
                 }
-                self.promise(from, Call::Stored { op, owner });
+                self.call_when_durable(from, Call::Stored { op, owner });
             }
             Call::Stored { op, owner } => self.on_stored(op, from, owner),
             Call::Compare(summary) => self.on_compare(from, summary),
@@ -281,17 +281,17 @@ impl Node {
             return;
         }
         self.tick_at = now + TICK;
-        self.ask_again();
+        self.retry_operations();
         self.probe();
-        self.pursue_change();
+        self.advance_change();
         if now >= self.repair_at {
             self.repair_at = now + repair::INTERVAL;
             self.begin_repair();
         }
-        if now >= self.hand_at {
-            self.hand_at = now + replica::HINT_INTERVAL;
-            self.return_hints();
-            self.bury_tombstones();
+        if now >= self.handoff_at {
+            self.handoff_at = now + replica::HINT_INTERVAL;
+            self.deliver_hints();
+            self.purge_tombstones();
         }
     }
 
@@ -313,7 +313,7 @@ impl Node {
     }
 
     /// Sends what promises something about the disk.
-    fn promise(&mut self, to: NodeId, call: Call) {
+    fn call_when_durable(&mut self, to: NodeId, call: Call) {
         let epoch = self.layout.views().now.epoch;
         self.out.send_when_durable.push(Envelope { to, message: Message::Agreed { epoch, call } });
     }
@@ -347,7 +347,7 @@ impl Core for Node {
         self.layout.peers()
     }
 
-    fn order(request: &Request) -> Option<Order> {
+    fn order(request: &Request) -> Option<FailpointCommand> {
         match request {
             Request::Order(order) => Some(order.clone()),
             _ => None,

@@ -11,9 +11,9 @@ use rand::seq::IndexedRandom;
 use serde::{Deserialize, Serialize};
 use serving::{NodeId, wire};
 
-use super::replica::BYTES_AT_ONCE;
+use super::replica::MAX_BATCH_BYTES;
 use super::{Call, Data, Node};
-use crate::ring::place;
+use crate::ring::ring_hash;
 
 /// How often a node compares itself with another.
 pub(super) const INTERVAL: Duration = Duration::from_secs(1);
@@ -42,7 +42,7 @@ pub enum Summary {
 }
 
 fn leaf_of(key: &str) -> u8 {
-    (place(key.as_bytes()) >> 56) as u8
+    (ring_hash(key.as_bytes()) >> 56) as u8
 }
 
 fn branch_of(leaf: u8) -> u8 {
@@ -65,20 +65,20 @@ impl Node {
 
     pub(super) fn on_compare(&mut self, from: NodeId, summary: Summary) {
         let answer = match summary {
-            Summary::Branches(theirs) => {
+            Summary::Branches(remote) => {
                 let leaves = self.leaves(from);
-                let branches = differing(&branches(&leaves), &theirs);
+                let branches = differing(&branches(&leaves), &remote);
                 let leaves = leaves.into_iter().filter(|(leaf, _)| branches.contains(&branch_of(*leaf)));
                 Summary::Leaves { leaves: leaves.collect(), branches }
             }
-            Summary::Leaves { branches, leaves: theirs } => {
-                let mut ours = self.leaves(from);
-                ours.retain(|leaf, _| branches.contains(&branch_of(*leaf)));
-                let (leaves, data) = self.some_leaves(from, differing(&ours, &theirs));
+            Summary::Leaves { branches, leaves: remote } => {
+                let mut local = self.leaves(from);
+                local.retain(|leaf, _| branches.contains(&branch_of(*leaf)));
+                let (leaves, data) = self.some_leaves(from, differing(&local, &remote));
                 Summary::Versions { leaves, data, wants_answer: true }
             }
             Summary::Versions { leaves, data, wants_answer } => {
-                self.replica.take(data, &mut self.out);
+                self.replica.merge(data, &mut self.out);
                 if !wants_answer {
                     return;
                 }
@@ -102,7 +102,7 @@ impl Node {
         for (key, versions) in self.replica.all().iter().filter(|(key, _)| self.share(other, key)) {
             // Of a sum, the order does not matter.
             let hash = leaves.entry(leaf_of(key)).or_insert(0u64);
-            *hash = hash.wrapping_add(place(&wire::encode(&(key, versions))));
+            *hash = hash.wrapping_add(ring_hash(&wire::encode(&(key, versions))));
         }
         leaves
     }
@@ -113,7 +113,7 @@ impl Node {
         for leaf in leaves {
             let versions = self.shared(other, &[leaf]);
             bytes += versions.iter().map(|(key, versions)| key.len() + versions.size()).sum::<usize>();
-            if bytes > BYTES_AT_ONCE && !some.is_empty() {
+            if bytes > MAX_BATCH_BYTES && !some.is_empty() {
                 break;
             }
             some.push(leaf);
@@ -137,11 +137,11 @@ fn branches(leaves: &BTreeMap<u8, u64>) -> BTreeMap<u8, u64> {
     let mut branches = BTreeMap::new();
     for (leaf, hash) in leaves {
         let branch = branches.entry(branch_of(*leaf)).or_insert(0u64);
-        *branch = place(&wire::encode(&(*branch, leaf, hash)));
+        *branch = ring_hash(&wire::encode(&(*branch, leaf, hash)));
     }
     branches
 }
 
-fn differing(ours: &BTreeMap<u8, u64>, theirs: &BTreeMap<u8, u64>) -> Vec<u8> {
-    (0..=u8::MAX).filter(|which| ours.get(which) != theirs.get(which)).collect()
+fn differing(local: &BTreeMap<u8, u64>, remote: &BTreeMap<u8, u64>) -> Vec<u8> {
+    (0..=u8::MAX).filter(|which| local.get(which) != remote.get(which)).collect()
 }

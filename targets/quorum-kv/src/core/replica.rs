@@ -15,13 +15,13 @@ use crate::version::Versions;
 pub(super) const HINT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long an owner has to confirm what it was given back.
-const CONFIRMED_WITHIN: Duration = Duration::from_secs(3);
+const HINT_ACK_TIMEOUT: Duration = Duration::from_secs(3);
 /// How many bytes of data travel in one message, about; a single key may need more.
-pub(super) const BYTES_AT_ONCE: usize = 1 << 20;
+pub(super) const MAX_BATCH_BYTES: usize = 1 << 20;
 
 /// As much of `data` as travels in one message.
-pub(super) fn a_message_of<'d>(data: impl IntoIterator<Item = (&'d String, &'d Versions)>) -> Data {
-    let mut room = BYTES_AT_ONCE;
+pub(super) fn next_batch<'d>(data: impl IntoIterator<Item = (&'d String, &'d Versions)>) -> Data {
+    let mut room = MAX_BATCH_BYTES;
     let fits = |(key, versions): &(&String, &Versions)| {
         let has_room = room > 0;
         room = room.saturating_sub(key.len() + versions.size());
@@ -32,7 +32,7 @@ pub(super) fn a_message_of<'d>(data: impl IntoIterator<Item = (&'d String, &'d V
 
 /// Which keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Wanted {
+pub enum KeySelector {
     /// This one.
     Key(String),
     /// All that begin so.
@@ -48,12 +48,12 @@ pub(super) struct Replica {
     /// For whom, and what.
     hints: BTreeMap<NodeId, Data>,
     /// What was given back and is not confirmed yet.
-    returned: BTreeMap<OpId, Returned>,
+    in_flight: BTreeMap<OpId, HintDelivery>,
 }
 
 /// What was given back to an owner.
 #[derive(Debug)]
-struct Returned {
+struct HintDelivery {
     owner: NodeId,
     data: Data,
     since: Duration,
@@ -96,18 +96,18 @@ impl Replica {
     }
 
     /// What there is of `wanted`; with what is kept for others, if asked in their place.
-    pub(super) fn find(&self, wanted: &Wanted, with_hints: bool) -> Data {
+    pub(super) fn find(&self, wanted: &KeySelector, with_hints: bool) -> Data {
         let hints = self.hints.values().filter(|_| with_hints);
         let mut found = Data::new();
         for data in [&self.data].into_iter().chain(hints) {
             match wanted {
-                Wanted::Key(key) => {
+                KeySelector::Key(key) => {
                     if let Some(versions) = data.get(key) {
                         found.entry(key.clone()).or_default().merge(versions);
                     }
                 }
-                Wanted::Nothing => {}
-                Wanted::Prefix(prefix) => {
+                KeySelector::Nothing => {}
+                KeySelector::Prefix(prefix) => {
                     let from = (Bound::Included(prefix.as_str()), Bound::Unbounded);
                     let range = data.range::<str, _>(from);
                     for (key, versions) in range.take_while(|(key, _)| key.starts_with(prefix)) {
@@ -120,7 +120,7 @@ impl Replica {
     }
 
     /// Takes over what is newer.
-    pub(super) fn take(&mut self, data: Data, out: &mut Outputs<Node>) {
+    pub(super) fn merge(&mut self, data: Data, out: &mut Outputs<Node>) {
         for (key, versions) in data {
             let disk_key = [&[on_disk::DATA], key.as_bytes()].concat();
             let kept = self.data.entry(key).or_default();
@@ -131,7 +131,7 @@ impl Replica {
     }
 
     /// Keeps what another node is to have.
-    pub(super) fn keep_for(&mut self, owner: NodeId, data: Data, out: &mut Outputs<Node>) {
+    pub(super) fn store_hints(&mut self, owner: NodeId, data: Data, out: &mut Outputs<Node>) {
         for (key, versions) in data {
             let disk_key = hint_key(owner, &key);
             let kept = self.hints.entry(owner).or_default().entry(key).or_default();
@@ -142,8 +142,8 @@ impl Replica {
     }
 
     /// Forgets what an owner has got back, unless more has come since.
-    fn forget(&mut self, op: OpId, out: &mut Outputs<Node>) {
-        let Some(Returned { owner, data, .. }) = self.returned.remove(&op) else { return };
+    fn remove_hints(&mut self, op: OpId, out: &mut Outputs<Node>) {
+        let Some(HintDelivery { owner, data, .. }) = self.in_flight.remove(&op) else { return };
         let Some(kept) = self.hints.get_mut(&owner) else { return };
         for (key, versions) in data {
             if kept.get(&key) == Some(&versions) {
@@ -165,37 +165,37 @@ fn hint_key(owner: NodeId, key: &str) -> Vec<u8> {
 
 impl Node {
     /// Gives back what is kept for those who are up again.
-    pub(super) fn return_hints(&mut self) {
+    pub(super) fn deliver_hints(&mut self) {
         let now = self.now.monotonic;
-        self.replica.returned.retain(|_, returned| now < returned.since + CONFIRMED_WITHIN);
+        self.replica.in_flight.retain(|_, in_flight| now < in_flight.since + HINT_ACK_TIMEOUT);
         let waiting: BTreeSet<NodeId> =
-            self.replica.returned.values().map(|returned| returned.owner).collect();
+            self.replica.in_flight.values().map(|in_flight| in_flight.owner).collect();
         let hints = self.replica.hints.iter().filter(|(owner, _)| !waiting.contains(owner));
-        let hints: Vec<(NodeId, Data)> = hints.map(|(owner, data)| (*owner, a_message_of(data))).collect();
-        for (owner, some) in hints {
-            let Some(first) = some.keys().next() else { continue };
+        let hints: Vec<(NodeId, Data)> = hints.map(|(owner, data)| (*owner, next_batch(data))).collect();
+        for (owner, batch) in hints {
+            let Some(first) = batch.keys().next() else { continue };
             // The owner may have left, and others have its keys by now.
             let receiver = match self.layout.views().now.members.contains_key(&owner) {
                 true => Some(owner),
                 false => self.layout.replicas(first).into_iter().find(|id| !self.detector.is_down(*id)),
             };
             let Some(receiver) = receiver.filter(|id| !self.detector.is_down(*id)) else { continue };
-            let some: Data = match receiver == owner {
-                true => some,
-                false => some.into_iter().filter(|(key, _)| self.layout.belongs_to(key, receiver)).collect(),
+            let batch: Data = match receiver == owner {
+                true => batch,
+                false => batch.into_iter().filter(|(key, _)| self.layout.belongs_to(key, receiver)).collect(),
             };
             let op = self.operations.next_id();
-            self.replica.returned.insert(op, Returned { owner, data: some.clone(), since: now });
-            self.call(receiver, Call::Store { op, data: some, owner: None });
+            self.replica.in_flight.insert(op, HintDelivery { owner, data: batch.clone(), since: now });
+            self.call(receiver, Call::Store { op, data: batch, owner: None });
         }
     }
 
-    pub(super) fn on_returned(&mut self, op: OpId) {
-        self.replica.forget(op, &mut self.out);
+    pub(super) fn on_hints_delivered(&mut self, op: OpId) {
+        self.replica.remove_hints(op, &mut self.out);
     }
 
     /// Forgets deletions of long ago. Where versions are numbers and no times, they stay.
-    pub(super) fn bury_tombstones(&mut self) {
+    pub(super) fn purge_tombstones(&mut self) {
         if self.config.stamps != Stamps::WallClock {
             return;
         }

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use serving::NodeId;
 
-use super::change::PATIENCE;
+use super::change::RETRY_INTERVAL;
 use super::layout::{Views, is_quorum};
-use super::replica::a_message_of;
+use super::replica::next_batch;
 use super::{Call, Data, Node};
 
 /// What is on its way to this node, and who has all that it is to have.
@@ -24,7 +24,7 @@ pub(super) struct Transfer {
     /// The sets in each of which enough must be done.
     sets: BTreeSet<BTreeSet<NodeId>>,
     state: State,
-    ask_again_at: Duration,
+    retry_at: Duration,
     /// The members that have told that they have their keys.
     arrived: BTreeSet<NodeId>,
 }
@@ -52,29 +52,29 @@ impl Node {
             self.changes.transfer = Transfer {
                 from: before.members.keys().filter(|id| **id != me).map(|id| (*id, None)).collect(),
                 done: before.members.keys().copied().filter(|id| *id == me).collect(),
-                sets: self.layout.former_sets(),
+                sets: self.layout.previous_sets(),
                 state: State::Fetching,
                 ..Transfer::default()
             };
-            self.pursue_transfer();
+            self.advance_transfer();
         }
     }
 
     /// Asks again for what has not come, and tells again what has.
-    pub(super) fn pursue_transfer(&mut self) {
+    pub(super) fn advance_transfer(&mut self) {
         let now = self.now.monotonic;
         let transfer = &mut self.changes.transfer;
-        if now < transfer.ask_again_at {
+        if now < transfer.retry_at {
             return;
         }
-        transfer.ask_again_at = now + PATIENCE;
+        transfer.retry_at = now + RETRY_INTERVAL;
         if transfer.state == State::Fetching {
             for (from, after) in transfer.from.clone() {
                 self.call(from, Call::HandOver { after });
             }
             self.complete_transfer();
         } else if self.changes.transfer.arrived.contains(&self.config.id) {
-            self.tell_that_keys_are_there();
+            self.announce_transfer_done();
         }
     }
 
@@ -84,9 +84,9 @@ impl Node {
             None => Bound::Unbounded,
         };
         let range = self.replica.all().range::<str, _>((beginning, Bound::Unbounded));
-        let some = a_message_of(range.filter(|(key, _)| self.layout.belongs_to(key, from)));
-        let last = some.keys().next_back().cloned();
-        self.promise(from, Call::HandedOver { after, data: some, up_to: last });
+        let batch = next_batch(range.filter(|(key, _)| self.layout.belongs_to(key, from)));
+        let last = batch.keys().next_back().cloned();
+        self.call_when_durable(from, Call::HandedOver { after, data: batch, up_to: last });
     }
 
     pub(super) fn on_handed_over(
@@ -110,7 +110,7 @@ impl Node {
                 transfer.done.insert(from);
             }
         }
-        self.replica.take(data, &mut self.out);
+        self.replica.merge(data, &mut self.out);
         self.complete_transfer();
     }
 
@@ -123,20 +123,20 @@ impl Node {
         {
             transfer.state = State::Writing;
             // Said when it is on disk.
-            self.promise(self.config.id, Call::Arrived);
+            self.call_when_durable(self.config.id, Call::Arrived);
         }
     }
 
-    pub(super) fn on_arrived(&mut self, whose: NodeId) {
-        let is_first = self.changes.transfer.arrived.insert(whose);
-        if is_first && whose == self.config.id {
+    pub(super) fn on_arrived(&mut self, member: NodeId) {
+        let is_first = self.changes.transfer.arrived.insert(member);
+        if is_first && member == self.config.id {
             self.changes.transfer.state = State::Idle;
-            self.tell_that_keys_are_there();
+            self.announce_transfer_done();
         }
         self.settle_if_done();
     }
 
-    fn tell_that_keys_are_there(&mut self) {
+    fn announce_transfer_done(&mut self) {
         let others = self.layout.views().now.members.keys().copied().filter(|id| *id != self.config.id);
         for other in others.collect::<Vec<_>>() {
             self.call(other, Call::Arrived);
@@ -148,7 +148,7 @@ impl Node {
         let views = self.layout.views();
         let arrived = &self.changes.transfer.arrived;
         if !views.is_settled()
-            && is_quorum(&self.layout.present_sets(), self.config.writes, |id| arrived.contains(id))
+            && is_quorum(&self.layout.current_sets(), self.config.writes, |id| arrived.contains(id))
         {
             self.adopt(Views { now: views.now.clone(), before: None });
         }

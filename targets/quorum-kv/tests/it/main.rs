@@ -1,4 +1,4 @@
 //! Whole clusters in virtual time, judged by the checkers that judge real ones.
 
 mod sim;
-mod world;
+mod simulation;

@@ -20,14 +20,14 @@ impl Raft {
         self.log_role("election timeout");
         let (last_term, last_index) = self.last_entry();
         let term = self.hard.term + 1;
-        self.ask_peers(&Message::PreVote { term, last_index, last_term });
+        self.broadcast(&Message::PreVote { term, last_index, last_term });
         self.count_pre_votes();
     }
 
-    pub(super) fn on_pre_vote(&mut self, from: NodeId, term: Term, theirs: LastEntry) {
-        let granted = !self.leader_is_alive() && self.could_vote(from, term, theirs);
+    pub(super) fn on_pre_vote(&mut self, from: NodeId, term: Term, candidate_last: LastEntry) {
+        let granted = !self.leader_is_alive() && self.could_vote(from, term, candidate_last);
         let term = if granted { term } else { self.hard.term };
-        self.promise(from, Message::PreVoteReply { term, granted });
+        self.send_when_durable(from, Message::PreVoteReply { term, granted });
     }
 
     pub(super) fn on_pre_vote_reply(&mut self, from: NodeId, term: Term, granted: bool) {
@@ -43,12 +43,12 @@ impl Raft {
         }
     }
 
-    pub(super) fn on_vote(&mut self, from: NodeId, term: Term, theirs: LastEntry) {
+    pub(super) fn on_vote(&mut self, from: NodeId, term: Term, candidate_last: LastEntry) {
         let before = self.hard;
         if term > self.hard.term {
             self.become_follower(term, None, "saw a candidate of a higher term");
         }
-        let granted = term == self.hard.term && self.could_vote(from, term, theirs);
+        let granted = term == self.hard.term && self.could_vote(from, term, candidate_last);
         if granted {
             self.hard.vote = Some(from);
             self.reset_election_timer();
@@ -58,7 +58,7 @@ impl Raft {
             self.save_hard_state();
         }
         let term = self.hard.term;
-        self.promise(from, Message::VoteReply { term, granted });
+        self.send_when_durable(from, Message::VoteReply { term, granted });
     }
 
     pub(super) fn on_vote_reply(&mut self, from: NodeId, term: Term, granted: bool) {
@@ -90,7 +90,7 @@ impl Raft {
     }
 
     /// Whether `candidate` could have our vote in `term`.
-    fn could_vote(&self, candidate: NodeId, term: Term, theirs: LastEntry) -> bool {
+    fn could_vote(&self, candidate: NodeId, term: Term, candidate_last: LastEntry) -> bool {
         let free = match self.hard.vote {
             _ if term > self.hard.term => true,
             _ if term < self.hard.term => false,
@@ -98,8 +98,9 @@ impl Raft {
             None => true,
         };
         // BUG raft.no-log-up-to-date-check: any log will do.
-        let log_is_fit = theirs >= self.last_entry() || self.config.bugs.has(Bug::NoLogUpToDateCheck);
-        free && log_is_fit
+        let is_up_to_date =
+            candidate_last >= self.last_entry() || self.config.bugs.has(Bug::NoLogUpToDateCheck);
+        free && is_up_to_date
     }
 
     fn last_entry(&self) -> LastEntry {
@@ -125,10 +126,10 @@ impl Raft {
         self.log_role("won the pre-vote");
         let (last_term, last_index) = self.last_entry();
         let term = self.hard.term;
-        self.ask_peers(&Message::Vote { term, last_index, last_term });
+        self.broadcast(&Message::Vote { term, last_index, last_term });
         // Our own vote comes back to us when it is durable, and counts only then.
         let own = Message::VoteReply { term, granted: true };
-        self.promise(self.config.id, own);
+        self.send_when_durable(self.config.id, own);
     }
 
     fn count_votes(&mut self) {
@@ -145,11 +146,11 @@ impl Raft {
         granted > members.len() / 2
     }
 
-    fn ask_peers(&mut self, message: &Message) {
+    fn broadcast(&mut self, message: &Message) {
         let me = self.config.id;
         let peers: Vec<NodeId> = self.members.current().keys().copied().collect();
         for peer in peers.into_iter().filter(|id| *id != me) {
-            self.promise(peer, message.clone());
+            self.send_when_durable(peer, message.clone());
         }
     }
 }

@@ -42,10 +42,10 @@ impl Raft {
     }
 
     /// Tells a deposed leader our term.
-    pub(super) fn refuse_append(&mut self, from: NodeId, prev_index: Index, round: u64) {
+    pub(super) fn reject_append(&mut self, from: NodeId, prev_index: Index, round: u64) {
         let first = self.log.last_index() + 1;
-        let refusal = AppendResult::Conflict { prev_index, term: None, first };
-        self.reply_append(from, round, refusal);
+        let rejection = AppendResult::Conflict { prev_index, term: None, first };
+        self.reply_append(from, round, rejection);
     }
 
     /// How our log contradicts that `prev` is in it, with a hint where to look (end of §5.3).
@@ -110,6 +110,6 @@ impl Raft {
     fn reply_append(&mut self, to: NodeId, round: u64, result: AppendResult) {
         let term = self.hard.term;
         let reply = Message::AppendReply { term, round, result };
-        self.promise(to, reply);
+        self.send_when_durable(to, reply);
     }
 }

@@ -141,7 +141,7 @@ impl Raft {
     }
 
     /// Answers everybody who waits for a leader that is one no more.
-    pub(super) fn dismiss(&mut self, leader: Leader) {
+    pub(super) fn fail_pending(&mut self, leader: Leader) {
         for token in leader.pending.into_values() {
             let reason = "leadership was lost before the command was committed".to_owned();
             self.fail(token, Failure::Indefinite(reason));
@@ -285,7 +285,7 @@ impl Raft {
         match result {
             AppendResult::Matched(index) => {
                 let index = index.min(last);
-                let news = index > peer.matched;
+                let has_advanced = index > peer.matched;
                 peer.matched = peer.matched.max(index);
                 peer.next = peer.next.max(peer.matched + 1);
                 let done = match &peer.state {
@@ -295,7 +295,7 @@ impl Raft {
                 if done {
                     peer.state = PeerState::Replicate;
                 }
-                if news {
+                if has_advanced {
                     self.advance_commit();
                 }
             }

@@ -89,7 +89,7 @@ impl Raft {
             self.on_get_members(token);
             return;
         }
-        let refusal = if members.is_empty() {
+        let rejection = if members.is_empty() {
             Some("the last member cannot be removed")
         } else if self.commit < self.members.last_change() {
             Some("another membership change is under way")
@@ -100,7 +100,7 @@ impl Raft {
         } else {
             None
         };
-        if let Some(reason) = refusal {
+        if let Some(reason) = rejection {
             self.fail(token, Failure::Unavailable(reason.to_owned()));
             return;
         }
@@ -112,8 +112,8 @@ impl Raft {
     /// be committed. The others may then need us as a leader, although we do not count ourselves
     /// (thesis §4.2.2).
     pub(super) fn may_be_needed(&self) -> bool {
-        let not_yet_void = self.members.changes.range(self.commit + 1..).map(|(_, members)| &**members);
-        let mut possible = not_yet_void.chain([self.members.at(self.commit)]);
+        let uncommitted = self.members.changes.range(self.commit + 1..).map(|(_, members)| &**members);
+        let mut possible = uncommitted.chain([self.members.at(self.commit)]);
         possible.any(|members| members.contains_key(&self.config.id))
     }
 

@@ -237,7 +237,7 @@ impl Raft {
                 if self.accept_leader(from, term) {
                     self.on_append(from, (prev_index, prev_term), entries, commit, round);
                 } else {
-                    self.refuse_append(from, prev_index, round);
+                    self.reject_append(from, prev_index, round);
                 }
             }
             Message::AppendReply { term, round, result } => {
@@ -312,7 +312,7 @@ impl Raft {
         let role = std::mem::replace(&mut self.role, Role::Follower);
         if let Role::Leader(old) = role {
             self.reset_election_timer();
-            self.dismiss(*old);
+            self.fail_pending(*old);
         }
         if changed {
             self.log_role(reason);
@@ -356,7 +356,7 @@ impl Raft {
     }
 
     /// Sends a reply that promises something about what is on disk.
-    fn promise(&mut self, to: NodeId, message: Message) {
+    fn send_when_durable(&mut self, to: NodeId, message: Message) {
         self.out.send_when_durable.push(Envelope { to, message });
     }
 

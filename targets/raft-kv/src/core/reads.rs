@@ -13,11 +13,11 @@ use crate::bugs::Bug;
 #[derive(Debug)]
 struct Read {
     token: Token,
-    what: What,
+    kind: ReadKind,
 }
 
 #[derive(Debug)]
-enum What {
+enum ReadKind {
     Key(String),
     Members,
 }
@@ -48,7 +48,7 @@ impl Reads {
 
 impl Raft {
     pub(super) fn on_get(&mut self, token: Token, key: String) {
-        let read = Read { token, what: What::Key(key) };
+        let read = Read { token, kind: ReadKind::Key(key) };
         let leads = matches!(self.role, Role::Leader(_));
         let at_once = match self.config.read_mode {
             ReadMode::AnyNode => true,
@@ -65,7 +65,7 @@ impl Raft {
 
     /// Whoever changes members must know how they are, whatever the mode of other reads.
     pub(super) fn on_get_members(&mut self, token: Token) {
-        self.await_round(Read { token, what: What::Members });
+        self.await_round(Read { token, kind: ReadKind::Members });
     }
 
     fn await_round(&mut self, read: Read) {
@@ -138,9 +138,9 @@ impl Raft {
     }
 
     fn answer_read(&mut self, read: Read) {
-        let response = match read.what {
-            What::Key(key) => Response::Value(self.machine.get(&key)),
-            What::Members => Response::Members(self.members.at(self.commit).clone()),
+        let response = match read.kind {
+            ReadKind::Key(key) => Response::Value(self.machine.get(&key)),
+            ReadKind::Members => Response::Members(self.members.at(self.commit).clone()),
         };
         self.respond(read.token, response);
     }

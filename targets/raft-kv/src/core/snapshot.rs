@@ -174,6 +174,6 @@ impl Raft {
     pub(super) fn reply_install(&mut self, to: NodeId, index: Index, wanted: Option<u64>, round: u64) {
         let term = self.hard.term;
         let reply = Message::InstallReply { term, round, index, wanted };
-        self.promise(to, reply);
+        self.send_when_durable(to, reply);
     }
 }

@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_do_what_they_say() {
+    fn commands_return_expected_results() {
         let mut machine = Machine::default();
         let key = || "k".to_owned();
         let ok = |n: i64| Applied::Value(Value::Int(n));

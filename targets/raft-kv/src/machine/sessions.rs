@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_retry_gets_the_first_answer() {
+    fn retry_returns_cached_result() {
         let mut sessions = Sessions::default();
         let id = sessions.open(1);
         assert_eq!(sessions.admit(id, 1, 2), Admission::Execute);

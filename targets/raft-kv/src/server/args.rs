@@ -14,7 +14,7 @@ use crate::types::NodeId;
 pub struct Args {
     /// Where it is and who the others are.
     #[command(flatten)]
-    pub place: server::Place,
+    pub place: server::NodeArgs,
 
     /// Who answers reads: read-index, leader-local or any-node
     #[arg(long, default_value = "read-index", value_name = "MODE")]

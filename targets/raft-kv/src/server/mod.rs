@@ -21,7 +21,7 @@ use crate::api::{Failure, Request, Response, RoleName};
 use crate::core::{Envelope, Event, Input, Message, Outputs, Persist, Raft, Token};
 use crate::failpoints::{Failpoint, Failpoints};
 use crate::machine::Value;
-use crate::storage::{Mischief, Storage, StorageError};
+use crate::storage::{Storage, StorageError, StorageFaults};
 use crate::types::{Identity, Members, NodeId};
 
 /// Runs a server until it fails; it does not stop by itself. See [`server::run`].
@@ -38,8 +38,8 @@ pub fn run(args: Args) -> Result<(), ServerError> {
 /// As [`run`].
 pub async fn serve(args: Args, shutdown: impl Future<Output = ()>) -> Result<(), ServerError> {
     let failpoints = Failpoints::default();
-    let mischief = Mischief { bugs: args.bug.iter().copied().collect(), failpoints: failpoints.clone() };
-    let (disk, durable) = Storage::open(&args.place.data, args.place.newborn()?, mischief)?;
+    let faults = StorageFaults { bugs: args.bug.iter().copied().collect(), failpoints: failpoints.clone() };
+    let (disk, durable) = Storage::open(&args.place.data, args.place.initial_identity()?, faults)?;
     let Identity { id, founders } = disk.identity().clone();
     log::recovered(id, &durable);
     let raft = Raft::new(args.config(id), founders, durable, args.place.seed_of_node(), Duration::ZERO);
@@ -94,7 +94,7 @@ impl Core for RaftServer {
 
     fn flush(&mut self) -> serving::Outputs<Self> {
         let outputs = self.raft.flush();
-        self.pass_failpoints(&outputs);
+        self.hit_failpoints(&outputs);
         self.has_applied = !outputs.applied.is_empty();
         let Outputs { persist, send, send_when_durable, responses, events, .. } = outputs;
         events.iter().for_each(|event| log::event(self.id, event));
@@ -119,7 +119,7 @@ impl Core for RaftServer {
 
     fn before_answers(&mut self) {
         if self.has_applied && self.raft.role_name() == RoleName::Leader {
-            self.failpoints.iter().for_each(|failpoints| failpoints.pass(Failpoint::AfterApplyBeforeReply));
+            self.failpoints.iter().for_each(|failpoints| failpoints.hit(Failpoint::AfterApplyBeforeReply));
         }
     }
 
@@ -155,19 +155,19 @@ impl RaftServer {
 
     /// Passes the failpoints within the core. It does no I/O: for the rest of the world, what it has
     /// done happens when its outputs are carried out, and the moment before is this one.
-    fn pass_failpoints(&self, outputs: &Outputs) {
+    fn hit_failpoints(&self, outputs: &Outputs) {
         let Some(failpoints) = self.failpoints.as_ref().filter(|failpoints| failpoints.any()) else { return };
         let won = |event: &_| matches!(event, Event::Role { role: RoleName::Leader, .. });
         if outputs.events.iter().any(won) {
-            failpoints.pass(Failpoint::OnBecomingLeader);
+            failpoints.hit(Failpoint::OnBecomingLeader);
         }
         if !outputs.applied.is_empty() {
-            failpoints.pass(Failpoint::BeforeApply);
+            failpoints.hit(Failpoint::BeforeApply);
         }
         let of_snapshot =
             |e: &Envelope| matches!(e.message, Message::Install { .. } | Message::InstallReply { .. });
         if outputs.send.iter().chain(&outputs.send_when_durable).any(of_snapshot) {
-            failpoints.pass(Failpoint::InSnapshotTransfer);
+            failpoints.hit(Failpoint::InSnapshotTransfer);
         }
     }
 

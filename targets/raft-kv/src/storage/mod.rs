@@ -36,12 +36,15 @@ use crate::core::{Durable, Persist};
 use crate::failpoints::{Failpoint, Failpoints};
 use crate::types::{Entry, HardState, Identity, Index, Snapshot, Term};
 use files::{DataDirectory, File, Files};
-use record::{Item, Place};
-use recovery::Found;
+use record::{Item, RecordPosition};
+use recovery::Recovered;
+
+#[doc(hidden)]
+pub use crate::compat::storage::*;
 
 /// How a server's storage can be told to misbehave. The default is one that does not.
 #[derive(Debug, Clone, Default)]
-pub struct Mischief {
+pub struct StorageFaults {
     /// The seeded bugs that are on.
     pub bugs: Bugs,
     /// Where the process may be told to die.
@@ -56,31 +59,39 @@ pub struct Storage {
     identity: Identity,
     /// As last written, not as the core has it: a rewritten log must not know more than the old.
     hard: HardState,
-    mischief: Mischief,
+    faults: StorageFaults,
 }
 
 /// The log, open at its end.
 #[derive(Debug)]
 struct LogFile {
     file: Box<dyn File>,
-    end: Place,
+    end: RecordPosition,
     /// Says how far `file` was fsynced.
     synced: Box<dyn File>,
 }
 
 impl Storage {
     /// Opens a data directory and reads what it holds. An empty one, or one that has to be made,
-    /// becomes that of `newborn`; any other keeps the identity that it has.
+    /// becomes that of `initial_identity`; any other keeps the identity that it has.
     ///
     /// # Errors
     /// A file cannot be read or written, or is corrupt.
-    pub fn open(path: &Path, newborn: Identity, mischief: Mischief) -> Result<(Self, Durable), StorageError> {
+    pub fn open(
+        path: &Path,
+        initial_identity: Identity,
+        faults: StorageFaults,
+    ) -> Result<(Self, Durable), StorageError> {
         let directory = DataDirectory::open(path)?;
-        Self::recover(Files::new(path, Box::new(directory)), newborn, mischief)
+        Self::recover(Files::new(path, Box::new(directory)), initial_identity, faults)
     }
 
-    fn recover(files: Files, newborn: Identity, mischief: Mischief) -> Result<(Self, Durable), StorageError> {
-        let Found { identity, durable } = recovery::read(&files, newborn)?;
+    fn recover(
+        files: Files,
+        initial_identity: Identity,
+        faults: StorageFaults,
+    ) -> Result<(Self, Durable), StorageError> {
+        let Recovered { identity, durable } = recovery::read(&files, initial_identity)?;
         // What was read may be on no disk, hence all of it is written anew: see above.
         if let Some(snapshot) = &durable.snapshot {
             files.prepare("snapshot", &recovery::encode_snapshot(snapshot))?;
@@ -88,7 +99,7 @@ impl Storage {
         }
         let entries = durable.log.iter().cloned().collect();
         let log = LogFile::create(&files, &identity, durable.hard, durable.log.base(), entries)?;
-        let storage = Storage { files, log, identity, hard: durable.hard, mischief };
+        let storage = Storage { files, log, identity, hard: durable.hard, faults };
         Ok((storage, durable))
     }
 
@@ -127,13 +138,13 @@ impl Storage {
         base: (Index, Term),
         tail: Vec<Entry>,
     ) -> Result<(), StorageError> {
-        let failpoints = &self.mischief.failpoints;
+        let failpoints = &self.faults.failpoints;
         // The snapshot first: a log that begins after entries that no snapshot has would be a
         // loss, a log that begins before its snapshot is only too long.
         self.files.prepare("snapshot", &recovery::encode_snapshot(snapshot))?;
-        failpoints.pass(Failpoint::BeforeSnapshotRename);
+        failpoints.hit(Failpoint::BeforeSnapshotRename);
         self.files.publish("snapshot")?;
-        failpoints.pass(Failpoint::BetweenSnapshotAndLog);
+        failpoints.hit(Failpoint::BetweenSnapshotAndLog);
         self.log = LogFile::create(&self.files, &self.identity, self.hard, base, tail)?;
         Ok(())
     }
@@ -146,9 +157,9 @@ impl Storage {
         let (record, end) = record::encode(self.log.end, items);
         self.files.at("append to", "log", self.log.file.append(&record))?;
         self.log.end = end;
-        self.pass(items, Failpoint::BeforeVoteFsync, Failpoint::BeforeAppendFsync);
+        self.hit(items, Failpoint::BeforeVoteFsync, Failpoint::BeforeAppendFsync);
         self.sync_log(items)?;
-        self.pass(items, Failpoint::AfterVoteFsync, Failpoint::AfterAppendFsync);
+        self.hit(items, Failpoint::AfterVoteFsync, Failpoint::AfterAppendFsync);
         Ok(())
     }
 
@@ -156,12 +167,12 @@ impl Storage {
         let only_entries = items.iter().all(|item| matches!(item, Item::Entries(_)));
         // BUG raft.reply-before-fsync: entries are left to the page cache, where a kill does not
         // harm them, until something else is fsynced.
-        if only_entries && self.mischief.bugs.has(Bug::ReplyBeforeFsync) {
+        if only_entries && self.faults.bugs.has(Bug::ReplyBeforeFsync) {
             return Ok(());
         }
         match self.files.at("fsync", "log", self.log.file.sync()) {
             // BUG raft.ignores-fsync-error: the entries are acknowledged all the same.
-            Err(error) if self.mischief.bugs.has(Bug::IgnoresFsyncError) => {
+            Err(error) if self.faults.bugs.has(Bug::IgnoresFsyncError) => {
                 warn!(%error, "the log is not on disk, and the server goes on");
                 Ok(())
             }
@@ -171,11 +182,11 @@ impl Storage {
     }
 
     /// Passes the failpoints for votes and entries, if `items` has some.
-    fn pass(&self, items: &[Item], vote: Failpoint, append: Failpoint) {
+    fn hit(&self, items: &[Item], vote: Failpoint, append: Failpoint) {
         for item in items {
             match item {
-                Item::HardState(HardState { vote: Some(_), .. }) => self.mischief.failpoints.pass(vote),
-                Item::Entries(_) => self.mischief.failpoints.pass(append),
+                Item::HardState(HardState { vote: Some(_), .. }) => self.faults.failpoints.hit(vote),
+                Item::Entries(_) => self.faults.failpoints.hit(append),
                 _ => {}
             }
         }

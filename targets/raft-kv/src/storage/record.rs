@@ -25,16 +25,16 @@ pub(super) enum Item {
 
 /// Where a record is.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub(super) struct Place {
+pub(super) struct RecordPosition {
     /// A random number that the file begins with, other for each file.
     pub(super) salt: u64,
     /// Bytes from the file's beginning.
     pub(super) offset: u64,
 }
 
-impl Place {
+impl RecordPosition {
     fn after(self, bytes: usize) -> Self {
-        Place { offset: self.offset + bytes as u64, ..self }
+        RecordPosition { offset: self.offset + bytes as u64, ..self }
     }
 }
 
@@ -44,7 +44,7 @@ pub(super) struct Scan {
     /// The items, each with the offset of its record.
     pub(super) items: Vec<(u64, Item)>,
     /// Where the last valid record ends.
-    pub(super) end: Place,
+    pub(super) end: RecordPosition,
     /// Bytes after that.
     pub(super) torn: u64,
 }
@@ -57,44 +57,44 @@ pub(super) struct BadRecord {
 }
 
 /// A log file that begins with these items, and the place where it goes on.
-pub(super) fn first(salt: u64, items: &[Item]) -> (Vec<u8>, Place) {
+pub(super) fn first(salt: u64, items: &[Item]) -> (Vec<u8>, RecordPosition) {
     let mut file = salt.to_le_bytes().to_vec();
-    let place = Place { salt, offset: file.len() as u64 };
-    let (record, next) = encode(place, items);
+    let position = RecordPosition { salt, offset: file.len() as u64 };
+    let (record, next) = encode(position, items);
     file.extend(record);
     (file, next)
 }
 
 /// These items as a record for this place, and the place after it.
-pub(super) fn encode(place: Place, items: &[Item]) -> (Vec<u8>, Place) {
+pub(super) fn encode(position: RecordPosition, items: &[Item]) -> (Vec<u8>, RecordPosition) {
     let mut body = Vec::new();
     for item in items {
         item.put(&mut body);
     }
-    let record = seal(place, &body);
-    let next = place.after(record.len());
+    let record = seal(position, &body);
+    let next = position.after(record.len());
     (record, next)
 }
 
 /// This body as a record for this place.
-pub(super) fn seal(place: Place, body: &[u8]) -> Vec<u8> {
+pub(super) fn seal(position: RecordPosition, body: &[u8]) -> Vec<u8> {
     // One group commit is bounded by what clients may have waiting, far below 4 GiB.
     let length = (body.len() as u32).to_le_bytes();
     let mut record = Vec::with_capacity(HEADER + body.len());
     record.extend_from_slice(&length);
-    record.extend_from_slice(&checksum(place, length, body).to_le_bytes());
+    record.extend_from_slice(&checksum(position, length, body).to_le_bytes());
     record.extend_from_slice(body);
     record
 }
 
 /// The body of the record that `bytes` begins with, if it is whole, undamaged and of this place.
-pub(super) fn unseal(place: Place, bytes: &[u8]) -> Option<&[u8]> {
+pub(super) fn unseal(position: RecordPosition, bytes: &[u8]) -> Option<&[u8]> {
     let length = *bytes.first_chunk::<4>()?;
     let crc = *bytes.get(4..)?.first_chunk::<4>()?;
     let size = u32::from_le_bytes(length) as usize;
     let body = bytes.get(HEADER..)?.get(..size)?;
     // An empty body is never written: a run of zeros is not a record.
-    let intact = size > 0 && checksum(place, length, body) == u32::from_le_bytes(crc);
+    let intact = size > 0 && checksum(position, length, body) == u32::from_le_bytes(crc);
     intact.then_some(body)
 }
 
@@ -104,10 +104,10 @@ pub(super) fn scan(file: &[u8]) -> Result<Scan, BadRecord> {
     let Some((salt, mut rest)) = file.split_first_chunk::<8>() else {
         return Err(damaged(0, "the file is shorter than it ever was"));
     };
-    let mut place = Place { salt: u64::from_le_bytes(*salt), offset: 8 };
+    let mut position = RecordPosition { salt: u64::from_le_bytes(*salt), offset: 8 };
     let mut items = Vec::new();
-    while let Some(body) = unseal(place, rest) {
-        let offset = place.offset;
+    while let Some(body) = unseal(position, rest) {
+        let offset = position.offset;
         let mut reader = Reader::new(body);
         while reader.remaining() > 0 {
             let item = Item::take(&mut reader)
@@ -115,26 +115,26 @@ pub(super) fn scan(file: &[u8]) -> Result<Scan, BadRecord> {
             items.push((offset, item));
         }
         rest = &rest[HEADER + body.len()..];
-        place = place.after(HEADER + body.len());
+        position = position.after(HEADER + body.len());
     }
     if items.is_empty() {
         // It was durable before the file got its name.
-        return Err(damaged(place.offset, "the first record is damaged"));
+        return Err(damaged(position.offset, "the first record is damaged"));
     }
-    if let Some(distance) = (1..rest.len()).find(|&d| unseal(place.after(d), &rest[d..]).is_some()) {
-        let next = place.after(distance).offset;
+    if let Some(distance) = (1..rest.len()).find(|&d| unseal(position.after(d), &rest[d..]).is_some()) {
+        let next = position.after(distance).offset;
         return Err(BadRecord {
-            offset: place.offset,
+            offset: position.offset,
             reason: format!("the record is damaged, and a valid one follows at {next}"),
         });
     }
-    Ok(Scan { items, end: place, torn: rest.len() as u64 })
+    Ok(Scan { items, end: position, torn: rest.len() as u64 })
 }
 
-fn checksum(place: Place, length: [u8; 4], body: &[u8]) -> u32 {
+fn checksum(position: RecordPosition, length: [u8; 4], body: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
-    hasher.update(&place.salt.to_le_bytes());
-    hasher.update(&place.offset.to_le_bytes());
+    hasher.update(&position.salt.to_le_bytes());
+    hasher.update(&position.offset.to_le_bytes());
     hasher.update(&length);
     hasher.update(body);
     hasher.finalize()

@@ -4,26 +4,26 @@ use tracing::warn;
 
 use super::StorageError;
 use super::files::Files;
-use super::record::{self, Item, Place, Scan};
+use super::record::{self, Item, RecordPosition, Scan};
 use crate::core::{Durable, Log};
 use crate::types::{HardState, Identity, Snapshot, SnapshotMeta};
 use crate::wire::codec::{self, Reader, Wire};
 
 /// What the files say together.
-pub(super) struct Found {
+pub(super) struct Recovered {
     pub(super) identity: Identity,
     pub(super) durable: Durable,
 }
 
 /// Reads everything, and changes nothing.
-pub(super) fn read(files: &Files, newborn: Identity) -> Result<Found, StorageError> {
+pub(super) fn read(files: &Files, initial_identity: Identity) -> Result<Recovered, StorageError> {
     let snapshot = read_snapshot(files)?;
     let Some(bytes) = files.read("log")? else {
         if snapshot.is_some() {
             // It was there before the first snapshot, and with it went term and vote.
             return Err(corrupt(files, "log", 0, "it is missing, although there is a snapshot"));
         }
-        return Ok(Found { identity: newborn, durable: Durable::default() });
+        return Ok(Recovered { identity: initial_identity, durable: Durable::default() });
     };
     let Scan { items, end, torn } =
         record::scan(&bytes).map_err(|bad| corrupt(files, "log", bad.offset, bad.reason))?;
@@ -77,7 +77,7 @@ impl Replay {
         Ok(())
     }
 
-    fn finish(self, files: &Files, snapshot: Option<Snapshot>) -> Result<Found, StorageError> {
+    fn finish(self, files: &Files, snapshot: Option<Snapshot>) -> Result<Recovered, StorageError> {
         let Replay { identity, hard, mut log } = self;
         let identity = identity.ok_or_else(|| corrupt(files, "log", 0, "it does not say whose it is"))?;
         let meta = snapshot.as_ref().map(|s| (s.meta.index, s.meta.term));
@@ -93,7 +93,7 @@ impl Replay {
             warn!(file = %files.path_of("log").display(), index, "log does not fit the snapshot: begins anew");
             log.reset(index, term);
         }
-        Ok(Found { identity, durable: Durable { hard, snapshot, log } })
+        Ok(Recovered { identity, durable: Durable { hard, snapshot, log } })
     }
 }
 
@@ -101,7 +101,7 @@ impl Replay {
 pub(super) fn encode_snapshot(snapshot: &Snapshot) -> Vec<u8> {
     let mut body = codec::encode(&snapshot.meta);
     snapshot.data.put(&mut body);
-    record::seal(Place::default(), &body)
+    record::seal(RecordPosition::default(), &body)
 }
 
 fn read_snapshot(files: &Files) -> Result<Option<Snapshot>, StorageError> {
@@ -109,7 +109,7 @@ fn read_snapshot(files: &Files) -> Result<Option<Snapshot>, StorageError> {
         return Ok(None);
     };
     // The file was durable before it got its name: nothing about it can be torn.
-    let body = record::unseal(Place::default(), &bytes)
+    let body = record::unseal(RecordPosition::default(), &bytes)
         .ok_or_else(|| corrupt(files, "snapshot", 0, "the checksum is wrong"))?;
     let mut reader = Reader::new(body);
     let parts = SnapshotMeta::take(&mut reader).and_then(|meta| {
@@ -121,17 +121,17 @@ fn read_snapshot(files: &Files) -> Result<Option<Snapshot>, StorageError> {
 
 /// That the log of this salt is on disk up to this offset. Always of the same length, so that one
 /// note replaces another.
-pub(super) fn encode_synced(end: Place) -> Vec<u8> {
+pub(super) fn encode_synced(end: RecordPosition) -> Vec<u8> {
     let body = [end.salt.to_le_bytes(), end.offset.to_le_bytes()].concat();
-    record::seal(Place::default(), &body)
+    record::seal(RecordPosition::default(), &body)
 }
 
 /// What `synced` says. It may be missing, old or torn, and then says nothing.
-fn read_synced(files: &Files) -> Result<Option<Place>, StorageError> {
+fn read_synced(files: &Files) -> Result<Option<RecordPosition>, StorageError> {
     let bytes = files.read("synced")?.unwrap_or_default();
-    let note = record::unseal(Place::default(), &bytes).and_then(|body| {
+    let note = record::unseal(RecordPosition::default(), &bytes).and_then(|body| {
         let (salt, offset) = body.split_first_chunk::<8>()?;
-        Some(Place {
+        Some(RecordPosition {
             salt: u64::from_le_bytes(*salt),
             offset: u64::from_le_bytes(*offset.first_chunk::<8>()?),
         })

@@ -1,7 +1,7 @@
 //! Recovery: what a crash can leave behind, and what only damage can.
 
 mod crashes;
-mod forgetful;
+mod sim_directory;
 
 use std::fs;
 use std::path::Path;
@@ -9,15 +9,15 @@ use std::path::Path;
 use super::*;
 use crate::core::Log;
 use crate::types::{Members, Payload};
-use forgetful::{Forgetful, Leaves};
+use sim_directory::{SimDirectory, Surviving};
 
-fn newborn(name: &str) -> Identity {
+fn initial_identity(name: &str) -> Identity {
     let id = name.parse().expect("a name");
     Identity { id, founders: Members::from([(id, "here".to_owned())]) }
 }
 
 fn open(dir: &Path) -> Result<(Storage, Durable), StorageError> {
-    Storage::open(dir, newborn("n1"), Mischief::default())
+    Storage::open(dir, initial_identity("n1"), StorageFaults::default())
 }
 
 fn entry(index: Index, term: Term) -> Entry {
@@ -64,20 +64,21 @@ fn log_of(dir: &Path, batches: Vec<Vec<Persist>>) -> (Vec<u8>, Vec<usize>) {
 }
 
 #[test]
-fn what_was_persisted_is_found_again() {
+fn recovers_persisted_state() {
     let dir = tempfile::tempdir().expect("temp dir");
     let data = dir.path().join("made/on/the/way");
     let first = vec![hard(1), entries(1..=3, 1)];
     let second = vec![hard(2), entries(2..=2, 2)];
     written(&data, vec![first, second]);
-    let (storage, found) = Storage::open(&data, newborn("n2"), Mischief::default()).expect("open again");
+    let (storage, found) =
+        Storage::open(&data, initial_identity("n2"), StorageFaults::default()).expect("open again");
     assert_eq!(found.hard.term, 2);
     assert_eq!(terms(&found), [(1, 1), (2, 2)]);
-    assert_eq!(*storage.identity(), newborn("n1"), "a directory keeps its owner");
+    assert_eq!(*storage.identity(), initial_identity("n1"), "a directory keeps its owner");
 }
 
 #[test]
-fn servers_that_start_together_can_make_the_directory_above_theirs() {
+fn servers_can_create_a_shared_parent_concurrently() {
     let dir = tempfile::tempdir().expect("temp dir");
     for attempt in 0..20 {
         let above = dir.path().join(attempt.to_string());
@@ -90,7 +91,7 @@ fn servers_that_start_together_can_make_the_directory_above_theirs() {
 }
 
 #[test]
-fn a_torn_tail_is_cut_off_at_every_byte() {
+fn truncates_torn_tail_of_any_length() {
     let dir = tempfile::tempdir().expect("temp dir");
     let batches = vec![vec![hard(1), entries(1..=2, 1)], vec![entries(3..=5, 1)]];
     let (whole, lengths) = log_of(dir.path(), batches);
@@ -109,7 +110,7 @@ fn a_torn_tail_is_cut_off_at_every_byte() {
 }
 
 #[test]
-fn damage_to_what_was_durable_is_an_error_with_its_place() {
+fn reports_corruption_with_its_offset() {
     let dir = tempfile::tempdir().expect("temp dir");
     let batches = vec![vec![hard(1)], vec![entries(1..=9, 1)], vec![hard(2)]];
     let (whole, lengths) = log_of(dir.path(), batches);
@@ -142,7 +143,7 @@ fn damage_to_what_was_durable_is_an_error_with_its_place() {
 }
 
 #[test]
-fn bytes_that_look_like_a_record_are_none_in_another_place() {
+fn record_is_invalid_at_another_position() {
     let (dir, other) = (tempfile::tempdir().expect("temp dir"), tempfile::tempdir().expect("temp dir"));
     let (former, lengths) = log_of(other.path(), vec![vec![hard(7)]]);
     let (log, _) = log_of(dir.path(), vec![]);
@@ -201,12 +202,12 @@ fn a_damaged_snapshot_is_an_error() {
 
 /// The proof that a directory that forgets can tell: what each seeded bug acknowledges is lost.
 #[test]
-fn a_power_failure_takes_what_the_seeded_bugs_did_not_sync() {
+fn power_failure_loses_writes_that_bugs_did_not_sync() {
     for bug in [None, Some(Bug::ReplyBeforeFsync), Some(Bug::IgnoresFsyncError)] {
-        let disk = Forgetful::default();
-        let mischief = Mischief { bugs: bug.into_iter().collect(), ..Mischief::default() };
+        let disk = SimDirectory::default();
+        let faults = StorageFaults { bugs: bug.into_iter().collect(), ..StorageFaults::default() };
         let files = Files::new(Path::new("data"), Box::new(disk.clone()));
-        let (mut storage, _) = Storage::recover(files, newborn("n1"), mischief).expect("open");
+        let (mut storage, _) = Storage::recover(files, initial_identity("n1"), faults).expect("open");
         storage.persist([hard(1)]).expect("persist");
         if bug == Some(Bug::IgnoresFsyncError) {
             disk.fail_next_sync();
@@ -214,11 +215,11 @@ fn a_power_failure_takes_what_the_seeded_bugs_did_not_sync() {
         storage.persist([entries(1..=3, 1)]).expect("acknowledged");
         let files = || Files::new(Path::new("data"), Box::new(disk.clone()));
         let kept = || {
-            let (_, found) =
-                Storage::recover(files(), newborn("n1"), Mischief::default()).expect("open again");
+            let (_, found) = Storage::recover(files(), initial_identity("n1"), StorageFaults::default())
+                .expect("open again");
             (found.hard.term, found.log.last_index())
         };
-        disk.fail_power(Leaves::Nothing);
+        disk.fail_power(Surviving::Nothing);
         assert_eq!(kept(), (1, if bug.is_none() { 3 } else { 0 }), "{bug:?}");
     }
 }

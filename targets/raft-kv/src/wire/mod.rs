@@ -7,15 +7,15 @@ mod client;
 pub mod codec;
 mod peer;
 
-use serving::wire::{Malformed, Parcel};
+use serving::wire::{Encodable, Malformed};
 
 use crate::api::{Request, Response};
 use crate::core::Message;
 
 /// What travels is encoded by our own codec, which lets nobody nest values without end.
-macro_rules! parcels {
+macro_rules! impl_encodable {
     ($($type:ty),+) => {$(
-        impl Parcel for $type {
+        impl Encodable for $type {
             fn put(&self, out: &mut Vec<u8>) {
                 codec::Wire::put(self, out);
             }
@@ -27,4 +27,4 @@ macro_rules! parcels {
     )+};
 }
 
-parcels!(Request, Response, Message);
+impl_encodable!(Request, Response, Message);

@@ -72,7 +72,7 @@ impl Server {
         Some(end)
     }
 
-    async fn end_by_itself(&mut self) -> ExitStatus {
+    async fn wait_for_exit(&mut self) -> ExitStatus {
         let wait = async {
             loop {
                 if let Some(end) = self.end() {
@@ -138,7 +138,7 @@ impl Cluster {
     }
 
     /// Asks until somebody does it.
-    async fn done(&self, request: Request) -> Response {
+    async fn execute(&self, request: Request) -> Response {
         let attempts = async {
             loop {
                 for server in self.servers.values() {
@@ -158,7 +158,7 @@ impl Cluster {
 
     async fn append(&mut self) {
         if self.session == 0 {
-            let Response::Registered { session } = self.done(Request::RegisterClient).await else {
+            let Response::Registered { session } = self.execute(Request::RegisterClient).await else {
                 panic!("no session");
             };
             self.session = session;
@@ -166,7 +166,7 @@ impl Cluster {
         let command = Write::Append { key: "list".to_owned(), value: Value::Int(self.appended) };
         self.appended += 1;
         let command = SessionCommand { session: self.session, seq: self.appended as u64, command };
-        assert_eq!(self.done(Request::Command(command)).await, Response::Value(Value::Int(self.appended)));
+        assert_eq!(self.execute(Request::Command(command)).await, Response::Value(Value::Int(self.appended)));
     }
 
     async fn leader(&self) -> String {
@@ -190,7 +190,7 @@ impl Cluster {
     }
 
     /// Arms `failpoint` where it will be passed, and lets that happen. Says who must die.
-    async fn provoke(&mut self, failpoint: Failpoint) -> Vec<String> {
+    async fn trigger(&mut self, failpoint: Failpoint) -> Vec<String> {
         let leader = self.leader().await;
         let followers: Vec<String> = self.servers.keys().filter(|name| **name != leader).cloned().collect();
         match failpoint {
@@ -231,12 +231,12 @@ impl Cluster {
 }
 
 #[tokio::test]
-async fn a_server_dies_at_each_failpoint_and_nothing_acknowledged_is_lost() {
+async fn crash_at_each_failpoint_loses_no_acknowledged_write() {
     let dir = tempfile::tempdir().expect("temp dir");
     let mut cluster = Cluster::new(dir.path());
     cluster.append().await;
     for info in CATALOGUE {
-        let candidates = cluster.provoke(info.failpoint).await;
+        let candidates = cluster.trigger(info.failpoint).await;
         let (dead, end) = timeout(LIMIT, async {
             loop {
                 let ended = candidates.iter().find_map(|name| Some((name, cluster.server(name).end()?)));
@@ -258,13 +258,13 @@ async fn a_server_dies_at_each_failpoint_and_nothing_acknowledged_is_lost() {
         }
         cluster.append().await;
         let list = Value::list((0..cluster.appended).map(Value::Int));
-        let read = cluster.done(Request::Get { key: "list".to_owned() }).await;
+        let read = cluster.execute(Request::Get { key: "list".to_owned() }).await;
         assert_eq!(read, Response::Value(list), "{}", info.name);
     }
 }
 
 #[tokio::test]
-async fn a_failpoint_is_armed_only_where_that_is_allowed_and_can_be_taken_back() {
+async fn failpoints_require_the_flag_and_can_be_disarmed() {
     let dir = tempfile::tempdir().expect("temp dir");
     let mut server = Server::alone(dir.path());
     server.start();
@@ -292,7 +292,7 @@ async fn a_failpoint_is_armed_only_where_that_is_allowed_and_can_be_taken_back()
     assert!(matches!(&refused, Response::Failed(Failure::Unavailable(why)) if why.contains("--failpoints")));
 }
 
-async fn write_for_ever(address: &str) {
+async fn write_forever(address: &str) {
     loop {
         let write = Request::plain(Write::Incr { key: "n".to_owned(), delta: 1 });
         if ask(address, write).await.is_none() {
@@ -303,7 +303,7 @@ async fn write_for_ever(address: &str) {
 
 /// Every one of these files answers as a bad disk does, without there being one.
 #[tokio::test]
-async fn a_server_stops_when_its_disk_fails_and_says_so_last() {
+async fn server_exits_and_logs_the_cause_when_its_disk_fails() {
     let cases = [
         // What, stands where, is really, and what is said of it.
         ("a read that fails", "log", "/proc/self/mem", "cannot read", "Input/output error"),
@@ -319,8 +319,8 @@ async fn a_server_stops_when_its_disk_fails_and_says_so_last() {
         server.start();
         let address = server.client_address.clone();
         let end = tokio::select! {
-            end = server.end_by_itself() => end,
-            () = write_for_ever(&address) => unreachable!("it does not end"),
+            end = server.wait_for_exit() => end,
+            () = write_forever(&address) => unreachable!("it does not end"),
         };
         assert_eq!(end.code(), Some(EXIT_DISK_FAILED), "{what}");
         let last = server.last_line();
@@ -331,7 +331,7 @@ async fn a_server_stops_when_its_disk_fails_and_says_so_last() {
 }
 
 #[tokio::test]
-async fn a_server_does_not_start_with_data_that_is_damaged_or_of_another() {
+async fn server_rejects_corrupt_or_foreign_data() {
     let dir = tempfile::tempdir().expect("temp dir");
     let mut server = Server::alone(dir.path());
     server.start();
@@ -339,7 +339,7 @@ async fn a_server_does_not_start_with_data_that_is_damaged_or_of_another() {
     server.kill();
     server.args[0] = "--id=n2".to_owned();
     server.start();
-    assert_eq!(server.end_by_itself().await.code(), Some(EXIT_DATA_CORRUPT));
+    assert_eq!(server.wait_for_exit().await.code(), Some(EXIT_DATA_CORRUPT));
     assert!(server.last_line().contains("that of n1, not of n2"), "{}", server.last_line());
     server.args[0] = "--id=n1".to_owned();
     let log = server.dir.join("data/log");
@@ -347,6 +347,6 @@ async fn a_server_does_not_start_with_data_that_is_damaged_or_of_another() {
     bytes[20] ^= 1;
     fs::write(&log, bytes).expect("damage");
     server.start();
-    assert_eq!(server.end_by_itself().await.code(), Some(EXIT_DATA_CORRUPT));
+    assert_eq!(server.wait_for_exit().await.code(), Some(EXIT_DATA_CORRUPT));
     assert!(server.last_line().contains("is corrupt at offset 8"), "{}", server.last_line());
 }

@@ -11,7 +11,7 @@ use raft_kv::api::{Failure, Request, Response, Status};
 use raft_kv::core::ReadMode;
 use raft_kv::machine::{Command, SessionCommand, Value};
 use raft_kv::server::{Args, ServerError, serve};
-use serving::server::{PeerAddress, Place};
+use serving::server::{NodeArgs, PeerAddress};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -83,7 +83,7 @@ impl Cluster {
 
     /// Asks whoever runs until somebody does it. On a busy machine elections come at any time, so
     /// the request must bear to be repeated.
-    async fn done(&self, request: Request) -> Response {
+    async fn execute(&self, request: Request) -> Response {
         let attempts = async {
             loop {
                 for name in self.running.keys() {
@@ -103,7 +103,7 @@ impl Cluster {
     async fn append(&self, key: &str, value: i64) -> Response {
         let (mut session, last) = self.session.get();
         if session == 0 {
-            match self.done(Request::RegisterClient).await {
+            match self.execute(Request::RegisterClient).await {
                 Response::Registered { session: new } => session = new,
                 other => panic!("{other:?}"),
             }
@@ -114,11 +114,11 @@ impl Cluster {
         let value = Value::Int(value);
         let command = Command::Append { key, value };
         let command = SessionCommand { session, seq, command };
-        self.done(Request::Command(command)).await
+        self.execute(Request::Command(command)).await
     }
 
     async fn get(&self, key: &str) -> Value {
-        match self.done(Request::Get { key: key.to_owned() }).await {
+        match self.execute(Request::Get { key: key.to_owned() }).await {
             Response::Value(value) => value,
             other => panic!("{other:?}"),
         }
@@ -140,7 +140,7 @@ impl Cluster {
 }
 
 fn arguments(dir: &Path, name: &str, listen_peer: &str, peer: Vec<PeerAddress>) -> Args {
-    let place = Place {
+    let place = NodeArgs {
         id: name.parse().expect("a name"),
         listen_peer: listen_peer.to_owned(),
         listen_client: free_address(),
@@ -164,7 +164,7 @@ fn numbers(range: std::ops::Range<i64>) -> Value {
 }
 
 #[tokio::test]
-async fn what_was_acknowledged_survives_a_restart_of_all() {
+async fn acknowledged_writes_survive_a_full_restart() {
     let mut cluster = Cluster::new(&["n1", "n2", "n3"]);
     for n in 0..120 {
         assert_eq!(cluster.append("list", n).await, Response::Value(Value::Int(n + 1)));
@@ -181,7 +181,7 @@ async fn what_was_acknowledged_survives_a_restart_of_all() {
 #[tokio::test]
 async fn a_retried_command_executes_once() {
     let cluster = Cluster::new(&["n1"]);
-    let Response::Registered { session } = cluster.done(Request::RegisterClient).await else {
+    let Response::Registered { session } = cluster.execute(Request::RegisterClient).await else {
         panic!("no session");
     };
     let incr = |session, seq| {
@@ -189,12 +189,12 @@ async fn a_retried_command_executes_once() {
         Request::Command(SessionCommand { session, seq, command })
     };
     for (seq, expected) in [(1, 1), (1, 1), (2, 2), (2, 2)] {
-        let answer = cluster.done(incr(session, seq)).await;
+        let answer = cluster.execute(incr(session, seq)).await;
         assert_eq!(answer, Response::Value(Value::Int(expected)));
     }
-    let stale = cluster.done(incr(session, 1)).await;
+    let stale = cluster.execute(incr(session, 1)).await;
     assert_eq!(stale, Response::Failed(Failure::StaleSequence));
-    let unknown = cluster.done(incr(session + 1, 1)).await;
+    let unknown = cluster.execute(incr(session + 1, 1)).await;
     assert_eq!(unknown, Response::Failed(Failure::SessionExpired));
     assert_eq!(cluster.get("c").await, Value::Int(2));
 }
@@ -231,11 +231,11 @@ async fn a_server_joins_and_another_leaves() {
     // It has a mark that tells it from any former server of its name.
     let id = cluster.status_when("n4", |s| s.leader.is_none()).await.id;
     assert!(id.name() == "n4" && id.as_str() != "n4", "{id}");
-    let added = cluster.done(Request::AddServer { id, address }).await;
+    let added = cluster.execute(Request::AddServer { id, address }).await;
     assert!(matches!(&added, Response::Members(m) if m.len() == 4), "{added:?}");
     cluster.status_when("n4", |s| s.members.len() == 4 && s.leader.is_some()).await;
     let id = "n1".parse().expect("a name");
-    let removed = cluster.done(Request::RemoveServer { id }).await;
+    let removed = cluster.execute(Request::RemoveServer { id }).await;
     assert!(matches!(&removed, Response::Members(m) if m.len() == 3), "{removed:?}");
     // Two of the three members left: the new one is needed.
     cluster.stop("n1").await;
@@ -245,7 +245,7 @@ async fn a_server_joins_and_another_leaves() {
 }
 
 #[tokio::test]
-async fn a_server_that_has_lost_its_disk_is_replaced_by_another_of_its_name() {
+async fn wiped_server_rejoins_with_a_new_identity() {
     let mut cluster = Cluster::new(&["n1", "n2", "n3"]);
     for n in 0..120 {
         cluster.append("list", n).await;
@@ -254,18 +254,18 @@ async fn a_server_that_has_lost_its_disk_is_replaced_by_another_of_its_name() {
     std::fs::remove_dir_all(&cluster.args["n3"].place.data).expect("wipe");
     cluster.args.get_mut("n3").expect("its arguments").place.join = true;
     cluster.start("n3");
-    let newcomer = cluster.status_when("n3", |s| s.members.is_empty()).await.id;
+    let replacement = cluster.status_when("n3", |s| s.members.is_empty()).await.id;
     let former = "n3".parse().expect("a name");
-    assert!(newcomer != former && newcomer.name() == "n3");
+    assert!(replacement != former && replacement.name() == "n3");
     // What the others say to the former one does not reach it.
     cluster.append("list", 120).await;
     assert_eq!(cluster.status_when("n3", |_| true).await.last_index, 0);
 
-    cluster.done(Request::RemoveServer { id: former }).await;
+    cluster.execute(Request::RemoveServer { id: former }).await;
     let address = cluster.args["n3"].place.listen_peer.clone();
-    cluster.done(Request::AddServer { id: newcomer, address }).await;
-    let members = cluster.done(Request::Members).await;
-    assert!(matches!(&members, Response::Members(m) if m.len() == 3 && m.contains_key(&newcomer)));
+    cluster.execute(Request::AddServer { id: replacement, address }).await;
+    let members = cluster.execute(Request::Members).await;
+    assert!(matches!(&members, Response::Members(m) if m.len() == 3 && m.contains_key(&replacement)));
     let ahead = cluster.status_when("n1", |s| s.leader.is_some()).await;
     cluster.status_when("n3", |s| s.applied >= ahead.commit).await;
     // It is needed now, also after a restart that tells it nothing of how it came.
@@ -277,7 +277,7 @@ async fn a_server_that_has_lost_its_disk_is_replaced_by_another_of_its_name() {
 }
 
 #[tokio::test]
-async fn a_server_that_does_not_lead_says_who_does() {
+async fn follower_redirects_to_the_leader() {
     let cluster = Cluster::new(&["n1", "n2", "n3"]);
     cluster.append("list", 0).await;
     let status = cluster.status_when("n1", |s| s.leader_address.is_some()).await;

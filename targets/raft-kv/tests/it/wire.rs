@@ -11,7 +11,7 @@ use raft_kv::wire::codec::{Wire, decode, encode};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-fn comes_back<T: Wire + PartialEq + std::fmt::Debug>(value: &T) {
+fn assert_round_trip<T: Wire + PartialEq + std::fmt::Debug>(value: &T) {
     let bytes = encode(value);
     assert_eq!(decode::<T>(&bytes).as_ref(), Ok(value));
     // No beginning of an encoding is an encoding.
@@ -119,23 +119,23 @@ fn responses() -> Vec<Response> {
 }
 
 #[test]
-fn everything_comes_back_as_it_was() {
+fn all_messages_round_trip() {
     for request in requests() {
-        comes_back(&request);
+        assert_round_trip(&request);
     }
     for response in responses() {
-        comes_back(&response);
+        assert_round_trip(&response);
     }
     for message in messages() {
-        comes_back(&message);
+        assert_round_trip(&message);
     }
     for number in [0, 1, -1, i64::MIN, i64::MAX] {
-        comes_back(&number);
+        assert_round_trip(&number);
     }
 }
 
 #[test]
-fn hostile_bytes_are_refused_without_harm() {
+fn corrupt_input_does_not_panic() {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let mut samples: Vec<Vec<u8>> = messages().iter().map(encode).collect();
     samples.extend(requests().iter().map(encode));
@@ -154,7 +154,7 @@ fn hostile_bytes_are_refused_without_harm() {
 }
 
 #[test]
-fn announced_lengths_are_not_believed() {
+fn rejects_huge_lengths_and_deep_nesting() {
     // A list of 2^60 values in four bytes, and lists in lists without end.
     let huge = [1, 3, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f];
     assert!(decode::<Response>(&huge).is_err());

@@ -15,7 +15,7 @@ use tracing::{debug, warn};
 use super::{Event, no_delay};
 use crate::connection::put_numbered;
 use crate::core::Core;
-use crate::wire::{self, MAX_CLIENT_FRAME, Parcel, next_frame};
+use crate::wire::{self, Encodable, MAX_CLIENT_FRAME, next_frame};
 
 /// Requests that one connection may have unanswered; then it is not read until answers are out.
 const MAX_OPEN_REQUESTS: usize = 1024;
@@ -93,7 +93,7 @@ async fn read_requests<C: Core>(
             let Ok(permit) = open.clone().acquire_owned().await else {
                 return Ok(());
             };
-            let (number, request) = wire::beginning::<u64>(&body).map_err(io::Error::other)?;
+            let (number, request) = wire::decode_prefix::<u64>(&body).map_err(io::Error::other)?;
             let reply_to = ReplyTo { number, answers: answers.clone(), permit };
             match C::Request::take(request) {
                 Ok(request) => {
@@ -110,7 +110,10 @@ async fn read_requests<C: Core>(
     }
 }
 
-async fn write_answers<R: Parcel>(mut write: OwnedWriteHalf, mut outbox: mpsc::UnboundedReceiver<Answer<R>>) {
+async fn write_answers<R: Encodable>(
+    mut write: OwnedWriteHalf,
+    mut outbox: mpsc::UnboundedReceiver<Answer<R>>,
+) {
     let mut answers = Vec::new();
     let mut bytes = Vec::new();
     while outbox.recv_many(&mut answers, 64).await > 0 {

@@ -51,7 +51,7 @@ fn work<C: Core>(
         }
         let event = match disk.persist(writes) {
             Ok(()) => {
-                failpoints.pass(Failpoint::AfterFsync);
+                failpoints.hit(Failpoint::AfterFsync);
                 Event::Persisted(batch)
             }
             Err(error) => Event::DiskFailed(error),

@@ -17,27 +17,27 @@ use super::disk::Job;
 use super::peers::Link;
 use super::{Addresses, Event, Hello, ServerError};
 use crate::core::{Core, Envelope, Input, Now, Outputs, Token};
-use crate::failpoints::{Failpoint, Failpoints, Order};
+use crate::failpoints::{Failpoint, FailpointCommand, Failpoints};
 use crate::identity::NodeId;
 
 /// Events taken at once; more wait for the next turn.
 const MAX_BATCH: usize = 2048;
 
 /// How a server can be told to die.
-pub(super) struct Mortality {
+pub(super) struct FailpointControl {
     pub(super) failpoints: Failpoints<Failpoint>,
     /// Whether clients may tell it so.
     pub(super) may_be_armed: bool,
 }
 
-impl Mortality {
-    fn obey(&self, order: Order) -> Result<(), String> {
+impl FailpointControl {
+    fn execute(&self, order: FailpointCommand) -> Result<(), String> {
         match order {
-            Order::Arm(_) if !self.may_be_armed => {
+            FailpointCommand::Arm(_) if !self.may_be_armed => {
                 return Err("this server was started without --failpoints".to_owned());
             }
-            Order::Arm(name) => self.failpoints.arm(name.parse()?),
-            Order::Disarm => self.failpoints.disarm(),
+            FailpointCommand::Arm(name) => self.failpoints.arm(name.parse()?),
+            FailpointCommand::Disarm => self.failpoints.disarm(),
         }
         Ok(())
     }
@@ -45,7 +45,7 @@ impl Mortality {
 
 pub(super) struct Driver<C: Core> {
     core: C,
-    mortality: Mortality,
+    control: FailpointControl,
     started: Instant,
     disk: Sender<Job<C::Write>>,
     /// The last batch that was handed to the disk, and the last that is durable.
@@ -61,7 +61,7 @@ pub(super) struct Driver<C: Core> {
     open: HashMap<Token, ReplyTo<C::Response>>,
     last_token: u64,
     /// The last request of an earlier turn: what is answered of those took more than the core's own word.
-    last_of_before: u64,
+    last_earlier_token: u64,
 }
 
 impl<C: Core> Driver<C> {
@@ -70,11 +70,11 @@ impl<C: Core> Driver<C> {
         disk: Sender<Job<C::Write>>,
         hello: Hello,
         addresses: Addresses,
-        mortality: Mortality,
+        control: FailpointControl,
     ) -> Self {
         Driver {
             core,
-            mortality,
+            control,
             started: Instant::now(),
             disk,
             batch: 0,
@@ -85,7 +85,7 @@ impl<C: Core> Driver<C> {
             links: BTreeMap::new(),
             open: HashMap::new(),
             last_token: 0,
-            last_of_before: 0,
+            last_earlier_token: 0,
         }
     }
 
@@ -106,11 +106,11 @@ impl<C: Core> Driver<C> {
                 () = sleep_until(deadline) => self.step(Input::Tick),
                 () = &mut shutdown => return Ok(()),
             }
-            self.last_of_before = self.last_token;
+            self.last_earlier_token = self.last_token;
             for event in events.drain(..) {
-                self.take(event)?;
+                self.handle(event)?;
             }
-            self.turn()?;
+            self.flush()?;
         }
     }
 
@@ -120,12 +120,12 @@ impl<C: Core> Driver<C> {
         self.core.step(Now { monotonic: self.started.elapsed(), wall }, input);
     }
 
-    fn take(&mut self, event: Event<C>) -> Result<(), ServerError> {
+    fn handle(&mut self, event: Event<C>) -> Result<(), ServerError> {
         match event {
             Event::Request { request, reply_to } => {
                 if let Some(order) = C::order(&request) {
-                    let obeyed = self.mortality.obey(order);
-                    reply_to.send(obeyed.map_or_else(C::malformed, |()| C::obeyed()));
+                    let result = self.control.execute(order);
+                    reply_to.send(result.map_or_else(C::malformed, |()| C::obeyed()));
                     return Ok(());
                 }
                 self.last_token += 1;
@@ -150,7 +150,7 @@ impl<C: Core> Driver<C> {
     }
 
     /// Does what the core wants, and again as long as it sends messages to itself.
-    fn turn(&mut self) -> Result<(), ServerError> {
+    fn flush(&mut self) -> Result<(), ServerError> {
         loop {
             let outputs = self.core.flush();
             let mut own = self.dispatch(outputs)?;
@@ -185,8 +185,8 @@ impl<C: Core> Driver<C> {
         if !responses.is_empty() {
             self.core.before_answers();
         }
-        if responses.iter().any(|(token, _)| token.0 <= self.last_of_before) {
-            self.mortality.failpoints.pass(Failpoint::BeforeReply);
+        if responses.iter().any(|(token, _)| token.0 <= self.last_earlier_token) {
+            self.control.failpoints.hit(Failpoint::BeforeReply);
         }
         for (token, response) in responses {
             if let Some(reply_to) = self.open.remove(&token) {

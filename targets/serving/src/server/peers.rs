@@ -25,7 +25,7 @@ use tracing::{debug, info, warn};
 use super::{Event, Hello, no_delay};
 use crate::core::Core;
 use crate::identity::NodeId;
-use crate::wire::{self, MAX_PEER_FRAME, Malformed, Parcel, next_frame, put_frame};
+use crate::wire::{self, Encodable, MAX_PEER_FRAME, Malformed, next_frame, put_frame};
 
 /// Messages that wait for a peer; when there are more, the new ones are dropped.
 const QUEUE: usize = 1024;
@@ -40,13 +40,13 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const ACK_PAUSE: Duration = Duration::from_millis(50);
 
 /// How long sent data may stay unacknowledged before the connection is given up.
-const SILENCE_LIMIT: Duration = Duration::from_millis(600);
+const ACK_TIMEOUT: Duration = Duration::from_millis(600);
 
 /// How long a dialler may take to say who it is.
 const HELLO_LIMIT: Duration = Duration::from_secs(5);
 
 /// In the place of an acknowledgement: the server that the dialler means does not live here.
-const ANOTHER_LIVES_HERE: u64 = u64::MAX;
+const WRONG_RECIPIENT: u64 = u64::MAX;
 
 /// A frame from the dialler to the server it dialled.
 #[derive(Debug)]
@@ -57,7 +57,7 @@ enum PeerFrame<M> {
     Message(M),
 }
 
-impl<M: Parcel> PeerFrame<M> {
+impl<M: Encodable> PeerFrame<M> {
     fn put(&self, out: &mut Vec<u8>) {
         put_frame(out, |out| match self {
             PeerFrame::Hello(hello) => {
@@ -87,7 +87,7 @@ pub(super) struct Link<M> {
     queue: mpsc::Sender<M>,
 }
 
-impl<M: Parcel> Link<M> {
+impl<M: Encodable> Link<M> {
     /// Starts to dial.
     pub(super) fn dial(address: String, hello: Hello) -> Self {
         let (queue, messages) = mpsc::channel(QUEUE);
@@ -106,13 +106,13 @@ impl<M: Parcel> Link<M> {
     }
 }
 
-async fn keep_connected<M: Parcel>(address: String, hello: Hello, mut messages: mpsc::Receiver<M>) {
+async fn keep_connected<M: Encodable>(address: String, hello: Hello, mut messages: mpsc::Receiver<M>) {
     let peer = hello.to;
     while !messages.is_closed() {
         match timeout(CONNECT_LIMIT, TcpStream::connect(&address)).await {
             Ok(Ok(stream)) => {
                 info!(%peer, %address, "peer connected");
-                match speak(stream, &hello, &mut messages).await {
+                match send_messages(stream, &hello, &mut messages).await {
                     Ok(()) => return info!(%peer, %address, "peer given up"),
                     Err(reason) => info!(%peer, %reason, "peer disconnected"),
                 }
@@ -125,7 +125,7 @@ async fn keep_connected<M: Parcel>(address: String, hello: Hello, mut messages: 
 }
 
 /// Sends messages until the connection breaks, or until there is nobody to send them to any more.
-async fn speak<M: Parcel>(
+async fn send_messages<M: Encodable>(
     mut stream: TcpStream,
     hello: &Hello,
     messages: &mut mpsc::Receiver<M>,
@@ -143,12 +143,12 @@ async fn speak<M: Parcel>(
     loop {
         if !bytes.is_empty() {
             let late = |_| Err(io::Error::other("cannot send"));
-            timeout(SILENCE_LIMIT, write.write_all(&bytes)).await.unwrap_or_else(late)?;
+            timeout(ACK_TIMEOUT, write.write_all(&bytes)).await.unwrap_or_else(late)?;
             sent += bytes.len() as u64;
             bytes.clear();
             unacked_since.get_or_insert(Instant::now());
         }
-        let patience = unacked_since.map_or_else(Instant::now, |at| at + SILENCE_LIMIT);
+        let ack_deadline = unacked_since.map_or_else(Instant::now, |at| at + ACK_TIMEOUT);
         tokio::select! {
             // Acknowledgements first: after a pause of this process they may be waiting already.
             biased;
@@ -160,7 +160,7 @@ async fn speak<M: Parcel>(
                     acked = u64::from_le_bytes(*ack);
                     let _ = acks.split_to(8);
                 }
-                if acked == ANOTHER_LIVES_HERE {
+                if acked == WRONG_RECIPIENT {
                     return Ok(());
                 }
                 unacked_since = (acked < sent).then(Instant::now);
@@ -173,7 +173,7 @@ async fn speak<M: Parcel>(
                     PeerFrame::Message(message).put(&mut bytes);
                 }
             }
-            () = sleep_until(patience), if unacked_since.is_some() => {
+            () = sleep_until(ack_deadline), if unacked_since.is_some() => {
                 return Err(io::Error::other("the peer is silent"));
             }
         }
@@ -214,7 +214,7 @@ async fn listen<C: Core>(
     let mut total = 0u64;
     let mut ack_due = None;
     let mut peer = None;
-    let introduction_due = Instant::now() + HELLO_LIMIT;
+    let hello_deadline = Instant::now() + HELLO_LIMIT;
     loop {
         tokio::select! {
             count = read.read_buf(&mut received) => {
@@ -225,11 +225,11 @@ async fn listen<C: Core>(
                 total += count as u64;
                 ack_due.get_or_insert_with(|| Instant::now() + ACK_PAUSE);
             }
-            () = sleep_until(ack_due.unwrap_or(introduction_due)), if ack_due.is_some() => {
+            () = sleep_until(ack_due.unwrap_or(hello_deadline)), if ack_due.is_some() => {
                 write.write_all(&total.to_le_bytes()).await?;
                 ack_due = None;
             }
-            () = sleep_until(introduction_due), if peer.is_none() => {
+            () = sleep_until(hello_deadline), if peer.is_none() => {
                 return Err(io::Error::other("no introduction"));
             }
         }
@@ -238,11 +238,11 @@ async fn listen<C: Core>(
             let event = match (frame, peer) {
                 (PeerFrame::Hello(hello), None) if hello.to != me => {
                     info!(from = %hello.id, to = %hello.to, "refused what is meant for another");
-                    write.write_all(&ANOTHER_LIVES_HERE.to_le_bytes()).await?;
+                    write.write_all(&WRONG_RECIPIENT.to_le_bytes()).await?;
                     // The dialler hangs up. If we did, what it goes on sending would make the
                     // kernel reset the connection, and our answer could be lost.
-                    let mut nowhere = tokio::io::sink();
-                    let _ = timeout(HELLO_LIMIT, tokio::io::copy(&mut read, &mut nowhere)).await;
+                    let mut sink = tokio::io::sink();
+                    let _ = timeout(HELLO_LIMIT, tokio::io::copy(&mut read, &mut sink)).await;
                     return Ok(());
                 }
                 (PeerFrame::Hello(hello), None) => {
@@ -261,6 +261,6 @@ async fn listen<C: Core>(
 
 fn prepare(stream: &TcpStream) -> io::Result<()> {
     no_delay(stream)?;
-    let limit = SILENCE_LIMIT.as_millis() as u32;
+    let limit = ACK_TIMEOUT.as_millis() as u32;
     setsockopt(stream, sockopt::TcpUserTimeout, &limit).map_err(io::Error::from)
 }

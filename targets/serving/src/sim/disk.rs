@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
-use super::Death;
+use super::CrashKind;
 use crate::store::{Stored, Syncing, Write};
 
 /// What was written, and what of it is on the platter. A batch is written as a whole or not at all.
@@ -46,8 +46,8 @@ impl Disk {
     }
 
     /// A killed process leaves what it had written, and perhaps what it was about to write.
-    pub(super) fn crash(&mut self, death: Death, rng: &mut ChaCha8Rng) {
-        if death == Death::Kill {
+    pub(super) fn crash(&mut self, crash: CrashKind, rng: &mut ChaCha8Rng) {
+        if crash == CrashKind::Kill {
             let last = rng.random_range(self.reported..=self.last_batch);
             self.settle(last);
         }

@@ -1,7 +1,7 @@
 //! A kill, a power failure or a disk error at each single step, another one while recovering from
 //! it, and then a life in which nothing may turn out to be missing.
 
-use super::forgetful::{Fate, Forgetful, Leaves};
+use super::sim_directory::{IoFault, SimDirectory, Surviving};
 use super::*;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -54,10 +54,10 @@ fn snapshot(at: (Index, Term), base: (Index, Term), tail: &[(Index, Term)]) -> P
 
 /// How a life ends, before a certain step.
 #[derive(Debug, Clone, Copy)]
-struct End {
-    fate: Fate,
+struct Crash {
+    fault: IoFault,
     /// What a power failure leaves that follows at once, if one does.
-    power: Option<Leaves>,
+    power: Option<Surviving>,
 }
 
 /// The numbers that Linux gives them.
@@ -68,104 +68,108 @@ const ENOSPC: i32 = 28;
 const RECOVERIES: usize = 8;
 
 /// All kinds of end; what power failures leave differs from call to call.
-fn ends(rng: &mut ChaCha8Rng) -> Vec<End> {
-    let some = [Leaves::Some(rng.random()), Leaves::Some(rng.random())];
-    let power = [None, Some(Leaves::Nothing), Some(Leaves::Everything), Some(some[0]), Some(some[1])];
-    let fates = [Fate::Dies, Fate::Fails(EIO), Fate::Fails(ENOSPC)];
-    fates.into_iter().flat_map(|fate| power.map(|power| End { fate, power })).collect()
+fn crashes(rng: &mut ChaCha8Rng) -> Vec<Crash> {
+    let some = [Surviving::Some(rng.random()), Surviving::Some(rng.random())];
+    let power = [None, Some(Surviving::Nothing), Some(Surviving::Everything), Some(some[0]), Some(some[1])];
+    let faults = [IoFault::Kill, IoFault::Errno(EIO), IoFault::Errno(ENOSPC)];
+    faults.into_iter().flat_map(|fault| power.map(|power| Crash { fault, power })).collect()
 }
 
-impl End {
+impl Crash {
     /// What comes after the process has ended.
-    fn complete(self, disk: &Forgetful) {
+    fn complete(self, disk: &SimDirectory) {
         disk.restart();
-        if let Some(leaves) = self.power {
-            disk.fail_power(leaves);
+        if let Some(surviving) = self.power {
+            disk.fail_power(surviving);
         }
     }
 }
 
-fn open(disk: &Forgetful, name: &str) -> Result<(Storage, Durable), StorageError> {
+fn open(disk: &SimDirectory, name: &str) -> Result<(Storage, Durable), StorageError> {
     let files = Files::new(Path::new("data"), Box::new(disk.clone()));
-    Storage::recover(files, newborn(name), Mischief::default())
+    Storage::recover(files, initial_identity(name), StorageFaults::default())
 }
 
 /// Ends a life before each step of `batches`, in every way, and then some of its recoveries.
 fn check(batches: &[Vec<Persist>]) {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
-    let undisturbed = Forgetful::default();
-    live(&undisturbed, batches);
+    let undisturbed = SimDirectory::default();
+    persist_all(&undisturbed, batches);
     for first in 0..undisturbed.steps() {
-        for end in ends(&mut rng) {
-            let disk = Forgetful::default();
-            disk.strike_after(first, end.fate);
-            let past = live(&disk, batches);
-            assert!(past.ended, "{end:?} after {first}: nobody noticed");
-            end.complete(&disk);
-            check_recoveries(&disk, &past, &format!("{end:?} after {first}"), &mut rng);
+        for crash in crashes(&mut rng) {
+            let disk = SimDirectory::default();
+            disk.inject_after(first, crash.fault);
+            let expected = persist_all(&disk, batches);
+            assert!(expected.crashed, "{crash:?} after {first}: nobody noticed");
+            crash.complete(&disk);
+            check_recoveries(&disk, &expected, &format!("{crash:?} after {first}"), &mut rng);
         }
     }
 }
 
-fn check_recoveries(disk: &Forgetful, past: &Past, first: &str, rng: &mut ChaCha8Rng) {
+fn check_recoveries(disk: &SimDirectory, expected: &Expected, first: &str, rng: &mut ChaCha8Rng) {
     let undisturbed = disk.fork();
     open(&undisturbed, "n2").unwrap_or_else(|e| panic!("{first}: {e}"));
     for _ in 0..RECOVERIES {
         let second = rng.random_range(0..undisturbed.steps());
-        let end = *ends(rng).choose(rng).expect("an end");
-        let place = format!("{first}, {end:?} after {second}");
+        let crash = *crashes(rng).choose(rng).expect("an end");
+        let context = format!("{first}, {crash:?} after {second}");
         let disk = disk.fork();
-        disk.strike_after(second, end.fate);
-        assert!(open(&disk, "n2").is_err(), "{place}: nobody noticed");
-        end.complete(&disk);
-        check_recovered(&disk, past, &place);
+        disk.inject_after(second, crash.fault);
+        assert!(open(&disk, "n2").is_err(), "{context}: nobody noticed");
+        crash.complete(&disk);
+        check_recovered(&disk, expected, &context);
     }
 }
 
 /// What may be found after a life: all that was acknowledged, and any number of the operations
 /// after it.
-struct Past {
+struct Expected {
     allowed: Vec<View>,
     /// Whether it was cut short.
-    ended: bool,
+    crashed: bool,
     /// Whether the server ever had an identity that others could know.
-    born: bool,
+    was_opened: bool,
 }
 
 /// Persists `batches` until the end.
-fn live(disk: &Forgetful, batches: &[Vec<Persist>]) -> Past {
+fn persist_all(disk: &SimDirectory, batches: &[Vec<Persist>]) -> Expected {
     let mut durable = Durable::default();
-    let mut past = Past { allowed: vec![View::of(&durable)], born: false, ended: true };
+    let mut expected = Expected { allowed: vec![View::of(&durable)], was_opened: false, crashed: true };
     let Ok((mut storage, _)) = open(disk, "n1") else {
-        return past;
+        return expected;
     };
-    past.born = true;
+    expected.was_opened = true;
     for batch in batches {
         for op in batch {
             apply(&mut durable, op);
-            past.allowed.push(View::of(&durable));
+            expected.allowed.push(View::of(&durable));
         }
         if storage.persist(batch.clone()).is_err() {
-            return past;
+            return expected;
         }
-        past.allowed = vec![View::of(&durable)];
+        expected.allowed = vec![View::of(&durable)];
     }
-    past.ended = false;
-    past
+    expected.crashed = false;
+    expected
 }
 
-fn check_recovered(disk: &Forgetful, past: &Past, place: &str) {
+fn check_recovered(disk: &SimDirectory, expected: &Expected, context: &str) {
     let reopen = || {
-        let (storage, durable) = open(disk, "n3").unwrap_or_else(|e| panic!("{place}: {e}"));
+        let (storage, durable) = open(disk, "n3").unwrap_or_else(|e| panic!("{context}: {e}"));
         // Whatever an opened storage says is durable.
-        disk.fail_power(Leaves::Nothing);
+        disk.fail_power(Surviving::Nothing);
         (storage, durable)
     };
     let (mut storage, mut durable) = reopen();
     let found = View::of(&durable);
-    assert!(past.allowed.contains(&found), "{place}: found {found:?}, not one of {:?}", past.allowed);
+    assert!(
+        expected.allowed.contains(&found),
+        "{context}: found {found:?}, not one of {:?}",
+        expected.allowed
+    );
     let identity = storage.identity().clone();
-    assert!(!past.born || identity == newborn("n1"), "{place}: became {identity:?}");
+    assert!(!expected.was_opened || identity == initial_identity("n1"), "{context}: became {identity:?}");
     let (last, term) = (found.last_index(), durable.hard.term + 1);
     let more = [
         vec![hard(term), entries(last + 1..=last + 2, term)],
@@ -174,22 +178,22 @@ fn check_recovered(disk: &Forgetful, past: &Past, place: &str) {
     ];
     for batch in more {
         batch.iter().for_each(|op| apply(&mut durable, op));
-        storage.persist(batch).unwrap_or_else(|e| panic!("{place}: {e}"));
-        disk.fail_power(Leaves::Nothing);
+        storage.persist(batch).unwrap_or_else(|e| panic!("{context}: {e}"));
+        disk.fail_power(Surviving::Nothing);
         let (again, found) = reopen();
-        assert_eq!(View::of(&found), View::of(&durable), "{place}");
-        assert_eq!(*again.identity(), identity, "{place}");
+        assert_eq!(View::of(&found), View::of(&durable), "{context}");
+        assert_eq!(*again.identity(), identity, "{context}");
         storage = again;
     }
 }
 
 #[test]
-fn appending_survives_every_end() {
+fn append_survives_every_crash() {
     check(&[vec![hard(1), entries(1..=5, 1)], vec![hard(2), entries(3..=4, 2)], vec![entries(5..=5, 2)]]);
 }
 
 #[test]
-fn a_snapshot_of_the_own_log_survives_every_end() {
+fn local_snapshot_survives_every_crash() {
     check(&[
         vec![hard(1), entries(1..=5, 1)],
         vec![snapshot((4, 1), (3, 1), &[(4, 1), (5, 1)])],
@@ -198,7 +202,7 @@ fn a_snapshot_of_the_own_log_survives_every_end() {
 }
 
 #[test]
-fn a_snapshot_of_entries_of_its_own_batch_survives_every_end() {
+fn snapshot_within_a_batch_survives_every_crash() {
     let tail = [(6, 2)];
     check(&[
         vec![hard(1), entries(1..=3, 1)],
@@ -207,17 +211,17 @@ fn a_snapshot_of_entries_of_its_own_batch_survives_every_end() {
 }
 
 #[test]
-fn an_installed_snapshot_beyond_the_log_survives_every_end() {
+fn installed_snapshot_beyond_the_log_survives_every_crash() {
     check(&[vec![hard(1), entries(1..=2, 1)], vec![hard(2), snapshot((5, 2), (5, 2), &[])]]);
 }
 
 #[test]
-fn an_installed_snapshot_on_an_empty_disk_survives_every_end() {
+fn installed_snapshot_on_empty_disk_survives_every_crash() {
     check(&[vec![hard(2), snapshot((5, 2), (5, 2), &[]), entries(6..=6, 2)]]);
 }
 
 #[test]
-fn an_installed_snapshot_that_contradicts_the_log_survives_every_end() {
+fn conflicting_installed_snapshot_survives_every_crash() {
     check(&[
         vec![hard(1), entries(1..=7, 1)],
         vec![hard(3), snapshot((5, 2), (5, 2), &[]), entries(6..=6, 3)],
@@ -225,7 +229,7 @@ fn an_installed_snapshot_that_contradicts_the_log_survives_every_end() {
 }
 
 #[test]
-fn a_snapshot_after_a_snapshot_survives_every_end() {
+fn consecutive_snapshots_survive_every_crash() {
     check(&[
         vec![hard(1), entries(1..=5, 1), snapshot((4, 1), (4, 1), &[(5, 1)])],
         vec![snapshot((5, 1), (5, 1), &[]), hard(2), snapshot((9, 2), (9, 2), &[])],

@@ -9,7 +9,7 @@ use raft_kv::types::{Entry, Index, NodeId, Term};
 
 /// Which promise was broken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Broken {
+pub enum Invariant {
     ElectionSafety,
     LogMatching,
     LeaderCompleteness,
@@ -20,26 +20,26 @@ pub enum Broken {
     Liveness,
 }
 
-impl Broken {
+impl Invariant {
     /// Whether a client could have noticed.
     pub fn is_visible(self) -> bool {
-        matches!(self, Broken::StaleRead | Broken::LostWrite | Broken::Duplicate)
+        matches!(self, Invariant::StaleRead | Invariant::LostWrite | Invariant::Duplicate)
     }
 }
 
 #[derive(Debug)]
 pub struct Violation {
-    pub broken: Broken,
-    pub what: String,
+    pub invariant: Invariant,
+    pub message: String,
 }
 
-pub fn violation<T>(broken: Broken, what: String) -> Result<T, Violation> {
-    Err(Violation { broken, what })
+pub fn violation<T>(invariant: Invariant, message: String) -> Result<T, Violation> {
+    Err(Violation { invariant, message })
 }
 
 /// Watches the servers from inside.
 #[derive(Default)]
-pub struct Inside {
+pub struct ServerChecker {
     leaders: BTreeMap<Term, NodeId>,
     /// Every entry ever in a log, with the term of the entry before it: by induction, two logs
     /// that share an entry share everything before it.
@@ -49,7 +49,7 @@ pub struct Inside {
     highest_term: Term,
 }
 
-impl Inside {
+impl ServerChecker {
     /// Election safety and leader completeness.
     pub fn leads(&mut self, id: NodeId, raft: &Raft) -> Result<(), Violation> {
         let term = raft.term();
@@ -60,19 +60,19 @@ impl Inside {
         match self.leaders.insert(term, id) {
             Some(other) if other == id => return Ok(()),
             Some(other) => {
-                let what = format!("{other} and {id} both lead term {term}");
-                return violation(Broken::ElectionSafety, what);
+                let message = format!("{other} and {id} both lead term {term}");
+                return violation(Invariant::ElectionSafety, message);
             }
             None => {}
         }
         for (index, (entry, commit_term)) in &self.applied {
             let has = raft.log().term(*index);
             if *commit_term < term && *index > raft.log().base().0 && has != Some(entry.term) {
-                let what = format!(
+                let message = format!(
                     "{id} leads term {term} without entry {index} of term {}, committed in {commit_term}",
                     entry.term
                 );
-                return violation(Broken::LeaderCompleteness, what);
+                return violation(Invariant::LeaderCompleteness, message);
             }
         }
         Ok(())
@@ -99,8 +99,8 @@ impl Inside {
                 let key = (entry.index, entry.term);
                 let known = self.entries.entry(key).or_insert((entry.clone(), before));
                 if known.0 != *entry || known.1 != before {
-                    let what = format!("{id} writes {entry:?} after {before:?}, but {known:?}");
-                    return violation(Broken::LogMatching, what);
+                    let message = format!("{id} writes {entry:?} after {before:?}, but {known:?}");
+                    return violation(Invariant::LogMatching, message);
                 }
             }
         }
@@ -113,8 +113,8 @@ impl Inside {
             let highest = self.highest_term;
             let known = self.applied.entry(entry.index).or_insert((entry.clone(), highest));
             if known.0 != *entry {
-                let what = format!("{id} applies {entry:?}, another applied {:?}", known.0);
-                return violation(Broken::StateMachineSafety, what);
+                let message = format!("{id} applies {entry:?}, another applied {:?}", known.0);
+                return violation(Invariant::StateMachineSafety, message);
             }
         }
         Ok(())
@@ -123,7 +123,7 @@ impl Inside {
 
 /// Watches from outside: lists that clients append unique numbers to.
 #[derive(Default)]
-pub struct Outside {
+pub struct ClientChecker {
     /// The longest list of each key that a finished read has returned.
     seen: BTreeMap<String, Vec<i64>>,
     /// Appends that were acknowledged.
@@ -131,19 +131,19 @@ pub struct Outside {
 }
 
 /// What a read must at least return, given what had finished when it began.
-pub struct Floor {
+pub struct ReadBound {
     key: String,
     length: usize,
     acked: BTreeSet<i64>,
 }
 
-impl Outside {
+impl ClientChecker {
     pub fn appended(&mut self, key: &str, value: i64) {
         self.acked.entry(key.to_owned()).or_default().insert(value);
     }
 
-    pub fn floor(&self, key: &str) -> Floor {
-        Floor {
+    pub fn read_bound(&self, key: &str) -> ReadBound {
+        ReadBound {
             key: key.to_owned(),
             length: self.seen.get(key).map_or(0, Vec::len),
             acked: self.acked.get(key).cloned().unwrap_or_default(),
@@ -151,27 +151,27 @@ impl Outside {
     }
 
     /// Judges a finished read.
-    pub fn read(&mut self, floor: &Floor, value: &Value) -> Result<(), Violation> {
+    pub fn read(&mut self, read_bound: &ReadBound, value: &Value) -> Result<(), Violation> {
         let list = numbers(value);
-        let key = &floor.key;
+        let key = &read_bound.key;
         let distinct: BTreeSet<i64> = list.iter().copied().collect();
         if distinct.len() < list.len() {
-            return violation(Broken::Duplicate, format!("{key}: {list:?}"));
+            return violation(Invariant::Duplicate, format!("{key}: {list:?}"));
         }
         let seen = self.seen.entry(key.clone()).or_default();
         let shared = seen.len().min(list.len());
         if seen[..shared] != list[..shared] {
-            let what = format!("{key}: {list:?} contradicts {seen:?}");
-            return violation(Broken::LostWrite, what);
+            let message = format!("{key}: {list:?} contradicts {seen:?}");
+            return violation(Invariant::LostWrite, message);
         }
-        if let Some(lost) = floor.acked.iter().find(|v| !distinct.contains(v)) {
+        if let Some(lost) = read_bound.acked.iter().find(|v| !distinct.contains(v)) {
             // Seen by nobody since, or only not by this read: both wrong.
-            let what = format!("{key}: acknowledged {lost} is not in {list:?}");
-            return violation(Broken::StaleRead, what);
+            let message = format!("{key}: acknowledged {lost} is not in {list:?}");
+            return violation(Invariant::StaleRead, message);
         }
-        if list.len() < floor.length {
-            let what = format!("{key}: {list:?} after {seen:?}");
-            return violation(Broken::StaleRead, what);
+        if list.len() < read_bound.length {
+            let message = format!("{key}: {list:?} after {seen:?}");
+            return violation(Invariant::StaleRead, message);
         }
         if list.len() > seen.len() {
             *seen = list;

@@ -10,31 +10,31 @@ use raft_kv::core::{Input, Token};
 use raft_kv::machine::{Command, SessionCommand, Value};
 use raft_kv::types::NodeId;
 
-use super::check::{Floor, Violation};
-use super::world::{What, World};
+use super::check::{ReadBound, Violation};
+use super::simulation::{EventKind, Simulation};
 
 pub struct Client {
     server: NodeId,
     session: u64,
     seq: u64,
-    doing: Option<Doing>,
+    pending: Option<Operation>,
     pub attempt: u64,
 }
 
 impl Client {
     /// One that asks `server` first.
     pub fn new(server: NodeId) -> Self {
-        Client { server, session: 0, seq: 0, doing: None, attempt: 0 }
+        Client { server, session: 0, seq: 0, pending: None, attempt: 0 }
     }
 }
 
-enum Doing {
+enum Operation {
     Register,
     Append { key: String, value: i64 },
-    Read { key: String, floor: Floor },
+    Read { key: String, read_bound: ReadBound },
 }
 
-impl World {
+impl Simulation {
     pub fn ask(
         &mut self,
         client: usize,
@@ -44,7 +44,10 @@ impl World {
     ) -> Result<(), Violation> {
         if !self.is_up(to) {
             let failure = Failure::Unavailable("connection refused".to_owned());
-            self.at(Duration::from_micros(200), What::Answer(client, attempt, Response::Failed(failure)));
+            self.at(
+                Duration::from_micros(200),
+                EventKind::Response(client, attempt, Response::Failed(failure)),
+            );
             return Ok(());
         }
         self.last_token += 1;
@@ -60,43 +63,43 @@ impl World {
         let reads = self.rng.random_bool(0.4);
         let oldest = if reads { oldest } else { newest - 3 };
         let key = format!("k{}", self.rng.random_range(oldest..newest));
-        let elsewhere = *self.ids().choose(&mut self.rng).expect("a server");
-        let wander = self.rng.random_bool(0.2);
+        let random_server = *self.ids().choose(&mut self.rng).expect("a server");
+        let switches = self.rng.random_bool(0.2);
         let client = &mut self.clients[n];
-        if wander {
-            client.server = elsewhere;
+        if switches {
+            client.server = random_server;
         }
-        let doing = if client.session == 0 {
-            Doing::Register
+        let pending = if client.session == 0 {
+            Operation::Register
         } else if reads {
-            let floor = self.outside.floor(&key);
-            Doing::Read { key, floor }
+            let read_bound = self.client_checker.read_bound(&key);
+            Operation::Read { key, read_bound }
         } else {
             client.seq += 1;
             self.last_value += 1;
             let value = self.last_value;
-            Doing::Append { key, value }
+            Operation::Append { key, value }
         };
-        client.doing = Some(doing);
+        client.pending = Some(pending);
         self.attempt(n, Duration::ZERO);
     }
 
     fn attempt(&mut self, n: usize, pause: Duration) {
         let client = &mut self.clients[n];
         client.attempt += 1;
-        let request = match client.doing.as_ref().expect("an operation") {
-            Doing::Register => Request::RegisterClient,
-            Doing::Read { key, .. } => Request::Get { key: key.clone() },
-            Doing::Append { key, value } => Request::Command(SessionCommand {
+        let request = match client.pending.as_ref().expect("an operation") {
+            Operation::Register => Request::RegisterClient,
+            Operation::Read { key, .. } => Request::Get { key: key.clone() },
+            Operation::Append { key, value } => Request::Command(SessionCommand {
                 session: client.session,
                 seq: client.seq,
                 command: Command::Append { key: key.clone(), value: Value::Int(*value) },
             }),
         };
-        let (attempt, server, patience) = (client.attempt, client.server, self.rules.patience);
+        let (attempt, server, op_timeout) = (client.attempt, client.server, self.scenario.op_timeout);
         let delay = pause + Duration::from_micros(self.rng.random_range(50..1000));
-        self.at(delay, What::Ask(n, attempt, server, request));
-        self.at(delay + patience, What::GiveUp(n, attempt));
+        self.at(delay, EventKind::Request(n, attempt, server, request));
+        self.at(delay + op_timeout, EventKind::Timeout(n, attempt));
     }
 
     pub fn answered(&mut self, n: usize, attempt: u64, response: Response) -> Result<(), Violation> {
@@ -110,10 +113,10 @@ impl World {
                 return Ok(());
             }
             Response::Registered { session } => client.session = session,
-            Response::Value(value) => match client.doing.take().expect("an operation") {
-                Doing::Register => panic!("a value for a registration"),
-                Doing::Append { key, value } => self.outside.appended(&key, value),
-                Doing::Read { floor, .. } => self.outside.read(&floor, &value)?,
+            Response::Value(value) => match client.pending.take().expect("an operation") {
+                Operation::Register => panic!("a value for a registration"),
+                Operation::Append { key, value } => self.client_checker.appended(&key, value),
+                Operation::Read { read_bound, .. } => self.client_checker.read(&read_bound, &value)?,
             },
             other => panic!("{other:?}"),
         }
@@ -123,24 +126,24 @@ impl World {
     }
 
     fn next_operation(&mut self, n: usize) {
-        self.clients[n].doing = None;
+        self.clients[n].pending = None;
         self.clients[n].attempt += 1;
-        let pause = self.rng.random_range(Duration::ZERO..self.rules.think);
-        self.at(pause, What::Go(n));
+        let pause = self.rng.random_range(Duration::ZERO..self.scenario.think_time);
+        self.at(pause, EventKind::Begin(n));
     }
 
     fn failed(&mut self, n: usize, failure: &Failure) {
         let ids = self.ids();
-        let elsewhere = *ids.choose(&mut self.rng).expect("a server");
+        let random_server = *ids.choose(&mut self.rng).expect("a server");
         let client = &mut self.clients[n];
         client.server = match failure {
             Failure::NotLeader { hint: Some(leader), .. } => *leader,
-            _ => elsewhere,
+            _ => random_server,
         };
         if matches!(failure, Failure::SessionExpired) {
             client.session = 0;
             self.next_operation(n);
-        } else if failure.definite() || self.rules.retry {
+        } else if failure.definite() || self.scenario.retry {
             let pause = self.rng.random_range(Duration::ZERO..Duration::from_millis(60));
             self.attempt(n, pause);
         } else {

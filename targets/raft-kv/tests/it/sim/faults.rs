@@ -7,7 +7,7 @@ use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
 
 use super::check::Violation;
-use super::world::World;
+use super::simulation::Simulation;
 
 /// A pattern of faults.
 #[derive(Debug, Clone, Copy)]
@@ -41,88 +41,88 @@ pub fn ms(n: u64) -> Duration {
 }
 
 /// Lets `pattern` rage for `time`.
-pub fn rage(world: &mut World, pattern: Pattern, time: Duration) -> Result<(), Violation> {
-    let end = world.now + time;
-    world.run(ms(700))?;
+pub fn inject_faults(sim: &mut Simulation, pattern: Pattern, time: Duration) -> Result<(), Violation> {
+    let end = sim.now + time;
+    sim.run(ms(700))?;
     let mut isolated: Vec<NodeId> = Vec::new();
-    while world.now < end {
+    while sim.now < end {
         match pattern {
-            Pattern::Chaos => chaos(world)?,
+            Pattern::Chaos => chaos(sim)?,
             Pattern::IsolateLeaders { hold, pause } => {
-                let leader = await_leader(world, end, &[])?;
-                world.isolate(&leader);
-                world.run(hold)?;
-                world.cut.clear();
-                world.run(pause)?;
+                let leader = await_leader(sim, end, &[])?;
+                sim.isolate(&leader);
+                sim.run(hold)?;
+                sim.cut.clear();
+                sim.run(pause)?;
             }
             Pattern::IsolatePairs { hold, pause } => {
-                let mut side = await_leader(world, end, &[])?;
-                let others: Vec<_> = world.ids().into_iter().filter(|id| !side.contains(id)).collect();
-                side.extend(others.choose(&mut world.rng));
-                world.isolate(&side);
-                world.run(hold)?;
-                world.cut.clear();
-                world.run(pause)?;
+                let mut side = await_leader(sim, end, &[])?;
+                let others: Vec<_> = sim.ids().into_iter().filter(|id| !side.contains(id)).collect();
+                side.extend(others.choose(&mut sim.rng));
+                sim.isolate(&side);
+                sim.run(hold)?;
+                sim.cut.clear();
+                sim.run(pause)?;
             }
             Pattern::RollLeaders { keep, hold } => {
-                let leader = await_leader(world, end, &isolated)?;
+                let leader = await_leader(sim, end, &isolated)?;
                 isolated.extend(leader);
                 if isolated.len() > keep {
                     isolated.remove(0);
                 }
-                world.cut.clear();
+                sim.cut.clear();
                 for id in isolated.clone() {
-                    world.isolate(&[id]);
+                    sim.isolate(&[id]);
                 }
-                world.run(hold.max(ms(1)))?;
+                sim.run(hold.max(ms(1)))?;
             }
             Pattern::RollPairs { hold } => {
-                let mut side = await_leader(world, end, &isolated)?;
-                let others = world.ids().into_iter().filter(|id| !side.contains(id));
+                let mut side = await_leader(sim, end, &isolated)?;
+                let others = sim.ids().into_iter().filter(|id| !side.contains(id));
                 let others: Vec<_> = others.collect();
-                side.extend(others.choose(&mut world.rng));
-                world.cut.clear();
-                world.isolate(&side);
+                side.extend(others.choose(&mut sim.rng));
+                sim.cut.clear();
+                sim.isolate(&side);
                 isolated = side;
-                world.run(hold.max(ms(1)))?;
+                sim.run(hold.max(ms(1)))?;
             }
             Pattern::IsolateAndKillRest { down, hold, pause } => {
-                let leader = await_leader(world, end, &[])?;
-                world.isolate(&leader);
-                let rest: Vec<_> = world.ids().into_iter().filter(|id| !leader.contains(id)).collect();
-                rest.iter().for_each(|id| world.kill(*id, false));
-                world.run(down)?;
-                rest.iter().for_each(|id| world.start(*id));
-                world.run(hold)?;
-                world.cut.clear();
-                world.run(pause)?;
+                let leader = await_leader(sim, end, &[])?;
+                sim.isolate(&leader);
+                let rest: Vec<_> = sim.ids().into_iter().filter(|id| !leader.contains(id)).collect();
+                rest.iter().for_each(|id| sim.kill(*id, false));
+                sim.run(down)?;
+                rest.iter().for_each(|id| sim.start(*id));
+                sim.run(hold)?;
+                sim.cut.clear();
+                sim.run(pause)?;
             }
             Pattern::KillAll { down, pause } => {
-                let ids = world.ids();
-                ids.iter().for_each(|id| world.kill(*id, false));
-                world.run(down)?;
-                ids.iter().for_each(|id| world.start(*id));
-                world.run(pause)?;
+                let ids = sim.ids();
+                ids.iter().for_each(|id| sim.kill(*id, false));
+                sim.run(down)?;
+                ids.iter().for_each(|id| sim.start(*id));
+                sim.run(pause)?;
             }
             Pattern::PowerFailure { bad, down, pause } => {
-                let ids = world.ids();
+                let ids = sim.ids();
                 if !bad.is_zero() {
-                    ids.iter().for_each(|id| world.spoil_disk(*id));
-                    world.run(bad)?;
+                    ids.iter().for_each(|id| sim.fail_fsyncs(*id));
+                    sim.run(bad)?;
                 }
-                ids.iter().for_each(|id| world.kill(*id, true));
-                world.run(down)?;
-                ids.iter().for_each(|id| world.start(*id));
-                world.run(pause)?;
+                ids.iter().for_each(|id| sim.kill(*id, true));
+                sim.run(down)?;
+                ids.iter().for_each(|id| sim.start(*id));
+                sim.run(pause)?;
             }
             Pattern::Halves { hold, pause } => {
-                let mut ids = world.ids();
-                ids.shuffle(&mut world.rng);
+                let mut ids = sim.ids();
+                ids.shuffle(&mut sim.rng);
                 ids.truncate(ids.len() / 2);
-                world.isolate(&ids);
-                world.run(hold)?;
-                world.cut.clear();
-                world.run(pause)?;
+                sim.isolate(&ids);
+                sim.run(hold)?;
+                sim.cut.clear();
+                sim.run(pause)?;
             }
         }
     }
@@ -130,56 +130,56 @@ pub fn rage(world: &mut World, pattern: Pattern, time: Duration) -> Result<(), V
 }
 
 /// Waits until somebody leads who is not among `except`.
-fn await_leader(world: &mut World, end: Duration, except: &[NodeId]) -> Result<Vec<NodeId>, Violation> {
-    while world.now < end {
-        let leader = world.leaders().into_iter().find(|(_, id)| !except.contains(id));
+fn await_leader(sim: &mut Simulation, end: Duration, except: &[NodeId]) -> Result<Vec<NodeId>, Violation> {
+    while sim.now < end {
+        let leader = sim.leaders().into_iter().find(|(_, id)| !except.contains(id));
         if let Some((_, id)) = leader {
             return Ok(vec![id]);
         }
-        world.run(ms(10))?;
+        sim.run(ms(10))?;
     }
     Ok(Vec::new())
 }
 
-fn chaos(world: &mut World) -> Result<(), Violation> {
-    let ids = world.ids();
-    let id = *ids.choose(&mut world.rng).expect("a server");
-    if world.rules.changing_members && world.rng.random_bool(0.5) {
-        world.change_members()?;
+fn chaos(sim: &mut Simulation) -> Result<(), Violation> {
+    let ids = sim.ids();
+    let id = *ids.choose(&mut sim.rng).expect("a server");
+    if sim.scenario.changing_members && sim.rng.random_bool(0.5) {
+        sim.change_members()?;
     }
-    if world.rules.changing_members && world.rng.random_bool(0.2) {
-        world.lose_disk(id);
+    if sim.scenario.changing_members && sim.rng.random_bool(0.2) {
+        sim.lose_disk(id);
     }
-    match world.rng.random_range(0..10) {
+    match sim.rng.random_range(0..10) {
         0 | 1 => {
-            let side = ids.choose_multiple(&mut world.rng, ids.len() / 2).copied();
+            let side = ids.choose_multiple(&mut sim.rng, ids.len() / 2).copied();
             let side: Vec<_> = side.collect();
-            world.isolate(&side);
+            sim.isolate(&side);
         }
         2 | 3 => {
-            let leader = world.leaders().first().map_or(id, |(_, id)| *id);
-            world.isolate(&[leader]);
+            let leader = sim.leaders().first().map_or(id, |(_, id)| *id);
+            sim.isolate(&[leader]);
         }
         4 => {
-            let other = *ids.choose(&mut world.rng).expect("a server");
-            world.cut.insert((id, other));
+            let other = *ids.choose(&mut sim.rng).expect("a server");
+            sim.cut.insert((id, other));
         }
-        5 | 6 => world.cut.clear(),
-        7 if world.is_up(id) && world.rng.random_bool(0.3) => world.spoil_disk(id),
+        5 | 6 => sim.cut.clear(),
+        7 if sim.is_up(id) && sim.rng.random_bool(0.3) => sim.fail_fsyncs(id),
         7 | 8 => {
-            let power_cut = world.rng.random_bool(0.5);
-            if world.is_up(id) {
-                world.kill(id, power_cut);
+            let power_cut = sim.rng.random_bool(0.5);
+            if sim.is_up(id) {
+                sim.kill(id, power_cut);
             }
         }
         _ => {
             for id in ids {
-                if !world.is_up(id) {
-                    world.start(id);
+                if !sim.is_up(id) {
+                    sim.start(id);
                 }
             }
         }
     }
-    let pause = world.rng.random_range(20..500);
-    world.run(ms(pause))
+    let pause = sim.rng.random_range(20..500);
+    sim.run(ms(pause))
 }

@@ -9,48 +9,48 @@ use raft_kv::api::Request;
 use raft_kv::core::{Input, Raft, Token};
 use raft_kv::types::{Members, NodeId};
 
-use super::check::{Broken, Violation, violation};
-use super::world::{Server, World};
+use super::check::{Invariant, Violation, violation};
+use super::simulation::{Server, Simulation};
 
 /// A cluster that would have fewer members is left alone.
-const FEWEST: usize = 2;
+const MIN_MEMBERS: usize = 2;
 
 /// Changes that may be needed until everybody who is there is a member, and nobody else.
-const MOST_REPAIRS: usize = 40;
+const MAX_REPAIRS: usize = 40;
 
-impl World {
+impl Simulation {
     /// Asks the leader for a change: one that mends something, or the removal of anybody.
     pub fn change_members(&mut self) -> Result<(), Violation> {
         let Some((leader, members)) = self.view_of_leader() else {
             return Ok(());
         };
-        let anybody = *self.ids().choose(&mut self.rng).expect("a server");
+        let random_server = *self.ids().choose(&mut self.rng).expect("a server");
         let request = match self.repair(&members) {
             // Whoever is gone goes first: to remove others instead may leave too few for a majority.
             Some(repair @ Request::RemoveServer { .. }) => repair,
             Some(repair) if self.rng.random_bool(0.7) => repair,
-            _ if members.len() > FEWEST && members.contains_key(&anybody) => {
-                Request::RemoveServer { id: anybody }
+            _ if members.len() > MIN_MEMBERS && members.contains_key(&random_server) => {
+                Request::RemoveServer { id: random_server }
             }
             _ => return Ok(()),
         };
-        self.ask_for(leader, request)
+        self.request_change(leader, request)
     }
 
     /// Makes everybody who is there a member, and nobody else.
     pub fn repair_members(&mut self) -> Result<(), Violation> {
-        for _ in 0..MOST_REPAIRS {
+        for _ in 0..MAX_REPAIRS {
             if let Some((leader, members)) = self.view_of_leader() {
                 let Some(repair) = self.repair(&members) else {
                     return Ok(());
                 };
-                self.ask_for(leader, repair)?;
+                self.request_change(leader, repair)?;
             }
             self.run(Duration::from_millis(200))?;
         }
         let rafts = self.present().filter_map(|(_, server)| Some(server.raft.as_ref()?.status()));
         violation(
-            Broken::Liveness,
+            Invariant::Liveness,
             format!("nobody could mend the members: {:#?}", rafts.collect::<Vec<_>>()),
         )
     }
@@ -63,13 +63,13 @@ impl World {
         }
         self.kill(id, true);
         self.lost_disks += 1;
-        let successor = if self.rules.forgetting_who_it_is {
+        let successor = if self.scenario.reuses_identity {
             let founders = self.servers[&id].founders.clone();
             self.servers.insert(id, Server::new(founders));
             id
         } else {
             self.servers.get_mut(&id).expect("a server").gone = true;
-            let successor = id.marked(self.lost_disks).expect("a short name");
+            let successor = id.with_suffix(self.lost_disks).expect("a short name");
             self.servers.insert(successor, Server::new(Members::new()));
             successor
         };
@@ -83,7 +83,7 @@ impl World {
         views.all(|members| {
             members.is_some_and(|members| {
                 let all_there = members.keys().all(|member| !self.servers[member].gone);
-                all_there && (members.len() > FEWEST || !members.contains_key(&id))
+                all_there && (members.len() > MIN_MEMBERS || !members.contains_key(&id))
             })
         })
     }
@@ -101,7 +101,7 @@ impl World {
         Some((leader, members.clone()))
     }
 
-    pub fn ask_for(&mut self, leader: NodeId, request: Request) -> Result<(), Violation> {
+    pub fn request_change(&mut self, leader: NodeId, request: Request) -> Result<(), Violation> {
         self.last_token += 1;
         let token = Token(self.last_token);
         self.input(leader, Input::Request { token, request })

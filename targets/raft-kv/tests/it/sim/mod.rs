@@ -1,5 +1,5 @@
 //! Whole clusters in virtual time over the core: a seed decides everything, so a failure is
-//! replayed by its seed. `world` is the cluster, `clients` who uses it, `disk` its disks, `members`
+//! replayed by its seed. `sim` is the cluster, `clients` who uses it, `disk` its disks, `members`
 //! who belongs to it, `faults` what happens to it, `check` what must hold.
 
 mod check;
@@ -7,108 +7,113 @@ mod clients;
 mod disk;
 mod faults;
 mod members;
-mod world;
+mod simulation;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use check::{Broken, Violation};
-use faults::{Pattern, ms, rage};
+use check::{Invariant, Violation};
+use faults::{Pattern, inject_faults, ms};
 use raft_kv::api::Request;
 use raft_kv::bugs::{Bug, Bugs};
 use serving::bugs::Bug as _;
-use world::{Rules, World};
+use simulation::{Scenario, Simulation};
 
 /// Seeds per test; `RAFT_KV_SIM_SEEDS` in the environment asks for more or fewer.
 const SEEDS: u64 = 1000;
 
 fn seeds() -> u64 {
-    let asked = std::env::var("RAFT_KV_SIM_SEEDS").ok();
-    asked.and_then(|n| n.parse().ok()).unwrap_or(SEEDS)
+    let configured = std::env::var("RAFT_KV_SIM_SEEDS").ok();
+    configured.and_then(|n| n.parse().ok()).unwrap_or(SEEDS)
 }
 
 /// One life of a world: faults, then healing.
-fn live(rules: Rules, pattern: Pattern, time: Duration, seed: u64) -> Result<World, Violation> {
-    let mut world = World::new(rules, seed);
-    rage(&mut world, pattern, time)?;
-    world.settle()?;
-    Ok(world)
+fn simulate(
+    scenario: Scenario,
+    pattern: Pattern,
+    time: Duration,
+    seed: u64,
+) -> Result<Simulation, Violation> {
+    let mut sim = Simulation::new(scenario, seed);
+    inject_faults(&mut sim, pattern, time)?;
+    sim.settle()?;
+    Ok(sim)
 }
 
-fn always_right(rules: Rules, pattern: Pattern, time: Duration, seeds: u64) {
+fn assert_correct(scenario: Scenario, pattern: Pattern, time: Duration, seeds: u64) {
     let (mut finished, mut installs, mut changes) = (0, 0, 0);
     for seed in 0..seeds {
-        match live(rules, pattern, time, seed) {
-            Ok(world) => {
-                finished += world.finished;
-                installs += world.installs;
-                changes += world.changes;
+        match simulate(scenario, pattern, time, seed) {
+            Ok(sim) => {
+                finished += sim.finished;
+                installs += sim.installs;
+                changes += sim.changes;
             }
-            Err(Violation { broken, what }) => {
-                panic!("seed {seed} of {pattern:?}: {broken:?}: {what}")
+            Err(Violation { invariant, message }) => {
+                panic!("seed {seed} of {pattern:?}: {invariant:?}: {message}")
             }
         }
     }
     // A world in which nothing gets done proves nothing.
     println!("{pattern:?}: {finished} operations, {installs} snapshots, {changes} changes");
     assert!(installs > 0 || !matches!(pattern, Pattern::Chaos));
-    assert_eq!(changes > 0, rules.changing_members);
+    assert_eq!(changes > 0, scenario.changing_members);
     assert!(finished > 20 * seeds, "only {finished} operations in {seeds} worlds");
 }
 
 #[test]
-fn three_servers_keep_their_promises_in_chaos() {
-    always_right(Rules::new(3), Pattern::Chaos, ms(4000), seeds());
+fn three_servers_are_correct_under_random_faults() {
+    assert_correct(Scenario::new(3), Pattern::Chaos, ms(4000), seeds());
 }
 
 #[test]
-fn five_servers_keep_their_promises_in_chaos() {
-    always_right(Rules::new(5), Pattern::Chaos, ms(4000), seeds());
+fn five_servers_are_correct_under_random_faults() {
+    assert_correct(Scenario::new(5), Pattern::Chaos, ms(4000), seeds());
 }
 
 #[test]
-fn changing_members_keep_their_promises_in_chaos() {
-    let mut rules = Rules::new(5);
-    rules.changing_members = true;
-    always_right(rules, Pattern::Chaos, ms(6000), seeds() / 2);
+fn membership_changes_are_correct_under_random_faults() {
+    let mut scenario = Scenario::new(5);
+    scenario.changing_members = true;
+    assert_correct(scenario, Pattern::Chaos, ms(6000), seeds() / 2);
 }
 
 /// Why a server that has lost its disk must not come back as who it was.
 #[test]
-fn a_server_that_forgets_its_votes_and_not_its_name_loses_data() {
-    let mut rules = Rules::new(3);
-    rules.changing_members = true;
-    rules.forgetting_who_it_is = true;
-    let broken = (0..300).find_map(|seed| live(rules, Pattern::Chaos, ms(6000), seed).err());
-    let Violation { broken, what } = broken.expect("a broken promise");
-    println!("{broken:?}: {what}");
-    assert!(broken != Broken::Liveness);
+fn reusing_an_identity_after_disk_loss_is_unsafe() {
+    let mut scenario = Scenario::new(3);
+    scenario.changing_members = true;
+    scenario.reuses_identity = true;
+    let invariant = (0..300).find_map(|seed| simulate(scenario, Pattern::Chaos, ms(6000), seed).err());
+    let Violation { invariant, message } = invariant.expect("a broken promise");
+    println!("{invariant:?}: {message}");
+    assert!(invariant != Invariant::Liveness);
 }
 
 #[test]
-fn a_removed_server_that_keeps_running_disturbs_nobody() {
+fn removed_server_does_not_disrupt_the_cluster() {
     for seed in 0..seeds() / 50 {
-        let mut rules = Rules::new(4);
-        rules.loss = 0.0;
-        let mut world = World::new(rules, seed);
-        let run = |world: &mut World, time| world.run(ms(time)).unwrap_or_else(|v| panic!("{}", v.what));
-        run(&mut world, 1000);
-        let before = world.leaders();
+        let mut scenario = Scenario::new(4);
+        scenario.loss = 0.0;
+        let mut sim = Simulation::new(scenario, seed);
+        let run = |sim: &mut Simulation, time| sim.run(ms(time)).unwrap_or_else(|v| panic!("{}", v.message));
+        run(&mut sim, 1000);
+        let before = sim.leaders();
         let [(_, leader)] = before[..] else { panic!("seed {seed}: {before:?}") };
-        let id = world.ids().into_iter().find(|id| *id != leader).expect("a follower");
-        world.ask_for(leader, Request::RemoveServer { id }).unwrap_or_else(|v| panic!("{}", v.what));
-        run(&mut world, 20_000);
-        assert_eq!(world.leaders(), before, "seed {seed}: another leader or term");
+        let id = sim.ids().into_iter().find(|id| *id != leader).expect("a follower");
+        sim.request_change(leader, Request::RemoveServer { id }).unwrap_or_else(|v| panic!("{}", v.message));
+        run(&mut sim, 20_000);
+        assert_eq!(sim.leaders(), before, "seed {seed}: another leader or term");
         // Nor when there is no leader to keep the others from listening to it.
-        world.kill(leader, false);
-        run(&mut world, 2000);
-        let after = world.leaders();
+        sim.kill(leader, false);
+        run(&mut sim, 2000);
+        let after = sim.leaders();
         assert!(matches!(after[..], [(_, next)] if next != id), "seed {seed}: {after:?}");
     }
 }
 
 #[test]
-fn patterned_faults_break_nothing() {
+fn cluster_is_correct_under_each_fault_pattern() {
     let (hold, pause, down) = (ms(600), ms(300), ms(100));
     let patterns = [
         Pattern::IsolateLeaders { hold, pause },
@@ -123,7 +128,7 @@ fn patterned_faults_break_nothing() {
         Pattern::Halves { hold, pause },
     ];
     for pattern in patterns {
-        always_right(Rules::new(5), pattern, ms(6000), seeds() / 20);
+        assert_correct(Scenario::new(5), pattern, ms(6000), seeds() / 20);
     }
 }
 
@@ -144,18 +149,18 @@ fn every_seeded_bug_is_caught() {
             Bug::LeaderReadsLocally => Pattern::IsolateLeaders { hold: ms(2500), pause },
             _ => isolate,
         };
-        let mut rules = Rules::new(5);
-        rules.bugs = Bugs::from_iter([info.bug]);
-        rules.clients = 8;
+        let mut scenario = Scenario::new(5);
+        scenario.bugs = Bugs::from_iter([info.bug]);
+        scenario.clients = 8;
         let first = (0..100).find_map(|seed| {
-            let violation = live(rules, pattern, ms(8000), seed).err()?;
+            let violation = simulate(scenario, pattern, ms(8000), seed).err()?;
             // A bug may also make the cluster stand still, but that is not what it is there for.
-            (violation.broken != Broken::Liveness).then_some((seed, violation))
+            (violation.invariant != Invariant::Liveness).then_some((seed, violation))
         });
-        let Some((seed, Violation { broken, what })) = first else {
+        let Some((seed, Violation { invariant, message })) = first else {
             panic!("{} was not noticed", info.name);
         };
-        println!("{}: seed {seed}: {broken:?}: {what}", info.name);
+        println!("{}: seed {seed}: {invariant:?}: {message}", info.name);
     }
 }
 
@@ -189,38 +194,38 @@ fn explore() {
     let bugs = Bug::CATALOGUE.iter();
     for info in bugs.filter(|info| info.name.contains(&only)) {
         for &pattern in &patterns {
-            let mut rules = Rules::new(5);
-            rules.bugs = Bugs::from_iter([info.bug]);
-            rules.outside_only = true;
-            rules.clients = 10;
-            rules.snapshot_threshold = 10_000;
-            rules.loss = 0.0;
-            rules.duplication = 0.0;
-            rules.delay = ms(1);
-            rules.think = ms(think());
-            rules.retry = info.bug == Bug::RetryExecutesTwice;
-            println!("{:34} {}", info.name, visible(rules, pattern, 10));
+            let mut scenario = Scenario::new(5);
+            scenario.bugs = Bugs::from_iter([info.bug]);
+            scenario.outside_only = true;
+            scenario.clients = 10;
+            scenario.snapshot_threshold = 10_000;
+            scenario.loss = 0.0;
+            scenario.duplication = 0.0;
+            scenario.delay = ms(1);
+            scenario.think_time = ms(think_time());
+            scenario.retry = info.bug == Bug::RetryExecutesTwice;
+            println!("{:34} {}", info.name, visible(scenario, pattern, 10));
         }
     }
 }
 
 /// Milliseconds; `RAFT_KV_SIM_THINK` in the environment asks for others.
-fn think() -> u64 {
-    let asked = std::env::var("RAFT_KV_SIM_THINK").ok();
-    asked.and_then(|n| n.parse().ok()).unwrap_or(20)
+fn think_time() -> u64 {
+    let configured = std::env::var("RAFT_KV_SIM_THINK").ok();
+    configured.and_then(|n| n.parse().ok()).unwrap_or(20)
 }
 
-fn visible(rules: Rules, pattern: Pattern, runs: u64) -> String {
-    let mut caught: BTreeMap<Broken, u64> = BTreeMap::new();
+fn visible(scenario: Scenario, pattern: Pattern, runs: u64) -> String {
+    let mut caught: BTreeMap<Invariant, u64> = BTreeMap::new();
     let mut times = Vec::new();
     let start = Instant::now();
     for seed in 0..runs {
-        let mut world = World::new(rules, seed);
-        let raged = rage(&mut world, pattern, Duration::from_secs(60));
-        let verdict = raged.and_then(|()| world.settle());
+        let mut sim = Simulation::new(scenario, seed);
+        let raged = inject_faults(&mut sim, pattern, Duration::from_secs(60));
+        let verdict = raged.and_then(|()| sim.settle());
         if let Err(v) = verdict {
-            *caught.entry(v.broken).or_default() += 1;
-            times.push(world.now.as_secs());
+            *caught.entry(v.invariant).or_default() += 1;
+            times.push(sim.now.as_secs());
         }
     }
     times.sort_unstable();

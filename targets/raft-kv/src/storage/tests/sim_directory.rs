@@ -20,25 +20,25 @@ const SECTOR: usize = 16;
 
 /// What happens at a step that was chosen for it.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Fate {
+pub enum IoFault {
     /// The process is killed before it.
-    Dies,
+    Kill,
     /// It fails, once, with this error number.
-    Fails(i32),
+    Errno(i32),
 }
 
 /// What a power failure leaves of what was not synced.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Leaves {
+pub enum Surviving {
     Nothing,
     Everything,
     /// Any part, drawn from this seed.
     Some(u64),
 }
 
-/// Clones are the same directory; [`Forgetful::fork`] makes another one.
+/// Clones are the same directory; [`SimDirectory::fork`] makes another one.
 #[derive(Debug, Clone, Default)]
-pub struct Forgetful(Arc<Mutex<State>>);
+pub struct SimDirectory(Arc<Mutex<State>>);
 
 #[derive(Debug, Clone, Default)]
 struct State {
@@ -50,9 +50,9 @@ struct State {
     /// Steps done or tried.
     steps: usize,
     /// What is to happen, and after how many steps.
-    fate: Option<(usize, Fate)>,
+    fault: Option<(usize, IoFault)>,
     /// What has happened.
-    struck: Option<Fate>,
+    triggered: Option<IoFault>,
     next_sync_fails: bool,
 }
 
@@ -74,16 +74,16 @@ struct Inode {
     resized: bool,
 }
 
-impl Forgetful {
+impl SimDirectory {
     /// Another directory that is now as this one, and in which nothing is to happen.
     pub fn fork(&self) -> Self {
-        let state = State { steps: 0, fate: None, struck: None, ..self.state().clone() };
-        Forgetful(Arc::new(Mutex::new(state)))
+        let state = State { steps: 0, fault: None, triggered: None, ..self.state().clone() };
+        SimDirectory(Arc::new(Mutex::new(state)))
     }
 
-    /// After the next `steps`, `fate` strikes.
-    pub fn strike_after(&self, steps: usize, fate: Fate) {
-        self.state().fate = Some((steps, fate));
+    /// After the next `steps`, `fault` strikes.
+    pub fn inject_after(&self, steps: usize, fault: IoFault) {
+        self.state().fault = Some((steps, fault));
     }
 
     pub fn fail_next_sync(&self) {
@@ -98,11 +98,11 @@ impl Forgetful {
     /// Another process comes, to which nothing is to happen.
     pub fn restart(&self) {
         let mut state = self.state();
-        (state.fate, state.struck) = (None, None);
+        (state.fault, state.triggered) = (None, None);
     }
 
-    pub fn fail_power(&self, leaves: Leaves) {
-        self.state().fail_power(leaves);
+    pub fn fail_power(&self, surviving: Surviving) {
+        self.state().fail_power(surviving);
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -114,14 +114,14 @@ impl State {
     /// To be asked before each step.
     fn step(&mut self) -> io::Result<()> {
         self.steps += 1;
-        match &mut self.fate {
-            Some((0, fate)) => self.struck = Some(*fate),
+        match &mut self.fault {
+            Some((0, fault)) => self.triggered = Some(*fault),
             Some((steps, _)) => *steps -= 1,
             None => {}
         }
-        match self.struck {
-            Some(Fate::Dies) => Err(io::Error::other("the process is dead")),
-            Some(Fate::Fails(number)) if self.fate.take().is_some() => {
+        match self.triggered {
+            Some(IoFault::Kill) => Err(io::Error::other("the process is dead")),
+            Some(IoFault::Errno(number)) if self.fault.take().is_some() => {
                 Err(io::Error::from_raw_os_error(number))
             }
             _ => Ok(()),
@@ -129,23 +129,23 @@ impl State {
     }
 
     fn is_dead(&self) -> bool {
-        self.struck == Some(Fate::Dies)
+        self.triggered == Some(IoFault::Kill)
     }
 
-    fn fail_power(&mut self, leaves: Leaves) {
-        let mut rng = ChaCha8Rng::seed_from_u64(if let Leaves::Some(seed) = leaves { seed } else { 0 });
-        let mut is_left = || match leaves {
-            Leaves::Nothing => false,
-            Leaves::Everything => true,
-            Leaves::Some(_) => rng.random(),
+    fn fail_power(&mut self, surviving: Surviving) {
+        let mut rng = ChaCha8Rng::seed_from_u64(if let Surviving::Some(seed) = surviving { seed } else { 0 });
+        let mut survives = || match surviving {
+            Surviving::Nothing => false,
+            Surviving::Everything => true,
+            Surviving::Some(_) => rng.random(),
         };
         for renamed in std::mem::take(&mut self.renamed) {
-            if is_left() {
+            if survives() {
                 renamed.apply(&mut self.names_on_disk);
             }
         }
         self.names = self.names_on_disk.clone();
-        self.inodes.iter_mut().for_each(|inode| inode.fail_power(&mut is_left));
+        self.inodes.iter_mut().for_each(|inode| inode.fail_power(&mut survives));
     }
 }
 
@@ -167,28 +167,28 @@ impl Inode {
         self.dirty.extend(offset / SECTOR..end.div_ceil(SECTOR));
     }
 
-    /// Takes everything for clean. On the disk are then those dirty sectors for which `is_left`
+    /// Takes everything for clean. On the disk are then those dirty sectors for which `survives`
     /// says so, and the length if it does.
-    fn write_back(&mut self, mut is_left: impl FnMut() -> bool) {
-        let resized = std::mem::take(&mut self.resized) && is_left();
+    fn write_back(&mut self, mut survives: impl FnMut() -> bool) {
+        let resized = std::mem::take(&mut self.resized) && survives();
         let length = if resized { self.cached.len() } else { self.on_disk.len() };
         self.on_disk.resize(length, 0);
         for sector in std::mem::take(&mut self.dirty) {
             let start = sector * SECTOR;
             let end = (start + SECTOR).min(self.cached.len()).min(length);
-            if is_left() && start < end {
+            if survives() && start < end {
                 self.on_disk[start..end].copy_from_slice(&self.cached[start..end]);
             }
         }
     }
 
-    fn fail_power(&mut self, is_left: impl FnMut() -> bool) {
-        self.write_back(is_left);
+    fn fail_power(&mut self, survives: impl FnMut() -> bool) {
+        self.write_back(survives);
         self.cached.clone_from(&self.on_disk);
     }
 }
 
-impl Directory for Forgetful {
+impl Directory for SimDirectory {
     fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
         let mut state = self.state();
         state.step()?;
@@ -239,7 +239,7 @@ impl Directory for Forgetful {
 
 #[derive(Debug)]
 struct Open {
-    directory: Forgetful,
+    directory: SimDirectory,
     inode: usize,
 }
 

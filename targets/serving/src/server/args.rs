@@ -8,7 +8,7 @@ use crate::identity::{BadNodeName, Identity, Members, NodeId};
 
 /// Where a server is and who the others are.
 #[derive(Debug, Clone, clap::Args)]
-pub struct Place {
+pub struct NodeArgs {
     /// Name of this server
     #[arg(long, value_name = "NAME", value_parser = parse_name)]
     pub id: NodeId,
@@ -61,7 +61,7 @@ impl FromStr for PeerAddress {
     }
 }
 
-impl Place {
+impl NodeArgs {
     /// Everybody we know an address of.
     pub fn peers(&self) -> Members {
         let pairs = self.peer.iter().map(|p| (p.id, p.address.clone()));
@@ -72,10 +72,10 @@ impl Place {
     ///
     /// # Errors
     /// Its name is too long to join with.
-    pub fn newborn(&self) -> Result<Identity, BadNodeName> {
+    pub fn initial_identity(&self) -> Result<Identity, BadNodeName> {
         if self.join {
             // Not from the seed: a server that joins again must be another one.
-            return Ok(Identity { id: self.id.marked(rand::random())?, founders: Members::new() });
+            return Ok(Identity { id: self.id.with_suffix(rand::random())?, founders: Members::new() });
         }
         let mut founders = self.peers();
         founders.entry(self.id).or_insert(self.listen_peer.clone());
@@ -84,8 +84,8 @@ impl Place {
 
     /// Where peers reach us: as they were told, or where we listen.
     pub(super) fn own_peer_address(&self, listening: &str) -> String {
-        let told = self.peers().remove(&self.id);
-        told.unwrap_or_else(|| listening.to_owned())
+        let configured = self.peers().remove(&self.id);
+        configured.unwrap_or_else(|| listening.to_owned())
     }
 
     /// A seed that differs from node to node, or all would choose the same at the same time.
@@ -135,14 +135,14 @@ mod tests {
     }
 
     #[test]
-    fn a_server_is_not_told_its_mark() {
+    fn rejects_name_with_suffix() {
         assert_eq!(parse_name("n1").map(|id| id.to_string()), Ok("n1".to_owned()));
         assert!(parse_name("n1#00000007").is_err());
         assert!(parse_name("").is_err());
     }
 
     #[test]
-    fn a_peer_is_a_name_and_an_address() {
+    fn parses_peer_address() {
         let peer: PeerAddress = "n2=10.0.0.2:7000".parse().expect("a peer");
         assert_eq!((peer.id.as_str(), &*peer.address), ("n2", "10.0.0.2:7000"));
         assert!("n2".parse::<PeerAddress>().is_err());

@@ -11,42 +11,47 @@ use quorum_kv::bugs::Bug;
 use quorum_kv::config::Config;
 use quorum_kv::ring::Ring;
 use serving::NodeId;
-use serving::sim::world::{Action, Change, Fault, Language, Outcome, Rules, World};
+use serving::sim::scenario::{Action, Change, ClientAdapter, Fault, Outcome, Scenario, Simulation};
 use serving::store::Syncing;
 
 /// What each node's configuration is made of.
 pub type Configure = fn(NodeId) -> Config;
 
 /// Five nodes, and what happens to them.
-pub fn rules(faults: &'static [Fault]) -> Rules {
+pub fn scenario(faults: &'static [Fault]) -> Scenario {
     let (time, syncing) = (Duration::from_secs(8), Syncing::Always);
-    Rules { servers: 5, clients: 6, faults, time, cas_one_in: 0, syncing }
+    Scenario { servers: 5, clients: 6, faults, time, cas_one_in: 0, syncing }
 }
 
 /// The verdict on one life.
-pub fn judge(rules: Rules, config: Configure, seed: u64) -> (World<Node>, Verdict) {
-    judge_asking::<0>(rules, config, seed)
+pub fn simulate(scenario: Scenario, config: Configure, seed: u64) -> (Simulation<Node>, Verdict) {
+    simulate_with_quorum::<0>(scenario, config, seed)
 }
 
 /// The same with clients that say how many replicas must take part; 0 if they do not.
-pub fn judge_asking<const QUORUM: usize>(
-    rules: Rules,
+pub fn simulate_with_quorum<const QUORUM: usize>(
+    scenario: Scenario,
     config: Configure,
     seed: u64,
-) -> (World<Node>, Verdict) {
+) -> (Simulation<Node>, Verdict) {
     let bugs = config("n1".parse().expect("a name")).bugs;
     let syncing = if bugs.has(Bug::ReplyBeforeFsync) { Syncing::Never } else { Syncing::Always };
-    let mut world =
-        World::new(Rules { syncing, ..rules }, language::<QUORUM>(), seed, move |birth, founders| {
-            Node::new(config(birth.id), founders, birth.stored, birth.seed).expect("what it wrote itself")
-        });
-    let history = jsonl::read(world.live().as_bytes(), TornTail::Refuse).expect("a history").history;
+    let mut sim = Simulation::new(
+        Scenario { syncing, ..scenario },
+        adapter::<QUORUM>(),
+        seed,
+        move |startup, founders| {
+            Node::new(config(startup.id), founders, startup.stored, startup.seed)
+                .expect("what it wrote itself")
+        },
+    );
+    let history = jsonl::read(sim.run().as_bytes(), TornTail::Refuse).expect("a history").history;
     let checker = linearizable_by_name("per-key-cas-register").expect("a checker");
     let verdict = check_guarded(&*checker, &history, &Budget::default()).verdict;
-    (world, verdict)
+    (sim, verdict)
 }
 
-fn language<const QUORUM: usize>() -> Language<Node> {
+fn adapter<const QUORUM: usize>() -> ClientAdapter<Node> {
     let request = |key: String, action: Action| {
         let quorum = (QUORUM > 0).then_some(QUORUM);
         match action {
@@ -73,21 +78,20 @@ fn language<const QUORUM: usize>() -> Language<Node> {
         other => panic!("{other:?}"),
     };
     // What an isolated node says is to be heard, so that no client leaves its home.
-    Language { request, change: Some(change), outcome, refused: Outcome::Failed }
+    ClientAdapter { request, change: Some(change), outcome, refused: Outcome::Failed }
 }
 
 /// Keys that nodes hold differently which are to have them.
-pub fn differing(world: &World<Node>, config: Configure) -> Vec<String> {
-    let ids = world.cluster.ids();
-    let views = ids.iter().filter_map(|id| Some(&world.cluster.core(*id)?.views().now));
+pub fn divergent_keys(sim: &Simulation<Node>, config: Configure) -> Vec<String> {
+    let ids = sim.cluster.ids();
+    let views = ids.iter().filter_map(|id| Some(&sim.cluster.core(*id)?.views().now));
     let members = views.max_by_key(|view| view.epoch).expect("a view");
     let ring = Ring::new(members.members.keys().copied(), config(ids[0]).copies);
-    let is_torn = |key: &String| {
+    let diverges = |key: &String| {
         let replicas = ring.replicas(key);
         let held = ids.iter().filter(|id| replicas.contains(id));
-        let held: Vec<_> =
-            held.map(|id| world.cluster.core(*id).and_then(|core| core.versions(key))).collect();
+        let held: Vec<_> = held.map(|id| sim.cluster.core(*id).and_then(|core| core.versions(key))).collect();
         held.windows(2).any(|pair| pair[0] != pair[1])
     };
-    world.keys().filter(is_torn).collect()
+    sim.keys().filter(diverges).collect()
 }

@@ -12,13 +12,13 @@ use raft_kv::bugs::Bugs;
 use raft_kv::core::{Config, Envelope, Input, Message, Raft, Token};
 use raft_kv::types::{Entry, Members, NodeId, Payload};
 
-use super::check::{Broken, Inside, Outside, Violation, violation};
+use super::check::{ClientChecker, Invariant, ServerChecker, Violation, violation};
 use super::clients::Client;
 use super::disk::{BadDisk, Disk};
 
 /// The size and the rules of a world.
 #[derive(Debug, Clone, Copy)]
-pub struct Rules {
+pub struct Scenario {
     pub servers: usize,
     pub clients: usize,
     pub bugs: Bugs,
@@ -29,9 +29,9 @@ pub struct Rules {
     pub delay: Duration,
     pub snapshot_threshold: u64,
     /// A client's pause between two operations is drawn from up to this.
-    pub think: Duration,
+    pub think_time: Duration,
     /// A client waits this long for an answer.
-    pub patience: Duration,
+    pub op_timeout: Duration,
     /// Whether a client repeats a command that was not answered, in its session.
     pub retry: bool,
     /// Whether only what clients can see counts as a violation.
@@ -40,12 +40,12 @@ pub struct Rules {
     pub changing_members: bool,
     /// Whether a server that has lost its disk comes back as if it were still the former one: the
     /// mistake that identities prevent.
-    pub forgetting_who_it_is: bool,
+    pub reuses_identity: bool,
 }
 
-impl Rules {
+impl Scenario {
     pub fn new(servers: usize) -> Self {
-        Rules {
+        Scenario {
             servers,
             clients: 4,
             bugs: Bugs::default(),
@@ -53,12 +53,12 @@ impl Rules {
             duplication: 0.02,
             delay: Duration::from_millis(15),
             snapshot_threshold: 40,
-            think: Duration::from_millis(40),
-            patience: Duration::from_millis(700),
+            think_time: Duration::from_millis(40),
+            op_timeout: Duration::from_millis(700),
             retry: true,
             outside_only: false,
             changing_members: false,
-            forgetting_who_it_is: false,
+            reuses_identity: false,
         }
     }
 }
@@ -71,7 +71,7 @@ pub struct Server {
     /// Whether its disk is lost: it will never run again.
     pub gone: bool,
     /// Counts lives: events for an earlier life are void.
-    life: u64,
+    incarnation: u64,
     persisted: u64,
     held: VecDeque<(u64, Envelope)>,
     disk_free_at: Duration,
@@ -86,7 +86,7 @@ impl Server {
             raft: None,
             founders,
             gone: false,
-            life: 0,
+            incarnation: 0,
             persisted: 0,
             held: VecDeque::new(),
             disk_free_at: Duration::ZERO,
@@ -95,20 +95,20 @@ impl Server {
     }
 }
 
-pub enum What {
+pub enum EventKind {
     Deliver(NodeId, NodeId, Message),
     Fsynced(NodeId, u64, u64),
     Tick(NodeId, u64),
-    Ask(usize, u64, NodeId, Request),
-    Answer(usize, u64, Response),
-    GiveUp(usize, u64),
-    Go(usize),
+    Request(usize, u64, NodeId, Request),
+    Response(usize, u64, Response),
+    Timeout(usize, u64),
+    Begin(usize),
 }
 
 struct Event {
     at: Duration,
     number: u64,
-    what: What,
+    kind: EventKind,
 }
 
 impl PartialEq for Event {
@@ -131,8 +131,8 @@ impl Ord for Event {
     }
 }
 
-pub struct World {
-    pub rules: Rules,
+pub struct Simulation {
+    pub scenario: Scenario,
     pub rng: ChaCha8Rng,
     pub now: Duration,
     pub servers: BTreeMap<NodeId, Server>,
@@ -144,8 +144,8 @@ pub struct World {
     pub tokens: BTreeMap<(NodeId, Token), (usize, u64)>,
     pub last_token: u64,
     pub last_value: i64,
-    inside: Inside,
-    pub outside: Outside,
+    server_checker: ServerChecker,
+    pub client_checker: ClientChecker,
     /// Client operations that were answered.
     pub finished: u64,
     /// Membership changes applied, counted at every server.
@@ -156,37 +156,37 @@ pub struct World {
     pub installs: usize,
 }
 
-impl World {
-    pub fn new(rules: Rules, seed: u64) -> Self {
-        let ids = (1..=rules.servers).map(|n| format!("n{n}").parse().expect("a name"));
+impl Simulation {
+    pub fn new(scenario: Scenario, seed: u64) -> Self {
+        let ids = (1..=scenario.servers).map(|n| format!("n{n}").parse().expect("a name"));
         let ids: Vec<NodeId> = ids.collect();
         let founders: Members = ids.iter().map(|id| (*id, String::new())).collect();
-        let mut world = World {
-            rules,
+        let mut sim = Simulation {
+            scenario,
             rng: ChaCha8Rng::seed_from_u64(seed),
             now: Duration::ZERO,
             servers: ids.iter().map(|id| (*id, Server::new(founders.clone()))).collect(),
-            clients: (0..rules.clients).map(|n| Client::new(ids[n % ids.len()])).collect(),
+            clients: (0..scenario.clients).map(|n| Client::new(ids[n % ids.len()])).collect(),
             queue: BinaryHeap::new(),
             numbers: 0,
             cut: BTreeSet::new(),
             tokens: BTreeMap::new(),
             last_token: 0,
             last_value: 0,
-            inside: Inside::default(),
-            outside: Outside::default(),
+            server_checker: ServerChecker::default(),
+            client_checker: ClientChecker::default(),
             finished: 0,
             changes: 0,
             lost_disks: 0,
             installs: 0,
         };
         for id in ids {
-            world.start(id);
+            sim.start(id);
         }
-        for n in 0..rules.clients {
-            world.at(Duration::from_millis(1), What::Go(n));
+        for n in 0..scenario.clients {
+            sim.at(Duration::from_millis(1), EventKind::Begin(n));
         }
-        world
+        sim
     }
 
     /// The servers that have a disk.
@@ -213,9 +213,9 @@ impl World {
 
     pub fn start(&mut self, id: NodeId) {
         let mut config = Config::new(id);
-        config.snapshot_threshold = self.rules.snapshot_threshold;
+        config.snapshot_threshold = self.scenario.snapshot_threshold;
         config.snapshot_chunk = 100;
-        config.bugs = self.rules.bugs;
+        config.bugs = self.scenario.bugs;
         let seed = self.rng.random();
         let server = self.servers.get_mut(&id).expect("a server");
         let durable = server.disk.open();
@@ -232,7 +232,7 @@ impl World {
         if server.raft.take().is_none() && !power_cut {
             return;
         }
-        server.life += 1;
+        server.incarnation += 1;
         server.persisted = 0;
         server.held.clear();
         server.disk.crash(power_cut, &mut self.rng);
@@ -242,14 +242,14 @@ impl World {
         for key in open {
             if let Some((client, attempt)) = self.tokens.remove(&key) {
                 let failure = Failure::Indefinite("connection closed".to_owned());
-                let answer = What::Answer(client, attempt, Response::Failed(failure));
+                let answer = EventKind::Response(client, attempt, Response::Failed(failure));
                 self.at(Duration::from_micros(300), answer);
             }
         }
     }
 
     /// No fsync of this server works any more, until it is started again.
-    pub fn spoil_disk(&mut self, id: NodeId) {
+    pub fn fail_fsyncs(&mut self, id: NodeId) {
         self.servers.get_mut(&id).expect("a server").disk.is_bad = true;
     }
 
@@ -274,7 +274,7 @@ impl World {
                 break;
             };
             self.now = event.at;
-            self.happen(event.what)?;
+            self.handle(event.kind)?;
         }
         self.now = end;
         Ok(())
@@ -283,7 +283,7 @@ impl World {
     /// After all faults are gone: everybody must be served, and see all that was acknowledged.
     pub fn settle(&mut self) -> Result<(), Violation> {
         self.cut.clear();
-        self.rules.loss = 0.0;
+        self.scenario.loss = 0.0;
         for id in self.ids() {
             self.servers.get_mut(&id).expect("a server").disk.is_bad = false;
             if !self.is_up(id) {
@@ -292,14 +292,14 @@ impl World {
         }
         // The recovery time, then a time in which every client must get something done.
         self.run(Duration::from_secs(3))?;
-        if self.rules.changing_members {
+        if self.scenario.changing_members {
             self.repair_members()?;
         }
         let before = self.finished;
         self.run(Duration::from_secs(2))?;
         let done = self.finished - before;
         if done < 4 * self.clients.len() as u64 {
-            return self.inside_violation(Broken::Liveness, format!("only {done} done"));
+            return self.inside_violation(Invariant::Liveness, format!("only {done} done"));
         }
         self.compare_machines()
     }
@@ -310,37 +310,37 @@ impl World {
         for (id, raft) in self.servers.iter().filter_map(|(id, s)| Some((id, s.raft.as_ref()?))) {
             let (first, machine) = by_index.entry(raft.applied()).or_insert((id, raft.machine()));
             if *machine != raft.machine() {
-                let what = format!("{first} and {id} differ at {}", raft.applied());
-                return self.inside_violation(Broken::StateMachineSafety, what);
+                let kind = format!("{first} and {id} differ at {}", raft.applied());
+                return self.inside_violation(Invariant::StateMachineSafety, kind);
             }
         }
         Ok(())
     }
 
-    fn inside_violation(&self, broken: Broken, what: String) -> Result<(), Violation> {
-        if self.rules.outside_only && !broken.is_visible() {
+    fn inside_violation(&self, invariant: Invariant, kind: String) -> Result<(), Violation> {
+        if self.scenario.outside_only && !invariant.is_visible() {
             return Ok(());
         }
-        violation(broken, what)
+        violation(invariant, kind)
     }
 
-    pub fn at(&mut self, delay: Duration, what: What) {
+    pub fn at(&mut self, delay: Duration, kind: EventKind) {
         self.numbers += 1;
-        let event = Event { at: self.now + delay, number: self.numbers, what };
+        let event = Event { at: self.now + delay, number: self.numbers, kind };
         self.queue.push(Reverse(event));
     }
 
-    fn happen(&mut self, what: What) -> Result<(), Violation> {
-        match what {
-            What::Deliver(from, to, message) => {
+    fn handle(&mut self, kind: EventKind) -> Result<(), Violation> {
+        match kind {
+            EventKind::Deliver(from, to, message) => {
                 if !self.cut.contains(&(from, to)) {
                     self.input(to, Input::Message { from, message })?;
                 }
             }
-            What::Fsynced(id, life, batch) => {
+            EventKind::Fsynced(id, incarnation, batch) => {
                 let server = self.servers.get_mut(&id).expect("a server");
-                if server.life == life {
-                    match server.disk.fsync(batch, self.rules.bugs) {
+                if server.incarnation == incarnation {
+                    match server.disk.fsync(batch, self.scenario.bugs) {
                         Ok(()) => {
                             server.persisted = batch;
                             self.input(id, Input::Persisted { batch })?;
@@ -350,22 +350,22 @@ impl World {
                     }
                 }
             }
-            What::Tick(id, life) => {
+            EventKind::Tick(id, incarnation) => {
                 let server = self.servers.get_mut(&id).expect("a server");
-                if server.life == life && server.tick_at <= self.now {
+                if server.incarnation == incarnation && server.tick_at <= self.now {
                     server.tick_at = Duration::MAX;
                     self.input(id, Input::Tick)?;
                 }
             }
-            What::Ask(client, attempt, to, request) => self.ask(client, attempt, to, request)?,
-            What::Answer(client, attempt, response) => self.answered(client, attempt, response)?,
-            What::GiveUp(client, attempt) => {
+            EventKind::Request(client, attempt, to, request) => self.ask(client, attempt, to, request)?,
+            EventKind::Response(client, attempt, response) => self.answered(client, attempt, response)?,
+            EventKind::Timeout(client, attempt) => {
                 if self.clients[client].attempt == attempt {
                     let failure = Failure::Indefinite("no answer".to_owned());
                     self.answered(client, attempt, Response::Failed(failure))?;
                 }
             }
-            What::Go(client) => self.begin(client),
+            EventKind::Begin(client) => self.begin(client),
         }
         Ok(())
     }
@@ -386,7 +386,7 @@ impl World {
     }
 
     fn flush(&mut self, id: NodeId) -> Result<(), Violation> {
-        let outside_only = self.rules.outside_only;
+        let outside_only = self.scenario.outside_only;
         loop {
             let server = self.servers.get_mut(&id).expect("a server");
             let Some(raft) = &mut server.raft else {
@@ -394,10 +394,10 @@ impl World {
             };
             let out = raft.flush();
             if !outside_only {
-                let inside = &mut self.inside;
-                inside.writes(id, &server.disk.written, &out.persist)?;
-                inside.leads(id, raft)?;
-                inside.applies(id, &out.applied)?;
+                let server_checker = &mut self.server_checker;
+                server_checker.writes(id, &server.disk.written, &out.persist)?;
+                server_checker.leads(id, raft)?;
+                server_checker.applies(id, &out.applied)?;
             }
             // The first entry only says who the founders are.
             let is_change = |e: &&Entry| matches!(e.payload, Payload::Members(_)) && e.index > 1;
@@ -410,7 +410,7 @@ impl World {
                 let latency = Duration::from_micros(self.rng.random_range(100..4000));
                 server.disk_free_at = server.disk_free_at.max(self.now) + latency;
                 let delay = server.disk_free_at - self.now;
-                let fsynced = What::Fsynced(id, server.life, out.batch);
+                let fsynced = EventKind::Fsynced(id, server.incarnation, out.batch);
                 self.at(delay, fsynced);
             }
             for envelope in out.send {
@@ -419,7 +419,7 @@ impl World {
             for (token, response) in out.responses {
                 if let Some((client, attempt)) = self.tokens.remove(&(id, token)) {
                     let delay = Duration::from_micros(self.rng.random_range(50..1000));
-                    self.at(delay, What::Answer(client, attempt, response));
+                    self.at(delay, EventKind::Response(client, attempt, response));
                 }
             }
             let server = self.servers.get_mut(&id).expect("a server");
@@ -459,22 +459,22 @@ impl World {
         let due = raft.next_deadline().max(now);
         if due < server.tick_at {
             server.tick_at = due;
-            let tick = What::Tick(id, server.life);
+            let tick = EventKind::Tick(id, server.incarnation);
             self.at(due - now, tick);
         }
     }
 
     fn send(&mut self, from: NodeId, envelope: Envelope) {
         let Envelope { to, message } = envelope;
-        if self.cut.contains(&(from, to)) || self.rng.random_bool(self.rules.loss) {
+        if self.cut.contains(&(from, to)) || self.rng.random_bool(self.scenario.loss) {
             return;
         }
-        if self.rng.random_bool(self.rules.duplication) {
-            let late = self.rng.random_range(Duration::ZERO..20 * self.rules.delay);
-            self.at(late, What::Deliver(from, to, message.clone()));
+        if self.rng.random_bool(self.scenario.duplication) {
+            let late = self.rng.random_range(Duration::ZERO..20 * self.scenario.delay);
+            self.at(late, EventKind::Deliver(from, to, message.clone()));
         }
         let least = Duration::from_micros(100);
-        let delay = self.rng.random_range(least..self.rules.delay.max(2 * least));
-        self.at(delay, What::Deliver(from, to, message));
+        let delay = self.rng.random_range(least..self.scenario.delay.max(2 * least));
+        self.at(delay, EventKind::Deliver(from, to, message));
     }
 }

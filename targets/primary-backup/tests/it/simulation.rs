@@ -10,32 +10,34 @@ use primary_backup::api::{Failure, Request, Response};
 use primary_backup::bugs::Bug;
 use primary_backup::config::Config;
 use serving::NodeId;
-use serving::sim::world::{Action, Fault, Language, Outcome, Rules, World};
+use serving::sim::scenario::{Action, ClientAdapter, Fault, Outcome, Scenario, Simulation};
 use serving::store::Syncing;
 
 /// What each server's configuration is made of.
 pub type Configure = fn(NodeId) -> Config;
 
 /// Five servers, and what happens to them.
-pub fn rules(faults: &'static [Fault]) -> Rules {
+pub fn scenario(faults: &'static [Fault]) -> Scenario {
     let (time, syncing) = (Duration::from_secs(8), Syncing::Always);
-    Rules { servers: 5, clients: 6, faults, time, cas_one_in: 4, syncing }
+    Scenario { servers: 5, clients: 6, faults, time, cas_one_in: 4, syncing }
 }
 
 /// The verdict on one life.
-pub fn judge(rules: Rules, config: Configure, seed: u64) -> (World<Node>, Verdict) {
+pub fn simulate(scenario: Scenario, config: Configure, seed: u64) -> (Simulation<Node>, Verdict) {
     let bugs = config("n1".parse().expect("a name")).bugs;
     let syncing = if bugs.has(Bug::ReplyBeforeFsync) { Syncing::Never } else { Syncing::Always };
-    let mut world = World::new(Rules { syncing, ..rules }, language(), seed, move |birth, members| {
-        Node::new(config(birth.id), members, birth.stored, birth.seed).expect("what it wrote itself")
-    });
-    let history = jsonl::read(world.live().as_bytes(), TornTail::Refuse).expect("a history").history;
+    let mut sim =
+        Simulation::new(Scenario { syncing, ..scenario }, adapter(), seed, move |startup, members| {
+            Node::new(config(startup.id), members, startup.stored, startup.seed)
+                .expect("what it wrote itself")
+        });
+    let history = jsonl::read(sim.run().as_bytes(), TornTail::Refuse).expect("a history").history;
     let checker = linearizable_by_name("per-key-cas-register").expect("a checker");
     let verdict = check_guarded(&*checker, &history, &Budget::default()).verdict;
-    (world, verdict)
+    (sim, verdict)
 }
 
-fn language() -> Language<Node> {
+fn adapter() -> ClientAdapter<Node> {
     let request = |key: String, action: Action| match action {
         Action::Read => Request::Read { key },
         Action::Write(value) => Request::Write { key, value: Some(value.to_string()) },
@@ -51,13 +53,13 @@ fn language() -> Language<Node> {
         Response::Failed(_) => Outcome::Unknown,
         other => panic!("{other:?}"),
     };
-    Language { request, change: None, outcome, refused: Outcome::Elsewhere }
+    ClientAdapter { request, change: None, outcome, refused: Outcome::Elsewhere }
 }
 
 /// Whether in the end there is one primary, and every server has what it has.
-pub fn agree(world: &World<Node>) -> bool {
-    let ids = world.cluster.ids();
-    let cores: Vec<&Node> = ids.iter().filter_map(|id| world.cluster.core(*id)).collect();
+pub fn has_converged(sim: &Simulation<Node>) -> bool {
+    let ids = sim.cluster.ids();
+    let cores: Vec<&Node> = ids.iter().filter_map(|id| sim.cluster.core(*id)).collect();
     let primaries: Vec<&&Node> = cores.iter().filter(|core| core.status().is_primary).collect();
     let [primary] = primaries[..] else { return false };
     // A witness knows how much there is, and has none of it.

@@ -10,19 +10,22 @@ use std::time::Duration;
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
 
-use super::{Answer, Birth, Cluster, Death, Happened};
+use super::{Answer, ClientEvent, Cluster, CrashKind, Startup};
 use crate::core::Core;
 use crate::identity::{Members, NodeId};
 use crate::store::{Syncing, Write};
 
+#[doc(hidden)]
+pub use crate::compat::scenario::*;
+
 /// How long a client waits for what it wants.
-const PATIENCE: Duration = Duration::from_millis(1500);
+const OP_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// How long a client waits that has asked everybody in vain.
 const ROUND_PAUSE: Duration = Duration::from_millis(20);
 
 /// How many values a register is given; then clients go on to the next, so that checking stays fast.
-const VALUES: i64 = 60;
+const VALUES_PER_KEY: i64 = 60;
 
 /// What happens to a world, now and then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +50,7 @@ pub enum Fault {
 
 /// What a world is like.
 #[derive(Clone, Debug)]
-pub struct Rules {
+pub struct Scenario {
     /// How many servers found the cluster: `n1`, `n2`, …
     pub servers: usize,
     /// How many clients there are; each is at home at one server.
@@ -98,7 +101,7 @@ pub enum Outcome {
 }
 
 /// How clients speak to a kind of server.
-pub struct Language<C: Core> {
+pub struct ClientAdapter<C: Core> {
     /// What is asked for to act on the register of this name.
     pub request: fn(String, Action) -> C::Request,
     /// What is asked for to change members, where they can change.
@@ -110,15 +113,15 @@ pub struct Language<C: Core> {
 }
 
 /// A cluster, its clients, and what they have seen.
-pub struct World<C: Core> {
+pub struct Simulation<C: Core> {
     /// The cluster.
     pub cluster: Cluster<C>,
     /// Changes of members that are done.
     pub changes: usize,
     /// Operations that are done.
     pub done: usize,
-    rules: Rules,
-    language: Language<C>,
+    scenario: Scenario,
+    adapter: ClientAdapter<C>,
     clients: Vec<Client>,
     next_process: usize,
     history: String,
@@ -126,16 +129,16 @@ pub struct World<C: Core> {
     last_value: i64,
     last_operation: u64,
     /// Whom a number of the cluster concerns, and why.
-    concerns: BTreeMap<u64, Concern>,
+    callbacks: BTreeMap<u64, Callback>,
     is_changing: bool,
-    newcomers: u32,
+    added_servers: u32,
     is_over: bool,
 }
 
 struct Client {
     process: usize,
     home: usize,
-    doing: Option<Operation>,
+    pending: Option<Operation>,
 }
 
 struct Operation {
@@ -143,17 +146,17 @@ struct Operation {
     key: String,
     action: Action,
     /// How many servers were asked before the one that is asked now.
-    asked: usize,
-    is_asking: bool,
+    tried: usize,
+    is_in_flight: bool,
 }
 
 /// Why a client is called, or whoever changes the members.
 #[derive(Clone, Copy, Debug)]
-enum Concern {
+enum Callback {
     Begin { client: usize },
     Ask { client: usize, operation: u64 },
     Answer { client: usize, operation: u64 },
-    GiveUp { client: usize, operation: u64 },
+    Timeout { client: usize, operation: u64 },
     Changed(Change),
 }
 
@@ -161,121 +164,122 @@ fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
 }
 
-impl<C: Core<Write = Write>> World<C> {
+impl<C: Core<Write = Write>> Simulation<C> {
     /// A world at its beginning. `make` makes servers, each from what it is born with and from the
     /// founders of its cluster: none, if it joins.
     pub fn new(
-        rules: Rules,
-        language: Language<C>,
+        scenario: Scenario,
+        adapter: ClientAdapter<C>,
         seed: u64,
-        make: impl Fn(Birth<'_>, Members) -> C + 'static,
+        make: impl Fn(Startup<'_>, Members) -> C + 'static,
     ) -> Self {
         // Any name of this form is one.
-        let ids: Vec<NodeId> = (1..=rules.servers).filter_map(|n| format!("n{n}").parse().ok()).collect();
+        let ids: Vec<NodeId> = (1..=scenario.servers).filter_map(|n| format!("n{n}").parse().ok()).collect();
         let founders: Members = ids.iter().map(|id| (*id, id.to_string())).collect();
-        let mut cluster = Cluster::new(seed, move |birth: Birth<'_>| {
-            let founders = if birth.joins { Members::new() } else { founders.clone() };
-            make(birth, founders)
+        let mut cluster = Cluster::new(seed, move |startup: Startup<'_>| {
+            let founders = if startup.joins { Members::new() } else { founders.clone() };
+            make(startup, founders)
         });
-        cluster.syncing = rules.syncing;
+        cluster.syncing = scenario.syncing;
         ids.iter().for_each(|id| cluster.add(*id, false));
-        let mut world = World {
+        let mut sim = Simulation {
             cluster,
             changes: 0,
             done: 0,
-            clients: (0..rules.clients).map(|n| Client { process: n, home: n, doing: None }).collect(),
-            next_process: rules.clients,
-            rules,
-            language,
+            clients: (0..scenario.clients).map(|n| Client { process: n, home: n, pending: None }).collect(),
+            next_process: scenario.clients,
+            scenario,
+            adapter,
             history: String::new(),
             events: 0,
             last_value: 0,
             last_operation: 0,
-            concerns: BTreeMap::new(),
+            callbacks: BTreeMap::new(),
             is_changing: false,
-            newcomers: 0,
+            added_servers: 0,
             is_over: false,
         };
-        (0..world.clients.len()).for_each(|client| world.begin_soon(client));
-        world
+        (0..sim.clients.len()).for_each(|client| sim.begin_soon(client));
+        sim
     }
 
     /// Lets it live: faults, then healing, then silence. Returns what clients saw, as a `history.jsonl`.
-    pub fn live(&mut self) -> &str {
-        self.run(ms(500));
-        while self.cluster.now < self.rules.time {
-            self.strike();
+    pub fn run(&mut self) -> &str {
+        self.advance(ms(500));
+        while self.cluster.now < self.scenario.time {
+            self.inject_fault();
             let pause = self.cluster.rng.random_range(50..700);
-            self.run(ms(pause));
+            self.advance(ms(pause));
         }
         self.heal();
-        self.run(ms(4000));
+        self.advance(ms(4000));
         // Servers can only agree when nobody writes.
         self.is_over = true;
-        self.run(ms(20_000));
+        self.advance(ms(20_000));
         &self.history
     }
 
     /// The names of all registers that were used.
     pub fn keys(&self) -> impl Iterator<Item = String> {
-        (0..=self.last_value / VALUES).map(key)
+        (0..=self.last_value / VALUES_PER_KEY).map(key)
     }
 
-    fn run(&mut self, time: Duration) {
+    fn advance(&mut self, time: Duration) {
         let until = self.cluster.now + time;
-        while let Some(happened) = self.cluster.next(until) {
-            let (Happened::Woke(number) | Happened::Answered { ask: number, .. }) = &happened;
-            let Some(concern) = self.concerns.remove(number) else { continue };
-            let answer = match happened {
-                Happened::Answered { answer, .. } => self.meaning(answer),
-                Happened::Woke(_) => Outcome::Unknown,
+        while let Some(client_event) = self.cluster.next(until) {
+            let (ClientEvent::Woke(number) | ClientEvent::Answered { ask: number, .. }) = &client_event;
+            let Some(callback) = self.callbacks.remove(number) else { continue };
+            let answer = match client_event {
+                ClientEvent::Answered { answer, .. } => self.classify(answer),
+                ClientEvent::Woke(_) => Outcome::Unknown,
             };
-            self.concern(concern, answer);
+            self.callback(callback, answer);
         }
     }
 
-    fn meaning(&self, answer: Answer<C::Response>) -> Outcome {
+    fn classify(&self, answer: Answer<C::Response>) -> Outcome {
         match answer {
-            Answer::Response(response) => (self.language.outcome)(response),
-            Answer::Refused => self.language.refused,
+            Answer::Response(response) => (self.adapter.outcome)(response),
+            Answer::Refused => self.adapter.refused,
             Answer::Closed => Outcome::Unknown,
         }
     }
 
-    fn concern(&mut self, concern: Concern, answer: Outcome) {
-        match concern {
-            Concern::Begin { client } if !self.is_over => self.begin(client),
-            Concern::Begin { .. } => {}
-            Concern::Changed(change) => self.changed(change, answer),
-            Concern::Ask { client, operation }
-            | Concern::Answer { client, operation }
-            | Concern::GiveUp { client, operation } => {
-                let doing = self.clients[client].doing.as_ref().filter(|doing| doing.number == operation);
-                let Some(doing) = doing else { return };
-                match concern {
-                    Concern::Ask { .. } => self.ask(client),
-                    Concern::Answer { .. } if answer == Outcome::Elsewhere => self.go_on(client),
-                    Concern::Answer { .. } => self.end(client, answer),
-                    _ if doing.is_asking => self.end(client, Outcome::Unknown),
+    fn callback(&mut self, callback: Callback, answer: Outcome) {
+        match callback {
+            Callback::Begin { client } if !self.is_over => self.begin(client),
+            Callback::Begin { .. } => {}
+            Callback::Changed(change) => self.changed(change, answer),
+            Callback::Ask { client, operation }
+            | Callback::Answer { client, operation }
+            | Callback::Timeout { client, operation } => {
+                let pending =
+                    self.clients[client].pending.as_ref().filter(|pending| pending.number == operation);
+                let Some(pending) = pending else { return };
+                match callback {
+                    Callback::Ask { .. } => self.ask(client),
+                    Callback::Answer { .. } if answer == Outcome::Elsewhere => self.try_next_server(client),
+                    Callback::Answer { .. } => self.end(client, answer),
+                    _ if pending.is_in_flight => self.end(client, Outcome::Unknown),
                     _ => self.end(client, Outcome::Failed),
                 }
             }
         }
     }
 
-    fn wake(&mut self, after: Duration, concern: Concern) {
+    fn wake(&mut self, after: Duration, callback: Callback) {
         let number = self.cluster.wake(after);
-        self.concerns.insert(number, concern);
+        self.callbacks.insert(number, callback);
     }
 
     fn begin_soon(&mut self, client: usize) {
         let pause = self.cluster.rng.random_range(1..40);
-        self.wake(ms(pause), Concern::Begin { client });
+        self.wake(ms(pause), Callback::Begin { client });
     }
 
     fn begin(&mut self, client: usize) {
-        let key = key(self.last_value / VALUES);
-        let cas_one_in = self.rules.cas_one_in;
+        let key = key(self.last_value / VALUES_PER_KEY);
+        let cas_one_in = self.scenario.cas_one_in;
         let action = if self.cluster.rng.random_bool(0.5) {
             Action::Read
         } else {
@@ -288,33 +292,33 @@ impl<C: Core<Write = Write>> World<C> {
         };
         self.last_operation += 1;
         let number = self.last_operation;
-        self.clients[client].doing = Some(Operation { number, key, action, asked: 0, is_asking: false });
+        self.clients[client].pending = Some(Operation { number, key, action, tried: 0, is_in_flight: false });
         self.record(client, "invoke", None);
-        self.wake(PATIENCE, Concern::GiveUp { client, operation: number });
+        self.wake(OP_TIMEOUT, Callback::Timeout { client, operation: number });
         self.ask(client);
     }
 
     fn ask(&mut self, client: usize) {
         let ids = self.cluster.ids();
-        let Client { home, doing: Some(doing), .. } = &mut self.clients[client] else { return };
-        doing.is_asking = true;
-        let request = (self.language.request)(doing.key.clone(), doing.action);
-        let operation = doing.number;
-        let number = self.cluster.ask(ids[(*home + doing.asked) % ids.len()], request);
-        self.concerns.insert(number, Concern::Answer { client, operation });
+        let Client { home, pending: Some(pending), .. } = &mut self.clients[client] else { return };
+        pending.is_in_flight = true;
+        let request = (self.adapter.request)(pending.key.clone(), pending.action);
+        let operation = pending.number;
+        let number = self.cluster.ask(ids[(*home + pending.tried) % ids.len()], request);
+        self.callbacks.insert(number, Callback::Answer { client, operation });
     }
 
     /// Asks the next server.
-    fn go_on(&mut self, client: usize) {
+    fn try_next_server(&mut self, client: usize) {
         let servers = self.cluster.ids().len();
-        let Some(doing) = &mut self.clients[client].doing else { return };
-        doing.asked += 1;
-        doing.is_asking = false;
-        if !doing.asked.is_multiple_of(servers) {
+        let Some(pending) = &mut self.clients[client].pending else { return };
+        pending.tried += 1;
+        pending.is_in_flight = false;
+        if !pending.tried.is_multiple_of(servers) {
             return self.ask(client);
         }
-        let operation = doing.number;
-        self.wake(ROUND_PAUSE, Concern::Ask { client, operation });
+        let operation = pending.number;
+        self.wake(ROUND_PAUSE, Callback::Ask { client, operation });
     }
 
     fn end(&mut self, client: usize, outcome: Outcome) {
@@ -329,18 +333,18 @@ impl<C: Core<Write = Write>> World<C> {
             }
         }
         self.done += usize::from(matches!(outcome, Outcome::Done | Outcome::Found(_)));
-        self.clients[client].doing = None;
+        self.clients[client].pending = None;
         self.begin_soon(client);
     }
 
     fn record(&mut self, client: usize, event: &str, found: Option<i64>) {
-        let Client { process, doing: Some(doing), .. } = &self.clients[client] else { return };
-        let (f, value) = match doing.action {
+        let Client { process, pending: Some(pending), .. } = &self.clients[client] else { return };
+        let (f, value) = match pending.action {
             Action::Read => ("read", found.map_or("null".to_owned(), |value| value.to_string())),
             Action::Write(value) => ("write", value.to_string()),
             Action::CompareAndSet(from, to) => ("cas", format!("[{from},{to}]")),
         };
-        let (index, time, key) = (self.events, self.cluster.now.as_nanos(), &doing.key);
+        let (index, time, key) = (self.events, self.cluster.now.as_nanos(), &pending.key);
         // Nothing can go wrong with a string.
         let _ = writeln!(
             self.history,
@@ -349,21 +353,21 @@ impl<C: Core<Write = Write>> World<C> {
         self.events += 1;
     }
 
-    fn strike(&mut self) {
+    fn inject_fault(&mut self) {
         let ids = self.cluster.ids();
-        let Some(fault) = self.rules.faults.choose(&mut self.cluster.rng).copied() else { return };
+        let Some(fault) = self.scenario.faults.choose(&mut self.cluster.rng).copied() else { return };
         let Some(id) = ids.choose(&mut self.cluster.rng).copied() else { return };
         let heals = self.cluster.rng.random_bool(0.4);
         match fault {
             Fault::Partition | Fault::Bridge if heals => self.cluster.cut.clear(),
-            Fault::Partition | Fault::Bridge => self.part(fault == Fault::Bridge),
+            Fault::Partition | Fault::Bridge => self.partition(fault == Fault::Bridge),
             Fault::Rolling => {
                 self.cluster.cut.clear();
-                self.part(false);
+                self.partition(false);
             }
             Fault::Kill | Fault::PowerFailure if heals => ids.iter().for_each(|id| self.cluster.start(*id)),
-            Fault::Kill => self.cluster.kill(id, Death::Kill),
-            Fault::PowerFailure => ids.iter().for_each(|id| self.cluster.kill(*id, Death::PowerFailure)),
+            Fault::Kill => self.cluster.kill(id, CrashKind::Kill),
+            Fault::PowerFailure => ids.iter().for_each(|id| self.cluster.kill(*id, CrashKind::PowerFailure)),
             Fault::Pause if heals => ids.iter().for_each(|id| self.cluster.resume(*id)),
             Fault::Pause => self.cluster.pause(id),
             Fault::Clock => {
@@ -375,11 +379,11 @@ impl<C: Core<Write = Write>> World<C> {
     }
 
     /// Parts the servers in two; with a bridge, one of them hears both sides.
-    fn part(&mut self, has_bridge: bool) {
+    fn partition(&mut self, has_bridge: bool) {
         let mut ids = self.cluster.ids();
         ids.shuffle(&mut self.cluster.rng);
         let bridge = if has_bridge { ids.pop() } else { None };
-        ids.truncate(self.rules.servers / 2);
+        ids.truncate(self.scenario.servers / 2);
         self.cluster.isolate(&ids);
         self.cluster.cut.retain(|(from, to)| Some(*from) != bridge && Some(*to) != bridge);
     }
@@ -387,32 +391,32 @@ impl<C: Core<Write = Write>> World<C> {
     /// One change after the other: a member leaves, and another comes in its place.
     fn change_members(&mut self) {
         let ids = self.cluster.ids();
-        if self.is_changing || self.language.change.is_none() {
+        if self.is_changing || self.adapter.change.is_none() {
             return;
         }
-        if ids.len() > self.rules.servers {
-            return self.ask_for(Change::Remove(ids[0]));
+        if ids.len() > self.scenario.servers {
+            return self.request_change(Change::Remove(ids[0]));
         }
-        self.newcomers += 1;
-        if let Ok(id) = format!("x{}", self.newcomers).parse() {
+        self.added_servers += 1;
+        if let Ok(id) = format!("x{}", self.added_servers).parse() {
             self.cluster.add(id, true);
-            self.ask_for(Change::Add(id));
+            self.request_change(Change::Add(id));
         }
     }
 
-    fn ask_for(&mut self, change: Change) {
+    fn request_change(&mut self, change: Change) {
         let ids = self.cluster.ids();
         let Some(id) = ids.choose(&mut self.cluster.rng).copied() else { return };
-        let Some(request) = self.language.change else { return };
+        let Some(request) = self.adapter.change else { return };
         let number = self.cluster.ask(id, request(change));
-        self.concerns.insert(number, Concern::Changed(change));
+        self.callbacks.insert(number, Callback::Changed(change));
         self.is_changing = true;
     }
 
     fn changed(&mut self, change: Change, answer: Outcome) {
         if answer != Outcome::Done {
             // Until it is done, whoever is asked.
-            return self.ask_for(change);
+            return self.request_change(change);
         }
         self.is_changing = false;
         self.changes += 1;

@@ -1,0 +1,9 @@
+//! Names that earlier releases exported. See `docs/compatibility.md`.
+//!
+//! Each inner module holds the former items of one module, which re-exports them with a glob.
+#![allow(deprecated, missing_docs)]
+
+pub(crate) mod storage {
+    #[deprecated(note = "use `StorageFaults`")]
+    pub type Mischief = crate::storage::StorageFaults;
+}
