@@ -1,7 +1,6 @@
-//! What a client can ask and what a server answers, independent of how it travels.
+//! Client requests and server responses, independent of the transport.
 //!
-//! [`Failure::is_definite`] is the only place that says whether a failed request may still take
-//! effect.
+//! [`Failure::is_definite`] alone decides whether a failed request may still take effect.
 
 use serde::{Deserialize, Serialize};
 use serving::NodeId;
@@ -10,73 +9,73 @@ use serving::failpoints::FailpointCommand;
 /// A client's request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
-    /// What is under a key.
+    /// Reads the value of a key.
     Read {
-        /// Which.
+        /// The key to read.
         key: String,
     },
-    /// Puts a value under a key, or deletes the key.
+    /// Sets or deletes a key.
     Write {
-        /// Which.
+        /// The key to write.
         key: String,
-        /// The value; `None` deletes.
+        /// The new value, or `None` to delete the key.
         value: Option<String>,
     },
-    /// Puts a value under a key if another is there.
+    /// Sets a key if it has the expected value.
     CompareAndSet {
-        /// Which.
+        /// The key to write.
         key: String,
-        /// What must be there.
+        /// The expected current value.
         from: String,
-        /// What shall be there.
+        /// The new value.
         to: String,
     },
-    /// All keys that begin so, with their values.
+    /// Reads all keys that have a prefix.
     Scan {
-        /// How they begin.
+        /// The prefix that the keys must start with.
         prefix: String,
     },
-    /// What this server knows about itself; answered by every server at once.
+    /// Requests the server's local status. Every server responds immediately.
     Status,
-    /// Something that the process is to do, rather than its core.
+    /// Arms or disarms a failpoint. The process handles this request instead of the core.
     Order(FailpointCommand),
 }
 
-/// A server's answer.
+/// A server's response to a [`Request`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Response {
-    /// What is under the key.
+    /// The value of the key, or `None` if the key does not exist.
     Found(Option<String>),
-    /// It is written.
+    /// The write succeeded.
     Written,
-    /// Keys with their values.
+    /// The matching keys and their values.
     Scanned(Vec<(String, String)>),
-    /// What the server knows about itself.
+    /// The response to [`Request::Status`].
     Status(Status),
-    /// It did not work, or may not have.
+    /// The request failed, or its outcome is unknown.
     Failed(Failure),
 }
 
-/// Why a request failed.
+/// The reason why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum Failure {
-    /// Nothing was changed and nothing will be. Another server may be able to do it, or this one later.
+    /// The request had no effect. A retry may succeed later or on another server.
     #[error("unavailable: {0}")]
     Unavailable(String),
-    /// The primary may have lost its office, or its backups; the change may outlive that.
+    /// The primary stepped down or lost contact with its backups. The change may still take effect.
     #[error("indefinite: {0}")]
     Indefinite(String),
-    /// Nothing was changed, and nobody would do it.
+    /// The request had no effect, and any other server would also reject it.
     #[error("refused: {0}")]
     Refused(String),
-    /// The request made no sense.
+    /// The request could not be decoded or is invalid.
     #[error("malformed request: {0}")]
     Malformed(String),
 }
 
 impl Failure {
-    /// Whether it is certain that this request changed nothing and never will.
+    /// Returns whether the request definitely had no effect and never will.
     pub fn is_definite(&self) -> bool {
         match self {
             Failure::Unavailable(_) | Failure::Refused(_) | Failure::Malformed(_) => true,
@@ -85,17 +84,17 @@ impl Failure {
     }
 }
 
-/// What a server knows about itself and its cluster.
+/// A server's view of itself and its cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
-    /// Its name.
+    /// The ID of the responding server.
     pub id: NodeId,
-    /// The newest epoch that it has promised to obey.
+    /// The highest epoch that the server has accepted.
     pub epoch: u64,
-    /// Whether it takes itself for the primary.
+    /// Whether the server considers itself the primary.
     pub is_primary: bool,
-    /// Whom it takes for the primary, if it has heard of one lately.
+    /// The current primary, if the server has heard from one recently.
     pub primary: Option<NodeId>,
-    /// How many changes it has.
+    /// The number of changes that the server has applied.
     pub changes: u64,
 }

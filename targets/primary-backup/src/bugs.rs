@@ -5,23 +5,23 @@ use serving::bugs::BugInfo;
 /// A seeded bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bug {
-    /// A write is answered when the primary has it, and another may be elected that has not.
+    /// The primary acknowledges a write before replicating it, so a failover can lose it.
     AsyncFailover,
-    /// Backups obey whoever says to be primary.
+    /// Backups accept changes from any primary, regardless of its epoch.
     NoFencing,
-    /// The primary answers reads without asking whether it still is one.
+    /// The primary serves reads without confirming that it is still the primary.
     StalePrimaryReads,
-    /// Votes are given also to who lacks changes that the voter has.
+    /// A member votes for a candidate that lacks some of the member's changes.
     PromotesLaggard,
-    /// A server that starts again counts epochs from the beginning.
+    /// A restarted server resets its epoch to 0.
     ForgetsEpoch,
-    /// Changes count as durable when they are written, and are not fsynced.
+    /// Writes are acknowledged without an fsync.
     ReplyBeforeFsync,
-    /// A write that too few confirmed in time is said to have failed.
+    /// A write that times out is reported as a definite failure.
     TimeoutIsFailure,
 }
 
-/// The bugs that are switched on.
+/// The set of enabled bugs.
 pub type Bugs = serving::bugs::Bugs<Bug>;
 
 impl serving::bugs::Bug for Bug {
@@ -29,72 +29,74 @@ impl serving::bugs::Bug for Bug {
         BugInfo {
             bug: Bug::AsyncFailover,
             name: "backup.async-failover",
-            summary: "a write is answered before any backup has it, and one that lacks it becomes primary",
+            summary: "a write is acknowledged before any backup has it, and a backup without it becomes \
+                 primary",
             precedent: "Jepsen: Redis (2013), asynchronous replication with Sentinel; GitHub's incident of October 2018",
             workload: "register",
             faults: "partition",
             run: "--workload register --faults partition --fault-interval 2s --time-limit 20s",
-            anomaly: "lost-write|stale-read: acknowledged writes are gone after a failover",
+            anomaly: "lost-write|stale-read: acknowledged writes are lost after a failover",
         },
         BugInfo {
             bug: Bug::NoFencing,
             name: "backup.no-fencing",
-            summary: "backups obey whoever says to be primary, also one whose successor they know",
+            summary: "backups accept changes from an old primary even after they have seen its successor",
             precedent: "Jepsen: Elasticsearch (2014), two primaries under intersecting partitions; Kleppmann, \"How to do distributed locking\" (2016), fencing tokens",
             workload: "register",
             faults: "partition:rolling",
             run: "--workload register --faults partition:rolling --fault-interval 3s --time-limit 20s",
-            anomaly: "lost-write|stale-read: split brain; two primaries acknowledge writes, and those of one are gone",
+            anomaly: "lost-write|stale-read: split brain; two primaries acknowledge writes, and one \
+                 primary's writes are lost",
         },
         BugInfo {
             bug: Bug::StalePrimaryReads,
             name: "backup.stale-primary-reads",
-            summary: "a primary answers reads without asking whether it still is one",
+            summary: "a primary serves reads without confirming that it is still the primary",
             precedent: "Jepsen: MongoDB stale reads (2015), SERVER-17975",
             workload: "register",
             faults: "partition",
             run: "--workload register --faults partition --fault-interval 2s --time-limit 20s",
-            anomaly: "stale-read: at a primary that has a successor",
+            anomaly: "stale-read: a deposed primary returns old values",
         },
         BugInfo {
             bug: Bug::PromotesLaggard,
             name: "backup.promotes-laggard",
-            summary: "a backup becomes primary although its voters have confirmed changes that it lacks",
+            summary: "a backup becomes primary although it lacks changes that its voters have acknowledged",
             precedent: "Kafka's unclean leader election; Jepsen: Kafka (2013)",
             workload: "register",
             faults: "partition:majority,kill@primaries",
             run: "--workload register --faults partition:majority,kill@primaries --fault-interval 1s --time-limit 25s",
-            anomaly: "lost-write|stale-read: acknowledged writes are gone after a failover",
+            anomaly: "lost-write|stale-read: acknowledged writes are lost after a failover",
         },
         BugInfo {
             bug: Bug::ForgetsEpoch,
             name: "backup.forgets-epoch",
-            summary: "a server that starts again counts epochs from the beginning, so that old changes pass for newer ones",
+            summary: "a restarted server resets its epoch, so old changes are mistaken for newer ones",
             precedent: "Viewstamped Replication Revisited §4.3 (a recovering replica must not forget its view); camunda/zeebe #1068",
             workload: "register",
             faults: "coup",
             run: "--workload register --faults coup --fault-interval 1s --time-limit 25s",
-            anomaly: "lost-write|stale-read: two servers differ in what they take for the same changes",
+            anomaly: "lost-write|stale-read: two servers have different changes at the same log position",
         },
         BugInfo {
             bug: Bug::ReplyBeforeFsync,
             name: "backup.reply-before-fsync",
-            summary: "a server confirms a change that only its page cache has",
+            summary: "a server acknowledges a change that is only in its page cache",
             precedent: "Redis' appendfsync everysec; Kafka, which leaves flushing to the kernel",
             workload: "register",
             faults: "disk:lose-unsynced@all",
             run: "--workload register --faults disk:lose-unsynced@all --fault-interval 3s --time-limit 15s",
-            anomaly: "lost-write|stale-read: acknowledged writes are gone",
+            anomaly: "lost-write|stale-read: acknowledged writes are lost",
         },
         BugInfo {
             bug: Bug::TimeoutIsFailure,
             name: "backup.timeout-is-failure",
-            summary: "a write that too few backups confirmed in time is said to have failed, and is there later",
-            precedent: "MongoDB's write concern timeouts, taken for failures",
+            summary: "a write that times out is reported as failed, but takes effect later",
+            precedent: "MongoDB's write concern timeouts, when treated as failures",
             workload: "register",
             faults: "partition",
             run: "--workload register --faults partition --fault-interval 2s --time-limit 20s",
-            anomaly: "aborted-read: a value is read whose write failed",
+            anomaly: "aborted-read: a read returns the value of a failed write",
         },
     ];
 }

@@ -1,4 +1,4 @@
-//! The options. As they come, the store is linearizable.
+//! Server configuration. With the defaults, the store is linearizable.
 
 use std::time::Duration;
 
@@ -6,33 +6,34 @@ use serving::{NodeId, named};
 
 use crate::bugs::{Bug, Bugs};
 
-/// How a server behaves. The same at every server of a cluster, except for `id`.
+/// The configuration of a server. All fields except `id` must be the same across a cluster.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Who it is.
+    /// The ID of this server.
     pub id: NodeId,
-    /// The member that votes and stores no data, if there is one.
+    /// An optional member that votes but stores no data.
     pub witness: Option<NodeId>,
-    /// Who must have a change before it is answered.
+    /// The members that must persist a change before the primary acknowledges it.
     pub replication: Replication,
-    /// How a new primary comes to office.
+    /// How a new primary is chosen.
     pub failover: Failover,
-    /// Whether backups refuse a primary of an older epoch than they know of.
+    /// Whether backups reject a primary with an outdated epoch.
     pub is_fenced: bool,
-    /// Who answers reads.
+    /// Which servers serve reads.
     pub reads: Reads,
-    /// How long a primary is silent before it is taken for dead.
+    /// The time without messages after which a primary is considered dead.
     pub failover_timeout: Duration,
-    /// How long a request may take.
+    /// The time limit for one client request.
     pub request_timeout: Duration,
-    /// How many of the latest changes are kept for backups that lag. Others get a whole copy.
+    /// The number of recent changes kept for lagging backups. A backup that lags further receives a full
+    /// copy.
     pub backlog: usize,
-    /// The seeded bugs that are on.
+    /// The set of enabled bugs.
     pub bugs: Bugs,
 }
 
 impl Config {
-    /// A server that is right.
+    /// Returns the default configuration, which is linearizable.
     pub fn new(id: NodeId) -> Self {
         Config {
             id,
@@ -48,53 +49,53 @@ impl Config {
         }
     }
 
-    /// Who must have a change before it is answered.
+    /// Returns the effective replication mode.
     pub(crate) fn replication(&self) -> Replication {
-        // BUG backup.async-failover: nobody else, whatever was promised.
+        // BUG backup.async-failover: ignores the configured mode and waits for no backup.
         if self.bugs.has(Bug::AsyncFailover) { Replication::Async } else { self.replication }
     }
 
-    /// Whether an older primary is refused.
+    /// Returns whether primaries with an outdated epoch are rejected.
     pub(crate) fn is_fenced(&self) -> bool {
-        // BUG backup.no-fencing: nobody compares epochs.
+        // BUG backup.no-fencing: epochs are not compared.
         self.is_fenced && !self.bugs.has(Bug::NoFencing)
     }
 }
 
-/// Who must have a change on disk before it is answered.
+/// The members that must persist a change before the primary acknowledges it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Replication {
-    /// A majority of all members: whoever is elected then has it. All backups would be no safer, and one
-    /// that is down would stop all writes.
+    /// A majority, which guarantees that the next primary has the change. Waiting for all backups would
+    /// be no safer, and one failed backup would block all writes.
     #[default]
     Sync,
     /// The primary and one backup.
     SemiSync,
-    /// The primary.
+    /// Only the primary.
     Async,
 }
 
-/// How a new primary comes to office.
+/// How a new primary is chosen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Failover {
-    /// By the votes of a majority, each from a member that hears no primary and has no change that the
-    /// new one lacks.
+    /// By majority vote. A member votes only if it has no live primary and the candidate has all its
+    /// changes.
     #[default]
     Majority,
-    /// The next in rank takes it when it does not hear the primary, and asks nobody.
+    /// The next member in rank takes over after a timeout, without a vote.
     Timeout,
 }
 
-/// Who answers reads.
+/// Which servers serve reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Reads {
-    /// The primary, when a majority has confirmed that it still is.
+    /// The primary, after a majority has confirmed that it is still the primary.
     #[default]
     Primary,
-    /// Everybody, at once, with what it has.
+    /// Any server, immediately and from its local data.
     Any,
 }
 
-named!(Replication, "way to replicate", "sync" => Sync, "semi-sync" => SemiSync, "async" => Async);
-named!(Failover, "way to fail over", "majority" => Majority, "timeout" => Timeout);
-named!(Reads, "reader", "primary" => Primary, "any" => Any);
+named!(Replication, "replication mode", "sync" => Sync, "semi-sync" => SemiSync, "async" => Async);
+named!(Failover, "failover mode", "majority" => Majority, "timeout" => Timeout);
+named!(Reads, "read mode", "primary" => Primary, "any" => Any);

@@ -1,39 +1,37 @@
-//! A replicated key-value store that is put under test: one primary orders all changes, its backups
-//! make them in the same order, and one of them takes over when the primary is gone.
+//! A primary-backup key-value store that serves as a system under test. The primary orders all changes,
+//! the backups apply them in that order, and a backup takes over when the primary fails.
 //!
-//! As it comes it is linearizable: a change is answered when a majority has it on disk, a new primary
-//! needs the votes of a majority, which go only to who has all that the voters have, nobody obeys an
-//! older primary than the latest that they know of, and a read is answered when a majority has said
-//! once more that it obeys. Each of these rules can be switched off, and gives one of the failures
-//! that textbooks warn of:
+//! By default the store is linearizable. A change is acknowledged once a majority has persisted it. A
+//! new primary needs a majority of votes and must have all changes of its voters. Members reject
+//! outdated primaries. A read waits until a majority has reconfirmed the primary. Each rule can be
+//! disabled to produce a textbook failure:
 //!
-//! | option | what it does | what it costs |
+//! | option | behavior | consequence |
 //! |---|---|---|
-//! | `--replication semi-sync` | one backup is enough, whatever the cluster's size | with more than three members, acknowledged writes at a failover |
-//! | `--replication async` | no backup is waited for | acknowledged writes at a failover |
-//! | `--failover timeout` | the next in rank takes over when it does not hear the primary, and asks nobody | acknowledged writes, if it lagged; a new primary at each pause |
-//! | `--fencing false` | backups obey whoever says to be primary | split brain: two primaries acknowledge writes |
-//! | `--reads any` | every server answers reads with what it has | stale reads |
+//! | `--replication semi-sync` | waits for one backup, regardless of cluster size | with more than three members, a failover loses acknowledged writes |
+//! | `--replication async` | waits for no backup | a failover loses acknowledged writes |
+//! | `--failover timeout` | the next in rank takes over without a vote | a lagging successor loses acknowledged writes; every pause causes a failover |
+//! | `--fencing false` | backups follow any primary | split brain: two primaries acknowledge writes |
+//! | `--reads any` | every server serves reads from local data | stale reads |
 //!
-//! `stormglass run primary-backup --opt replication=async --faults partition --fault-interval 2s` shows it,
-//! and so for the others; without fencing it takes `partition:rolling`, which lets the former primary back
-//! to the backups and keeps it from its successor.
+//! For example, try `stormglass run primary-backup --opt replication=async --faults partition
+//! --fault-interval 2s`. Exposing disabled fencing requires `partition:rolling`, which reconnects the
+//! old primary to the backups but not to its successor.
 //!
-//! `--witness n3` makes a member one that votes and stores no data: two servers with data and a witness
-//! fail over safely. With `--bug NAME` a rule is broken on purpose, so that a test harness can show that
-//! it notices.
+//! `--witness n3` makes `n3` vote without storing data, so that two data servers can fail over safely.
+//! `--bug NAME` enables a seeded bug that a test harness should detect.
 //!
-//! The map, from the inside out:
+//! The modules, from the bottom up:
 //!
-//! - [`log`]: the order of changes, and the latest of them.
-//! - [`api`]: what clients ask and are answered, and which failures are definite.
+//! - [`log`]: log positions and the backlog of recent changes.
+//! - [`api`]: requests, responses, and which failures are definite.
 //! - [`config`]: the options.
-//! - [`core`]: **start here.** A server without I/O.
+//! - [`core`]: **start here.** The server as a state machine without I/O.
 //! - [`bugs`]: the seeded bugs.
-//! - [`server`]: the command line, and a server as a process.
+//! - [`server`]: the command line and the server process.
 //!
-//! Members are those that the cluster was founded with. A whole copy travels in one message, so what is
-//! stored must stay below [`serving::wire::MAX_PEER_FRAME`].
+//! The membership is fixed. A full copy is sent in one message, so the stored data must stay below
+//! [`serving::wire::MAX_PEER_FRAME`].
 
 pub mod api;
 pub mod bugs;

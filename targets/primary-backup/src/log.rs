@@ -1,8 +1,8 @@
-//! The order of changes: a place for each, and the latest of them for backups that lag.
+//! Log positions and the backlog of recent changes.
 //!
-//! Two servers that have a change at the same place have the same changes before it, as in Raft (Ongaro
-//! and Ousterhout 2014, §5.3). So a place says all about what a server has, and the changes themselves
-//! need not be kept.
+//! As in Raft (Ongaro and Ousterhout 2014, §5.3), two servers that have a change at the same position
+//! agree on all earlier changes. A position therefore identifies a server's state, and old changes can
+//! be discarded.
 
 use std::collections::VecDeque;
 
@@ -11,84 +11,84 @@ use serde::{Deserialize, Serialize};
 #[doc(hidden)]
 pub use crate::compat::log::*;
 
-/// The time in office of one primary. 0 is the time before the first.
+/// The term of one primary. Epoch 0 precedes the first primary.
 ///
-/// No two servers ever have the same: epochs are dealt out to members in turn.
+/// Epochs are assigned to members round-robin, so two servers never start the same epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Epoch(pub u64);
 
 impl Epoch {
-    /// The next epoch that belongs to the member with this rank, of so many.
+    /// Returns a later epoch that belongs to the member with this rank.
     pub fn next(self, rank: usize, members: usize) -> Epoch {
         let members = members.max(1) as u64;
         Epoch((self.0 / members + 1) * members + rank as u64)
     }
 
-    /// The rank of the member to whom it belongs, of so many; `None` before the first.
+    /// Returns the rank of the member that owns this epoch, or `None` for epoch 0.
     pub fn rank(self, members: usize) -> Option<usize> {
         (self.0 > 0).then(|| (self.0 % members.max(1) as u64) as usize)
     }
 }
 
-/// Where a change stands. The greater of two is the newer, and whoever has it lacks nothing that was
+/// The position of a change in the log. A greater position is newer, and includes every change that was
 /// confirmed before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Position {
-    /// Whose primary ordered it.
+    /// The epoch of the primary that ordered the change.
     pub epoch: Epoch,
-    /// How many changes there are up to it.
+    /// The sequence number, starting at 1.
     pub number: u64,
 }
 
-/// What a change does.
+/// A modification of the store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
-    /// Nothing: a primary begins with it, so that there is a change of its own epoch to be confirmed.
+    /// A no-op. A new primary appends one so that members can confirm a change of its own epoch.
     Nothing,
-    /// Puts a value under a key.
+    /// Sets the value of a key.
     Put {
-        /// Which.
+        /// The key to write.
         key: String,
-        /// The value.
+        /// The new value.
         value: String,
     },
     /// Deletes a key.
     Delete {
-        /// Which.
+        /// The key to delete.
         key: String,
     },
 }
 
-/// A change in its place.
+/// A change and its position.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Where it stands.
+    /// The position in the log.
     pub place: Position,
-    /// What it does.
+    /// The modification to apply.
     pub change: Change,
 }
 
-/// The latest changes.
+/// A bounded backlog of the latest changes.
 #[derive(Debug)]
 pub struct Log {
-    /// The place before the first that is kept.
+    /// The position before the oldest retained entry.
     before: Position,
     entries: VecDeque<Entry>,
     limit: usize,
 }
 
 impl Log {
-    /// Goes on from a place, and keeps at most so many changes.
+    /// Creates an empty log that starts after `before` and retains at most `limit` entries.
     pub fn from(before: Position, limit: usize) -> Self {
         Log { before, entries: VecDeque::new(), limit }
     }
 
-    /// The place of the latest change.
+    /// Returns the position of the latest change.
     pub fn last(&self) -> Position {
         self.entries.back().map_or(self.before, |entry| entry.place)
     }
 
-    /// Appends a change, which must be the next.
+    /// Appends an entry, which must directly follow the last one.
     pub fn push(&mut self, entry: Entry) {
         self.entries.push_back(entry);
         if self.entries.len() > self.limit
@@ -98,7 +98,8 @@ impl Log {
         }
     }
 
-    /// What follows a place; `None` if that is forgotten, or was never part of this order.
+    /// Returns the entries after a position, or `None` if the position was discarded or is not in this
+    /// log.
     pub fn after(&self, place: Position) -> Option<Vec<Entry>> {
         if place == self.before {
             return Some(self.entries.iter().cloned().collect());

@@ -1,4 +1,4 @@
-//! The command line, and a server as a process.
+//! The command line and the server process.
 
 use std::future::Future;
 use std::time::Duration;
@@ -14,46 +14,46 @@ use crate::bugs::Bug;
 use crate::config::{Config, Failover, Reads, Replication};
 use crate::core::Node;
 
-/// How to run a server of a primary and its backups.
+/// Options of a primary-backup server.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// Where it is and who the others are.
+    /// The name, addresses, peers and data directory of the server.
     #[command(flatten)]
     pub place: server::NodeArgs,
 
-    /// Who must have a change before it is answered: sync (a majority), semi-sync (one backup) or async
+    /// Acknowledgements to wait for: sync (a majority), semi-sync (one backup) or async (none)
     #[arg(long, default_value = "sync", value_name = "HOW")]
     pub replication: Replication,
 
-    /// How a new primary comes to office: majority (of votes) or timeout (the next in rank asks nobody)
+    /// How a new primary is chosen: majority (by vote) or timeout (the next in rank, without a vote)
     #[arg(long, default_value = "majority", value_name = "HOW")]
     pub failover: Failover,
 
-    /// The member that votes and stores no data
+    /// Member that votes but stores no data
     #[arg(long, value_name = "NAME")]
     pub witness: Option<NodeId>,
 
-    /// Whether backups refuse a primary of an older epoch than they know of
+    /// Whether backups reject a primary with an outdated epoch
     #[arg(long, default_value_t = true, action = ArgAction::Set, value_name = "BOOL")]
     pub fencing: bool,
 
-    /// Who answers reads: primary, or any (at once, with what it has)
+    /// Which servers serve reads: primary, or any (from local data)
     #[arg(long, default_value = "primary", value_name = "WHO")]
     pub reads: Reads,
 
-    /// How long a primary is silent before it is taken for dead
+    /// Time without messages after which a primary is considered dead
     #[arg(long, default_value = "300ms", value_parser = parse_duration, value_name = "TIME")]
     pub failover_timeout: Duration,
 
-    /// How long a request may take
+    /// Timeout for one client request
     #[arg(long, default_value = "1s", value_parser = parse_duration, value_name = "TIME")]
     pub request_timeout: Duration,
 
-    /// How many changes are kept for backups that lag; others get a whole copy
+    /// Number of changes to keep for lagging backups; beyond that, they receive a full copy
     #[arg(long, default_value_t = 10_000, value_name = "N")]
     pub backlog: usize,
 
-    /// Break a rule on purpose; may be repeated
+    /// Enable a seeded bug (repeatable)
     #[arg(long = "bug", value_name = "BUG", value_parser = Bug::named)]
     pub bug: Vec<Bug>,
 }
@@ -75,10 +75,10 @@ impl Args {
     }
 }
 
-/// Runs a server until it fails; it does not stop by itself. See [`server::run`].
+/// Runs a server until it fails. See [`server::run`].
 ///
 /// # Errors
-/// The server could not start.
+/// Fails if the server cannot start.
 pub fn run(args: Args) -> Result<(), ServerError> {
     server::run(|| serve(args, std::future::pending()))
 }
@@ -86,9 +86,9 @@ pub fn run(args: Args) -> Result<(), ServerError> {
 /// Runs a server on the current runtime until `shutdown` is ready.
 ///
 /// # Errors
-/// As [`run`].
+/// Fails if the server cannot start or its storage fails.
 pub async fn serve(args: Args, shutdown: impl Future<Output = ()>) -> Result<(), ServerError> {
-    // BUG backup.reply-before-fsync: what is written is left to the page cache.
+    // BUG backup.reply-before-fsync: writes stay in the page cache.
     let syncing = match args.bug.contains(&Bug::ReplyBeforeFsync) {
         true => Syncing::Never,
         false => Syncing::Always,

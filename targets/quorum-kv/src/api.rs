@@ -1,7 +1,6 @@
-//! What a client can ask and what a node answers, independent of how it travels.
+//! Client requests and server responses, independent of the transport.
 //!
-//! [`Failure::is_definite`] is the only place that says whether a failed request may still take
-//! effect.
+//! [`Failure::is_definite`] alone decides whether a failed request may still take effect.
 
 use serde::{Deserialize, Serialize};
 use serving::failpoints::FailpointCommand;
@@ -12,101 +11,102 @@ use crate::version::VersionVector;
 /// A client's request.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Request {
-    /// What is under a key.
+    /// Reads the value of a key.
     Read {
-        /// Which.
+        /// The key to read.
         key: String,
-        /// How many replicas must answer (R), if not as many as this node asks for by default.
+        /// The read quorum (R), or `None` for the node's default.
         quorum: Option<usize>,
     },
-    /// Puts a value under a key, or deletes the key.
+    /// Sets or deletes a key.
     Write {
-        /// Which.
+        /// The key to write.
         key: String,
-        /// The value; `None` deletes.
+        /// The new value, or `None` to delete the key.
         value: Option<String>,
-        /// What the writer had read, where versions are causal. `None`: whatever the node asked
-        /// knows of is replaced.
+        /// The causal context from the client's last read. With `None`, the write supersedes all
+        /// versions that the coordinator knows.
         seen: Option<VersionVector>,
-        /// How many replicas must have it (W), if not as many as this node asks for by default.
+        /// The write quorum (W), or `None` for the node's default.
         quorum: Option<usize>,
     },
-    /// Puts a value under a key if another is there. Quorums cannot promise this.
+    /// Sets a key if it has the expected value. A correct node rejects this, because it requires
+    /// consensus.
     CompareAndSet {
-        /// Which.
+        /// The key to write.
         key: String,
-        /// What must be there.
+        /// The expected current value.
         from: String,
-        /// What shall be there.
+        /// The new value.
         to: String,
     },
-    /// All keys that begin so, with their values.
+    /// Reads all keys that have a prefix.
     Scan {
-        /// How they begin.
+        /// The prefix that the keys must start with.
         prefix: String,
     },
-    /// What this node knows about itself; answered by every node at once.
+    /// Requests the server's local status. Every server responds immediately.
     Status,
-    /// The members as of the latest change, of which a majority knows.
+    /// Reads the latest membership, confirmed by a majority.
     Members,
-    /// Adds a member; answered when the keys that it is to have are there.
+    /// Adds a member. The response follows once the keys have been transferred.
     AddServer {
-        /// Who it is, with its mark if it joined: its status says.
+        /// The full ID from the new server's status, including any suffix.
         id: NodeId,
-        /// Where its peers reach it.
+        /// The peer address of the new server.
         address: String,
     },
-    /// Removes a member; answered when others have its keys.
+    /// Removes a member. The response follows once other members have its keys.
     RemoveServer {
-        /// Its name.
+        /// The ID of the member to remove.
         id: NodeId,
     },
-    /// Something that the process is to do, rather than its core.
+    /// Arms or disarms a failpoint. The process handles this request instead of the core.
     Order(FailpointCommand),
 }
 
-/// A node's answer.
+/// A server's response to a [`Request`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Response {
-    /// What is under the key.
+    /// The result of a read.
     Found {
-        /// Nothing, one value, or several that were written without knowing of each other.
+        /// The current values. There are several if writes were concurrent.
         values: Vec<String>,
-        /// What a write that is to replace these must say that it has seen.
+        /// The causal context that a write must pass to supersede these values.
         seen: VersionVector,
     },
-    /// It is written.
+    /// The write succeeded.
     Written,
-    /// Keys with their values, as in `Found`; without those that are deleted.
+    /// The matching keys with their values as in `Found`, excluding deleted keys.
     Scanned(Vec<(String, Vec<String>)>),
-    /// What the node knows about itself.
+    /// The response to [`Request::Status`].
     Status(Status),
-    /// These are the members, and all keys are where they belong.
+    /// The membership, with no key transfer in progress.
     Members(Members),
-    /// It did not work, or may not have.
+    /// The request failed, or its outcome is unknown.
     Failed(Failure),
 }
 
-/// Why a request failed.
+/// The reason why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum Failure {
-    /// Nothing was changed and nothing will be. Another node may be able to do it, or this one later.
+    /// The request had no effect. A retry may succeed later or on another server.
     #[error("unavailable: {0}")]
     Unavailable(String),
-    /// Some replicas may have it, or get it.
+    /// The write may have reached some replicas, or may still reach them.
     #[error("indefinite: {0}")]
     Indefinite(String),
-    /// Nothing was changed, and nobody would do it.
+    /// The request had no effect, and any other server would also reject it.
     #[error("refused: {0}")]
     Refused(String),
-    /// The request made no sense.
+    /// The request could not be decoded or is invalid.
     #[error("malformed request: {0}")]
     Malformed(String),
 }
 
 impl Failure {
-    /// Whether it is certain that this request changed nothing and never will.
+    /// Returns whether the request definitely had no effect and never will.
     pub fn is_definite(&self) -> bool {
         match self {
             Failure::Unavailable(_) | Failure::Refused(_) | Failure::Malformed(_) => true,
@@ -115,21 +115,21 @@ impl Failure {
     }
 }
 
-/// What a node knows about itself and its cluster.
+/// A server's view of itself and its cluster.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Status {
-    /// Its name.
+    /// The ID of the responding server.
     pub id: NodeId,
-    /// The number of the latest change of members that it knows of; 0 if it waits to be added.
+    /// The latest known membership epoch, or 0 if the node is waiting to be added.
     pub epoch: u64,
-    /// Whether the keys are where that change put them.
+    /// Whether the key transfer for that epoch is complete.
     pub is_settled: bool,
-    /// Whether it belongs to the cluster.
+    /// Whether the node belongs to the cluster.
     pub is_member: bool,
-    /// The members that it takes for down.
+    /// The members that the failure detector considers down.
     pub down: Vec<NodeId>,
-    /// How many keys it has, the deleted ones among them.
+    /// The number of stored keys, including tombstones.
     pub keys: u64,
-    /// How many keys it keeps for others until they are back.
+    /// The number of keys held for unavailable replicas (hinted handoff).
     pub hints: u64,
 }

@@ -5,27 +5,27 @@ use serving::bugs::BugInfo;
 /// A seeded bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bug {
-    /// One replica less than asked for is enough.
+    /// Quorums are one replica too small.
     OneReplicaShort,
-    /// Nodes that stand in for replicas count like them.
+    /// Fallback nodes count toward strict quorums.
     HintsCount,
-    /// A read answers with what it found and does not write it back.
+    /// A read does not write its result back to lagging replicas.
     NoWriteBack,
-    /// A write does not ask how far the replicas are, and takes the time of its own clock.
+    /// A write is stamped with the local wall clock instead of a logical timestamp.
     StampsFromWallClock,
-    /// Two writes that chose the same number are not told apart.
+    /// Writes with equal timestamps have no tie-breaker.
     TiesByArrival,
-    /// Compare-and-set is a read and then a write.
+    /// Compare-and-set is a non-atomic read followed by a write.
     CasByReadThenWrite,
-    /// A write that too few replicas confirmed in time is said to have failed.
+    /// A write that times out is reported as a definite failure.
     TimeoutIsFailure,
-    /// Writes count as durable when they are written, and are not fsynced.
+    /// Writes are acknowledged without an fsync.
     ReplyBeforeFsync,
-    /// A change of members is in force before the keys have moved.
+    /// A membership change takes effect before the keys have been transferred.
     NoHandOver,
 }
 
-/// The bugs that are switched on.
+/// The set of enabled bugs.
 pub type Bugs = serving::bugs::Bugs<Bug>;
 
 impl serving::bugs::Bug for Bug {
@@ -33,37 +33,38 @@ impl serving::bugs::Bug for Bug {
         BugInfo {
             bug: Bug::OneReplicaShort,
             name: "quorum.one-replica-short",
-            summary: "one answer less than asked for is enough, so that reads and writes need not meet",
+            summary: "quorums are one replica too small, so read and write quorums may not overlap",
             precedent: "Dynamo §4.5 (R + W > N); Cassandra with consistency level ONE",
             workload: "register",
             faults: "partition",
             run: "--workload register --faults partition --fault-interval 2s --time-limit 20s",
-            anomaly: "stale-read|lost-write: a write and a later read need not meet",
+            anomaly: "stale-read|lost-write: a read misses an earlier write",
         },
         BugInfo {
             bug: Bug::HintsCount,
             name: "quorum.hints-count",
-            summary: "nodes that stand in for replicas count like them, so that two sides of a partition both write",
+            summary: "fallback nodes count toward the quorum, so both sides of a partition accept writes",
             precedent: "Dynamo §4.6 (sloppy quorum); Jepsen: Riak (2013)",
             workload: "register",
             faults: "partition",
             run: "--workload register --faults partition --fault-interval 2s --time-limit 20s",
-            anomaly: "stale-read|lost-write: what one side wrote the other does not know",
+            anomaly: "stale-read|lost-write: one side misses the other side's writes",
         },
         BugInfo {
             bug: Bug::NoWriteBack,
             name: "quorum.no-write-back",
-            summary: "a read answers with the newest value that it found, although a later one may not find it",
+            summary: "a read returns the newest value without writing it back, so a later read may miss it",
             precedent: "Attiya, Bar-Noy and Dolev 1995, §3 (the reader writes too)",
             workload: "register",
             faults: "network:burst-loss=20%@all",
             run: "--workload register --faults network:burst-loss=20%@all --concurrency 6n --fault-interval 2s --time-limit 25s",
-            anomaly: "non-monotonic-read|stale-read: a read returns the new value, and a later one the old",
+            anomaly: "non-monotonic-read|stale-read: a read returns the new value, and a later read \
+                 returns the old one",
         },
         BugInfo {
             bug: Bug::StampsFromWallClock,
             name: "quorum.stamps-from-wall-clock",
-            summary: "a write takes the time of the node's own clock for its place in the order",
+            summary: "writes are ordered by the coordinator's wall clock",
             precedent: "Jepsen: Cassandra (2013); \"The trouble with timestamps\"",
             workload: "register",
             faults: "clock",
@@ -73,18 +74,20 @@ impl serving::bugs::Bug for Bug {
         BugInfo {
             bug: Bug::TiesByArrival,
             name: "quorum.ties-by-arrival",
-            summary: "of two writes that chose the same number, each replica keeps the one that came first",
+            summary: "when two writes have the same timestamp, each replica keeps the one that arrived first",
             precedent: "Lynch and Shvartsman 1997 (numbers are made unique by the writer's name)",
             workload: "register",
             faults: "none",
             run: "--workload register --faults none --time-limit 15s",
-            anomaly: "non-monotonic-read|stale-read|lost-write: replicas that never agree, so that reads go back and forth",
+            anomaly: "non-monotonic-read|stale-read|lost-write: replicas never converge, so reads \
+                 alternate between values",
         },
         BugInfo {
             bug: Bug::CasByReadThenWrite,
             name: "quorum.cas-by-read-then-write",
-            summary: "compare-and-set reads, compares and writes, and others do so at the same time",
-            precedent: "Herlihy, \"Wait-Free Synchronization\", 1991: registers cannot decide who was first",
+            summary: "compare-and-set is a read followed by a write, and is not atomic",
+            precedent: "Herlihy, \"Wait-Free Synchronization\", 1991: read/write registers cannot solve \
+                 consensus",
             workload: "register",
             faults: "none",
             run: "--workload register --faults none --time-limit 15s",
@@ -93,32 +96,32 @@ impl serving::bugs::Bug for Bug {
         BugInfo {
             bug: Bug::TimeoutIsFailure,
             name: "quorum.timeout-is-failure",
-            summary: "a write that too few replicas confirmed is said to have failed, and is there later",
-            precedent: "Cassandra's WriteTimeoutException, taken for a failure",
+            summary: "a write that times out is reported as failed, but takes effect later",
+            precedent: "Cassandra's WriteTimeoutException, when treated as a failure",
             workload: "register",
             faults: "partition",
             run: "--workload register --faults partition --fault-interval 2s --time-limit 35s",
-            anomaly: "aborted-read: a value is read whose write failed",
+            anomaly: "aborted-read: a read returns the value of a failed write",
         },
         BugInfo {
             bug: Bug::ReplyBeforeFsync,
             name: "quorum.reply-before-fsync",
-            summary: "a replica confirms a write that only its page cache has",
+            summary: "a replica acknowledges a write that is only in its page cache",
             precedent: "Cassandra's commitlog_sync: periodic, the default",
             workload: "register",
             faults: "disk:lose-unsynced@all",
             run: "--workload register --faults disk:lose-unsynced@all --fault-interval 3s --time-limit 15s",
-            anomaly: "lost-write|stale-read: acknowledged writes are gone",
+            anomaly: "lost-write|stale-read: acknowledged writes are lost",
         },
         BugInfo {
             bug: Bug::NoHandOver,
             name: "quorum.no-hand-over",
-            summary: "after a change of members keys are looked for where they are to be, before they are there",
+            summary: "after a membership change, new replicas serve keys before they have received them",
             precedent: "Cassandra: CASSANDRA-2434 (range movements without consistency)",
             workload: "register",
             faults: "membership:replace",
             run: "--workload register --faults membership:replace --fault-interval 1s --time-limit 30s",
-            anomaly: "lost-write|stale-read: acknowledged writes are gone, some for a while",
+            anomaly: "lost-write|stale-read: acknowledged writes are lost, some only temporarily",
         },
     ];
 }

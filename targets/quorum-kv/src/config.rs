@@ -1,4 +1,4 @@
-//! The knobs, and the presets that set them.
+//! Node configuration and presets.
 
 use std::time::Duration;
 
@@ -6,43 +6,43 @@ use serving::{NodeId, named};
 
 use crate::bugs::Bugs;
 
-/// How a node behaves. The same at every node of a cluster, except for `id`.
+/// The configuration of a server. All fields except `id` must be the same across a cluster.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Who it is.
+    /// The ID of this server.
     pub id: NodeId,
-    /// How many nodes have each key: N.
+    /// The replication factor, N.
     pub copies: usize,
-    /// How many of them must answer a read: R.
+    /// The read quorum, R.
     pub reads: usize,
-    /// How many of them must have a write: W.
+    /// The write quorum, W.
     pub writes: usize,
     /// How versions are ordered.
     pub stamps: Stamps,
-    /// What a read does about replicas that have older versions.
+    /// How a read repairs replicas with outdated versions.
     pub read_repair: ReadRepair,
-    /// Whether nodes that stand in for replicas count like them (Dynamo §4.6).
+    /// Whether fallback nodes count toward quorums (Dynamo §4.6).
     pub is_sloppy: bool,
-    /// How long a request may take.
+    /// The time limit for one client request.
     pub request_timeout: Duration,
-    /// How long a tombstone is kept. Whoever is away for longer brings the dead back.
+    /// How long tombstones are kept. A replica that is down for longer resurrects deleted keys.
     pub tombstone_grace: Duration,
-    /// The seeded bugs that are on.
+    /// The set of enabled bugs.
     pub bugs: Bugs,
 }
 
 impl Config {
-    /// A node as a preset has it, with three copies of each key.
+    /// Returns the configuration of a preset with a replication factor of 3.
     pub fn new(id: NodeId, preset: Preset) -> Self {
         Config::of(id, preset, 3)
     }
 
-    /// More than half of the nodes that have a key.
+    /// Returns the size of a majority of a key's replicas.
     pub fn majority(&self) -> usize {
         self.copies / 2 + 1
     }
 
-    /// The same with so many copies.
+    /// Returns the configuration of a preset with the given replication factor.
     pub fn of(id: NodeId, preset: Preset, copies: usize) -> Self {
         let majority = copies / 2 + 1;
         let (reads, writes) = match preset {
@@ -69,51 +69,51 @@ impl Config {
     }
 }
 
-/// A named setting of all knobs.
+/// A named combination of settings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Preset {
     /// The atomic register of Attiya, Bar-Noy and Dolev: linearizable.
     #[default]
     Strong,
-    /// R + W > N and the last write wins, by wall clocks: right as long as these agree.
+    /// R + W > N with last-write-wins by wall clock. Correct as long as the clocks agree.
     Quorum,
-    /// One replica is enough: fast, always there, and stale.
+    /// R = W = 1: fast and highly available, but reads may be stale.
     Eventual,
-    /// W = 1, R = N. A member that is lost for good cannot be replaced: only all together know what was
-    /// written.
+    /// W = 1, R = N. A permanently lost member cannot be replaced, because any replica may hold the only
+    /// copy of a write.
     WriteOptimised,
     /// R = 1, W = N.
     ReadOptimised,
-    /// As `quorum`, and whoever is there stands in for who is not.
+    /// Majority quorums in which fallback nodes substitute for unavailable replicas.
     Sloppy,
 }
 
 /// How versions of a key are ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stamps {
-    /// By a number higher than all that a read quorum has: a write asks first.
+    /// By logical timestamp. A write first queries a read quorum and picks a higher number.
     Logical,
-    /// By the wall clock of the node that was asked.
+    /// By the coordinator's wall clock.
     WallClock,
-    /// By what their writers knew; what knows nothing of each other stays side by side.
+    /// By causality. Concurrent versions are kept as siblings.
     Causal,
 }
 
-/// What a read does about replicas that have older versions than it found.
+/// How a read repairs replicas with outdated versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadRepair {
-    /// Writes back, and answers when as many replicas as a write needs have it: no later read can
-    /// then find less.
+    /// Responds only after a write quorum has the result, so that no later read returns an older
+    /// version.
     Blocking,
-    /// Answers, and writes back without waiting.
+    /// Writes the result back without delaying the response.
     Background,
-    /// Nothing.
+    /// Does not repair.
     Off,
 }
 
 named!(Preset, "preset",
     "strong" => Strong, "quorum" => Quorum, "eventual" => Eventual,
     "write-optimised" => WriteOptimised, "read-optimised" => ReadOptimised, "sloppy" => Sloppy);
-named!(Stamps, "way to order versions",
+named!(Stamps, "version order",
     "logical" => Logical, "wall-clock" => WallClock, "causal" => Causal);
-named!(ReadRepair, "way to repair", "blocking" => Blocking, "background" => Background, "off" => Off);
+named!(ReadRepair, "read repair mode", "blocking" => Blocking, "background" => Background, "off" => Off);

@@ -1,19 +1,19 @@
-//! A leaderless replicated key-value store that is put under test: every node takes requests, and
-//! asks as many replicas of a key as it was told to.
+//! A leaderless key-value store that serves as a system under test. Any node can coordinate a request,
+//! using configurable read and write quorums.
 //!
-//! With the preset `strong` it is the atomic register of Attiya, Bar-Noy and Dolev; with the others
-//! it is what Dynamo and Cassandra made of quorums, with everything that they trade for speed. With
-//! `--bug NAME` it breaks a rule on purpose, so that a test harness can show that it notices.
+//! The `strong` preset implements the atomic register of Attiya, Bar-Noy and Dolev. The other presets
+//! trade consistency for speed as Dynamo and Cassandra do. `--bug NAME` enables a seeded bug that a test
+//! harness should detect.
 //!
-//! The map, from the inside out:
+//! The modules, from the bottom up:
 //!
-//! - [`version`]: what is kept under a key, and which of two versions replaces the other.
-//! - [`ring`]: which nodes have which keys.
-//! - [`api`]: what clients ask and are answered, and which failures are definite.
-//! - [`config`]: the knobs, and the presets that set them.
-//! - [`core`]: **start here.** A node without I/O.
+//! - [`version`]: versioned values and their order.
+//! - [`ring`]: consistent hashing.
+//! - [`api`]: requests, responses, and which failures are definite.
+//! - [`config`]: settings and presets.
+//! - [`core`]: **start here.** The server as a state machine without I/O.
 //! - [`bugs`]: the seeded bugs.
-//! - [`server`]: the command line, and a node as a process.
+//! - [`server`]: the command line and the server process.
 
 pub mod api;
 pub mod bugs;

@@ -1,6 +1,6 @@
-//! Which nodes have which keys: consistent hashing, each node at many places of the ring.
+//! Assigns keys to nodes by consistent hashing with virtual nodes.
 //!
-//! After "Consistent Hashing and Random Trees" (Karger et al., 1997) and §4.2 of "Dynamo: Amazon's
+//! Based on "Consistent Hashing and Random Trees" (Karger et al., 1997) and §4.2 of "Dynamo: Amazon's
 //! Highly Available Key-value Store" (DeCandia et al., 2007).
 
 use std::collections::BTreeSet;
@@ -10,20 +10,21 @@ use serving::NodeId;
 #[doc(hidden)]
 pub use crate::compat::ring::*;
 
-/// At how many places of the ring a node is. With 64 the fullest of five has a sixth more than its share.
+/// The number of ring positions per node. With 64, the fullest of five nodes exceeds its fair share by a
+/// sixth.
 const VIRTUAL_NODES: u64 = 64;
 
-/// A ring of nodes.
+/// A consistent hash ring.
 #[derive(Clone, Debug, Default)]
 pub struct Ring {
-    /// In the order of places; a node has the keys from the place before its own up to its own.
+    /// Sorted by hash. Each virtual node owns the range from its predecessor up to itself.
     points: Vec<(u64, NodeId)>,
-    /// How many nodes have each key.
+    /// The replication factor, N.
     copies: usize,
 }
 
 impl Ring {
-    /// These nodes, `copies` of which have each key; all, if there are fewer.
+    /// Creates a ring that stores each key on `copies` nodes, or on all nodes if there are fewer.
     pub fn new(nodes: impl IntoIterator<Item = NodeId>, copies: usize) -> Self {
         let points_of = |node: NodeId| {
             (0..VIRTUAL_NODES).map(move |n| (ring_hash(format!("{node}/{n}").as_bytes()), node))
@@ -33,18 +34,18 @@ impl Ring {
         Ring { points, copies }
     }
 
-    /// All nodes in the order in which they are to have `key`.
+    /// Returns all nodes in preference order for `key`.
     pub fn preference(&self, key: &str) -> impl Iterator<Item = NodeId> {
         let at = ring_hash(key.as_bytes());
         self.from(self.points.partition_point(|(point, _)| *point < at))
     }
 
-    /// The nodes that have `key`.
+    /// Returns the nodes that store `key`.
     pub fn replicas(&self, key: &str) -> BTreeSet<NodeId> {
         self.preference(key).take(self.copies).collect()
     }
 
-    /// Each set of nodes that has keys in common.
+    /// Returns all distinct replica sets.
     pub fn replica_sets(&self) -> BTreeSet<BTreeSet<NodeId>> {
         (0..self.points.len()).map(|start| self.from(start).take(self.copies).collect()).collect()
     }
@@ -56,8 +57,8 @@ impl Ring {
     }
 }
 
-/// Where on the ring something is: FNV-1a, and the finalizer of MurmurHash3, without which names that
-/// differ at their end are neighbours.
+/// Hashes bytes to a ring position with FNV-1a and the MurmurHash3 finalizer. Without the finalizer,
+/// names that differ only at the end would be adjacent.
 pub fn ring_hash(bytes: &[u8]) -> u64 {
     let fnv = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
     let mut hash = bytes.iter().copied().fold(0xcbf2_9ce4_8422_2325, fnv);

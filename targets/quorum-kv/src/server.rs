@@ -1,4 +1,4 @@
-//! The command line, and a node as a process.
+//! The command line and the server process.
 
 use std::future::Future;
 use std::time::Duration;
@@ -12,27 +12,27 @@ use crate::bugs::Bug;
 use crate::config::{Config, Preset, ReadRepair, Stamps};
 use crate::core::Node;
 
-/// How to run a node of a quorum store.
+/// Options of a quorum-kv node.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// Where it is and who the others are.
+    /// The name, addresses, peers and data directory of the server.
     #[command(flatten)]
     pub place: server::NodeArgs,
 
-    /// What the knobs below are set to unless they are given: strong, quorum, eventual,
-    /// write-optimised, read-optimised or sloppy
+    /// Defaults for the options below: strong, quorum, eventual, write-optimised, read-optimised or
+    /// sloppy
     #[arg(long, default_value = "strong", value_name = "PRESET")]
     pub preset: Preset,
 
-    /// How many nodes have each key (N)
+    /// Number of replicas of each key (N)
     #[arg(long, default_value_t = 3, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=15))]
     pub copies: u8,
 
-    /// How many of them must answer a read (R)
+    /// Number of replicas that must respond to a read (R)
     #[arg(long, value_name = "R", value_parser = clap::value_parser!(u8).range(1..=15))]
     pub reads: Option<u8>,
 
-    /// How many of them must have a write (W)
+    /// Number of replicas that must acknowledge a write (W)
     #[arg(long, value_name = "W", value_parser = clap::value_parser!(u8).range(1..=15))]
     pub writes: Option<u8>,
 
@@ -40,23 +40,23 @@ pub struct Args {
     #[arg(long, value_name = "HOW")]
     pub stamps: Option<Stamps>,
 
-    /// What a read does about older replicas: blocking, background or off
+    /// How a read repairs outdated replicas: blocking, background or off
     #[arg(long, value_name = "HOW")]
     pub read_repair: Option<ReadRepair>,
 
-    /// Whether nodes that stand in for replicas count like them
+    /// Whether fallback nodes count toward quorums
     #[arg(long, value_name = "BOOL")]
     pub sloppy: Option<bool>,
 
-    /// How long a node waits for its replicas
+    /// Timeout for one client request
     #[arg(long, default_value = "1s", value_parser = parse_duration, value_name = "TIME")]
     pub request_timeout: Duration,
 
-    /// How long it is remembered that a key was deleted
+    /// How long to keep the tombstone of a deleted key
     #[arg(long, default_value = "3600s", value_parser = parse_duration, value_name = "TIME")]
     pub tombstone_grace: Duration,
 
-    /// Break a rule on purpose; may be repeated
+    /// Enable a seeded bug (repeatable)
     #[arg(long = "bug", value_name = "BUG", value_parser = Bug::named)]
     pub bug: Vec<Bug>,
 }
@@ -78,10 +78,10 @@ impl Args {
     }
 }
 
-/// Runs a node until it fails; it does not stop by itself. See [`server::run`].
+/// Runs a server until it fails. See [`server::run`].
 ///
 /// # Errors
-/// The node could not start.
+/// Fails if the server cannot start.
 pub fn run(args: Args) -> Result<(), ServerError> {
     server::run(|| serve(args, std::future::pending()))
 }
@@ -89,9 +89,9 @@ pub fn run(args: Args) -> Result<(), ServerError> {
 /// Runs a node on the current runtime until `shutdown` is ready.
 ///
 /// # Errors
-/// As [`run`].
+/// Fails if the server cannot start or its storage fails.
 pub async fn serve(args: Args, shutdown: impl Future<Output = ()>) -> Result<(), ServerError> {
-    // BUG quorum.reply-before-fsync: what is written is left to the page cache.
+    // BUG quorum.reply-before-fsync: writes stay in the page cache.
     let syncing = match args.bug.contains(&Bug::ReplyBeforeFsync) {
         true => Syncing::Never,
         false => Syncing::Always,
@@ -99,7 +99,7 @@ pub async fn serve(args: Args, shutdown: impl Future<Output = ()>) -> Result<(),
     let failpoints = Failpoints::default();
     let (disk, identity, stored) =
         Store::open(&args.place.data, args.place.initial_identity()?, syncing, &failpoints)?;
-    // Not from the seed: what this node numbers must not have the numbers of an earlier life.
+    // Ignore `--seed`: operation IDs and nonces must differ after a restart.
     let core = Node::new(args.config(identity.id), identity.founders, &stored, rand::random());
     let core = core.map_err(|bad| ServerError::Stored(bad.to_string()))?;
     server::serve(&args.place, Ready { id: identity.id, core, disk, failpoints }, shutdown).await

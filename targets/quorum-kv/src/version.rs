@@ -1,4 +1,4 @@
-//! What is kept under a key, and which of two versions replaces the other.
+//! Versioned values and their order.
 
 use std::collections::BTreeMap;
 
@@ -8,25 +8,25 @@ use serving::NodeId;
 #[doc(hidden)]
 pub use crate::compat::version::*;
 
-/// How many changes of each coordinator are covered.
+/// The number of writes seen from each coordinator.
 pub type VersionVector = BTreeMap<NodeId, u64>;
 
-/// When a version was written, in one of the two senses of the word.
+/// Orders the versions of a key, either totally or causally.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Stamp {
-    /// A place in one order of all versions of the key: the last write wins.
+    /// A position in a total order, for last-write-wins.
     Last {
-        /// Microseconds since 1970, or a number higher than all that were seen.
+        /// Microseconds since the Unix epoch, or a logical timestamp.
         time: u64,
-        /// Makes two writes of the same time different.
+        /// Breaks ties between writes with the same time.
         nonce: u64,
     },
-    /// What its writer knew. After "Dotted Version Vectors: Logical Clocks for Optimistic
-    /// Replication" (Preguiça et al., 2010).
+    /// A causal stamp, as in "Dotted Version Vectors: Logical Clocks for Optimistic Replication"
+    /// (Preguiça et al., 2010).
     Causal {
         /// The node that coordinated the write.
         by: NodeId,
-        /// Its how-manieth write of the key.
+        /// The coordinator's write counter for this key.
         count: u64,
         /// The writes that this one replaces.
         seen: VersionVector,
@@ -34,14 +34,14 @@ pub enum Stamp {
 }
 
 impl Stamp {
-    /// Whether a version with this stamp replaces one with the other.
+    /// Returns whether this stamp supersedes `other`.
     fn replaces(&self, other: &Stamp) -> bool {
         match (self, other) {
             (Stamp::Last { .. }, Stamp::Last { .. }) => self > other,
             (Stamp::Causal { seen, .. }, Stamp::Causal { by, count, .. }) => {
                 seen.get(by).is_some_and(|seen| seen >= count)
             }
-            // A cluster stamps in one way only.
+            // A cluster never mixes the two kinds of stamp.
             _ => false,
         }
     }
@@ -50,23 +50,23 @@ impl Stamp {
 /// A value with its stamp.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Version {
-    /// When it was written.
+    /// Orders this version relative to others.
     pub stamp: Stamp,
-    /// The value; `None` is a tombstone, which says that the key was deleted, and when.
+    /// The value, or `None` for a tombstone.
     pub value: Option<String>,
 }
 
-/// The versions of a key that nothing has replaced: one, or several that know nothing of each other.
+/// The current versions of a key. There are several if writes were concurrent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions(Vec<Version>);
 
 impl Versions {
-    /// This version alone.
+    /// Creates a set with a single version.
     pub fn one(version: Version) -> Self {
         Versions(vec![version])
     }
 
-    /// Takes over what `other` has and nothing here replaces. Whether that was anything.
+    /// Adds the versions of `other` that are not superseded. Returns whether anything changed.
     pub fn merge(&mut self, other: &Versions) -> bool {
         let mut changed = false;
         for new in &other.0 {
@@ -77,24 +77,24 @@ impl Versions {
                 changed = true;
             }
         }
-        // So that equal sets are equal.
+        // Sort so that equal sets compare equal.
         self.0.sort_by(|a, b| a.stamp.cmp(&b.stamp));
         changed
     }
 
-    /// Whether `other` has nothing that is not here, or replaced here.
+    /// Returns whether every version in `other` is present or superseded here.
     pub fn covers(&self, other: &Versions) -> bool {
         let is_known =
             |new: &Version| self.0.iter().any(|old| old.stamp == new.stamp || old.stamp.replaces(&new.stamp));
         other.0.iter().all(is_known)
     }
 
-    /// The values, without tombstones.
+    /// Returns the values, skipping tombstones.
     pub fn values(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter_map(|version| version.value.as_deref())
     }
 
-    /// About how many bytes they take.
+    /// Returns the approximate encoded size in bytes.
     pub fn size(&self) -> usize {
         let size = |version: &Version| {
             let stamp = match &version.stamp {
@@ -106,17 +106,17 @@ impl Versions {
         self.0.iter().map(size).sum()
     }
 
-    /// Whether nothing was ever written.
+    /// Returns whether there are no versions, not even tombstones.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether there are only tombstones, or nothing.
+    /// Returns whether there are no versions other than tombstones.
     pub fn is_deleted(&self) -> bool {
         self.values().next().is_none()
     }
 
-    /// The highest time of a [`Stamp::Last`]; 0 if there is none.
+    /// Returns the highest time of a [`Stamp::Last`], or 0 if there is none.
     pub fn time(&self) -> u64 {
         let time = |version: &Version| match version.stamp {
             Stamp::Last { time, .. } => time,
@@ -125,7 +125,7 @@ impl Versions {
         self.0.iter().map(time).max().unwrap_or_default()
     }
 
-    /// All writes that these versions know of, their own among them.
+    /// Returns a version vector that covers these versions and their causal past.
     pub fn seen(&self) -> VersionVector {
         let mut clock = VersionVector::new();
         let mut see = |by: NodeId, count: u64| {
@@ -161,7 +161,7 @@ mod tests {
         Versions::one(Version { stamp, value: Some(value.to_owned()) })
     }
 
-    /// Whatever the order in which they arrive.
+    /// Merges the versions and asserts that the reverse order gives the same result.
     fn merged(versions: &[Versions]) -> Vec<String> {
         let (mut forwards, mut backwards) = (Versions::default(), Versions::default());
         for (first, last) in versions.iter().zip(versions.iter().rev()) {
@@ -184,7 +184,7 @@ mod tests {
         assert_eq!(merged(&[a1.clone(), b1.clone()]), ["x", "y"]);
         let both = causal("a", 2, &[("a", 1), ("b", 1)], "z");
         assert_eq!(merged(&[a1.clone(), b1.clone(), both]), ["z"]);
-        // Two clients of one coordinator that read the same replace the same, and not each other.
+        // Two writes with the same coordinator and context supersede that context, but not each other.
         let (a2, a3) = (causal("a", 2, &[("a", 1)], "p"), causal("a", 3, &[("a", 1)], "q"));
         assert_eq!(merged(&[a1, a2, a3]), ["p", "q"]);
     }

@@ -1,5 +1,6 @@
-//! Five servers on loopback under load: `cargo run --release -p raft-kv --example load -- 50 5`
-//! (clients, seconds). Prints linearizable operations per second, half of them reads.
+//! Benchmarks five servers on loopback and prints the linearizable operations per second, half of them
+//! reads. For 50 clients and 5 seconds, run `cargo run --release -p raft-kv --example load -- load 50
+//! 5`.
 
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
@@ -13,7 +14,7 @@ use raft_kv::server::{Args, run};
 enum Cli {
     /// Runs one server; the example starts itself five times.
     Node(Box<Args>),
-    /// Drives a cluster.
+    /// Starts a cluster and generates load.
     Load { clients: u64, seconds: u64 },
 }
 

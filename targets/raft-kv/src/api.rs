@@ -1,7 +1,6 @@
-//! What a client can ask and what a server answers, independent of how it travels.
+//! Client requests and server responses, independent of the transport.
 //!
-//! [`Failure::definite`] is the only place that says whether a failed request may still take
-//! effect.
+//! [`Failure::definite`] alone decides whether a failed request may still take effect.
 
 use serde::Serialize;
 
@@ -13,102 +12,102 @@ use crate::types::{Index, Members, NodeId, SnapshotMeta, Term};
 pub enum Request {
     /// Opens a session.
     RegisterClient,
-    /// A write.
+    /// Executes a write through the log.
     Command(SessionCommand),
-    /// A read, by default linearizable.
+    /// Reads a key. Reads are linearizable by default.
     Get {
-        /// The key.
+        /// The key to read.
         key: String,
     },
-    /// What this server knows about itself; answered by every server at once.
+    /// Requests the server's local status. Every server responds immediately.
     Status,
     /// Adds one voting member.
     AddServer {
-        /// Who it is, with its mark if it joined: its status says.
+        /// The full ID from the new server's status, including any suffix.
         id: NodeId,
-        /// Where its peers reach it.
+        /// The peer address of the new server.
         address: String,
     },
     /// Removes one voting member.
     RemoveServer {
-        /// Its name.
+        /// The ID of the member to remove.
         id: NodeId,
     },
-    /// The members as of the latest committed change, linearizably.
+    /// Reads the latest committed membership linearizably.
     Members,
-    /// Lets this server die, as if by SIGKILL, the next time that it passes a failpoint.
+    /// Makes the server kill itself with SIGKILL when it next reaches the named failpoint.
     Arm {
-        /// The failpoint's name.
+        /// A name from the [catalogue](crate::failpoints::CATALOGUE).
         failpoint: String,
     },
-    /// Takes back whatever was armed at this server.
+    /// Disarms all failpoints of the server.
     Disarm,
 }
 
 impl Request {
-    /// A command outside of any session: executed as often as it is sent.
+    /// Creates a command without a session. Each retry executes it again.
     pub fn plain(command: Command) -> Self {
         Request::Command(SessionCommand { session: crate::machine::NO_SESSION, seq: 0, command })
     }
 }
 
-/// A server's answer.
+/// A server's response to a [`Request`].
 #[derive(Debug, Clone, PartialEq)]
 pub enum Response {
-    /// The command was executed, or this is what the key holds; nil if there is nothing to say.
+    /// The result of a command or read. `Nil` if there is none.
     Value(Value),
-    /// The session is open.
+    /// A session was opened.
     Registered {
-        /// Its id.
+        /// The ID to send with each command.
         session: SessionId,
     },
-    /// What the server knows about itself.
+    /// The response to [`Request::Status`].
     Status(Box<Status>),
-    /// These are the members, and that is committed.
+    /// The committed membership.
     Members(Members),
-    /// It did not work, or may not have.
+    /// The request failed, or its outcome is unknown.
     Failed(Failure),
 }
 
-/// Why a request failed.
+/// The reason why a request failed.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Failure {
-    /// This server does not lead, so it did nothing.
+    /// The server is not the leader. The request had no effect.
     #[error("not the leader; {}", leader_hint(hint.as_ref()))]
     NotLeader {
-        /// Who leads, as far as this server knows.
+        /// The current leader, if known.
         hint: Option<NodeId>,
-        /// The leader's client address, if this server has heard it.
+        /// The leader's client address, if known.
         address: Option<String>,
     },
-    /// Executed, and refused without changing anything.
+    /// The state machine rejected the command without changing anything.
     #[error("rejected: {0}")]
     Rejected(Rejection),
-    /// The session is unknown or evicted. This attempt did nothing, but an earlier attempt of the
-    /// same command, made while the session lived, may have.
+    /// The session is unknown or was evicted. This attempt had no effect, but an earlier attempt of the
+    /// same command may have.
     #[error("the session has expired")]
     SessionExpired,
-    /// The session has executed a later command since: whether this one was, is forgotten.
+    /// The session has already executed a later command, so the outcome of this one is unknown.
     #[error("the session has executed a later command")]
     StaleSequence,
-    /// Never entered the log.
+    /// The request was never appended to the log.
     #[error("unavailable: {0}")]
     Unavailable(String),
-    /// Entered the log of a leader that then lost its leadership.
+    /// The leader appended the request but lost leadership before committing it.
     #[error("indefinite: {0}")]
     Indefinite(String),
-    /// The request made no sense.
+    /// The request could not be decoded or is invalid.
     #[error("malformed request: {0}")]
     Malformed(String),
 }
 
 fn leader_hint(leader: Option<&NodeId>) -> String {
-    leader.map_or_else(|| "nobody is, as far as it knows".to_owned(), |leader| format!("ask {leader}"))
+    leader.map_or_else(|| "no leader is known".to_owned(), |leader| format!("ask {leader}"))
 }
 
 impl Failure {
-    /// Whether it is certain that *this attempt* changed nothing and never will.
+    /// Returns whether *this attempt* definitely had no effect and never will.
     pub fn definite(&self) -> bool {
         match self {
             Failure::NotLeader { .. }
@@ -121,7 +120,7 @@ impl Failure {
     }
 }
 
-/// What a server is at the moment.
+/// The Raft role of a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RoleName {
@@ -146,27 +145,27 @@ impl std::fmt::Display for RoleName {
     }
 }
 
-/// What a server knows about itself and its cluster.
+/// A server's view of itself and its cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Status {
-    /// Its name.
+    /// The ID of the responding server.
     pub id: NodeId,
-    /// Its role.
+    /// The current role.
     pub role: RoleName,
-    /// Its term.
+    /// The current term.
     pub term: Term,
-    /// Who leads that term, if known.
+    /// The current leader, if known.
     pub leader: Option<NodeId>,
     /// The leader's client address, if known.
     pub leader_address: Option<String>,
-    /// The highest entry known to be committed.
+    /// The highest index known to be committed.
     pub commit: Index,
-    /// The highest entry applied.
+    /// The highest index applied to the state machine.
     pub applied: Index,
-    /// The last entry of its log.
+    /// The index of the last log entry.
     pub last_index: Index,
-    /// What its latest snapshot stands for; index 0 if there is none.
+    /// The metadata of the latest snapshot. Its index is 0 if there is none.
     pub snapshot: SnapshotMeta,
-    /// The members it acts upon.
+    /// The active membership, which may be uncommitted.
     pub members: Members,
 }

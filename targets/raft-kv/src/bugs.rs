@@ -5,15 +5,15 @@ use serving::bugs::BugInfo;
 /// A seeded bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bug {
-    /// Term and vote are not written when a vote is asked for or granted.
+    /// The term and vote are not persisted when a vote is requested or granted.
     VoteNotPersisted,
     /// A leader commits entries of earlier terms by counting replicas (figure 8).
     CommitOldTermByCounting,
-    /// A follower keeps its conflicting entries and takes only what lies beyond them.
+    /// A follower keeps conflicting entries and only appends after them.
     NoTruncateOnConflict,
-    /// Whoever believes to be leader answers reads at once.
+    /// A leader serves reads without confirming its leadership.
     LeaderReadsLocally,
-    /// A leader answers a command when it has appended it to its own log.
+    /// A leader acknowledges a command as soon as it has appended it to its own log.
     ReplyBeforeCommit,
     /// Votes are granted to candidates whose log lacks committed entries.
     NoLogUpToDateCheck,
@@ -21,13 +21,13 @@ pub enum Bug {
     RetryExecutesTwice,
     /// Half of the members are enough to commit.
     MinorityCommits,
-    /// Log entries count as durable when they are written, and are not fsynced.
+    /// Log entries are acknowledged without an fsync.
     ReplyBeforeFsync,
-    /// Log entries count as durable although their fsync failed.
+    /// Log entries are acknowledged although their fsync failed.
     IgnoresFsyncError,
 }
 
-/// The bugs that are switched on.
+/// The set of enabled bugs.
 pub type Bugs = serving::bugs::Bugs<Bug>;
 
 impl serving::bugs::Bug for Bug {
@@ -35,12 +35,14 @@ impl serving::bugs::Bug for Bug {
         BugInfo {
             bug: Bug::VoteNotPersisted,
             name: "raft.vote-not-persisted",
-            summary: "term and vote are not written when a vote is asked for or granted, so a restarted server votes twice in one term",
+            summary: "the term and vote are not persisted during an election, so a restarted server votes \
+                 twice in one term",
             precedent: "Raft §5.2 and figure 2 (persistent state); camunda/zeebe #1068 (two votes in one term)",
             workload: "set",
             faults: "coup",
             run: "--workload set --faults coup --fault-interval 1s --time-limit 25s",
-            anomaly: "lost: logs with equal terms and different entries; acknowledged elements vanish",
+            anomaly: "lost: logs have different entries with the same index and term, and acknowledged \
+                 elements disappear",
         },
         BugInfo {
             bug: Bug::CommitOldTermByCounting,
@@ -50,33 +52,34 @@ impl serving::bugs::Bug for Bug {
             workload: "set",
             faults: "partition:rolling",
             run: "--workload set --faults partition:rolling --fault-interval 5s --rate 100 --opt election-timeout=150ms --time-limit 55s",
-            anomaly: "lost|stale: a committed and perhaps read entry is overwritten",
+            anomaly: "lost|stale: a committed entry, which may already have been read, is overwritten",
         },
         BugInfo {
             bug: Bug::NoTruncateOnConflict,
             name: "raft.no-truncate-on-conflict",
-            summary: "a follower keeps entries that conflict with its leader's and acknowledges the leader's",
+            summary: "a follower acknowledges the leader's entries but keeps its own conflicting ones",
             precedent: "canonical/raft #470 and #483",
             workload: "set",
             faults: "partition:rolling",
             run: "--workload set --faults partition:rolling --fault-interval 3s --time-limit 30s",
-            anomaly: "lost|stale: a diverged replica leads",
+            anomaly: "lost|stale: a diverged replica becomes leader",
         },
         BugInfo {
             bug: Bug::LeaderReadsLocally,
             name: "raft.leader-reads-locally",
-            summary: "whoever believes to be leader answers reads from its own state, and does not notice the loss of its quorum",
+            summary: "a leader serves reads from its local state and does not notice that it has lost its \
+                 quorum",
             precedent: "redisraft #19; etcd before linearizable reads (quorum=false)",
             workload: "register",
             faults: "partition:primaries",
             run: "--workload register --faults partition:primaries --fault-interval 2s --time-limit 20s",
-            anomaly: "stale-read: at a leader that has a successor",
+            anomaly: "stale-read: a deposed leader returns old values",
         },
         BugInfo {
             bug: Bug::ReplyBeforeCommit,
             name: "raft.reply-before-commit",
             summary: "a leader acknowledges a command as soon as its own log has it",
-            precedent: "Raft §5.3 (apply, then respond); asynchronous replication everywhere",
+            precedent: "Raft §5.3 (apply, then respond); any system with asynchronous replication",
             workload: "register",
             faults: "partition:primaries",
             run: "--workload register --faults partition:primaries --fault-interval 2s --time-limit 10s",
@@ -90,7 +93,7 @@ impl serving::bugs::Bug for Bug {
             workload: "set",
             faults: "partition:rolling",
             run: "--workload set --faults partition:rolling --fault-interval 3s --time-limit 30s",
-            anomaly: "lost|stale: who was elected lacks committed entries",
+            anomaly: "lost|stale: the new leader lacks committed entries",
         },
         BugInfo {
             bug: Bug::RetryExecutesTwice,
@@ -100,12 +103,13 @@ impl serving::bugs::Bug for Bug {
             workload: "set",
             faults: "partition:primaries,pause:primaries",
             run: "--workload set --faults partition:primaries,pause:primaries --fault-interval 1s --time-limit 20s",
-            anomaly: "duplicated: an element is there twice",
+            anomaly: "duplicated: an element appears twice",
         },
         BugInfo {
             bug: Bug::MinorityCommits,
             name: "raft.minority-commits",
-            summary: "n/2 servers are taken for a majority when committing, confirming reads and checking the quorum",
+            summary: "n/2 servers count as a majority when committing, confirming reads and checking the \
+                 quorum",
             precedent: "redisraft #17 (quorum from a wrong member count)",
             workload: "register",
             faults: "partition:primary-minority",
@@ -115,22 +119,22 @@ impl serving::bugs::Bug for Bug {
         BugInfo {
             bug: Bug::ReplyBeforeFsync,
             name: "raft.reply-before-fsync",
-            summary: "log entries are acknowledged when they are written, and fsynced only by chance",
+            summary: "log entries are acknowledged without an fsync",
             precedent: "thesis §3.8 and §10.2.1; etcd #14370; NATS JetStream by default",
             workload: "set",
             faults: "disk:lose-unsynced@all",
             run: "--workload set --faults disk:lose-unsynced@all --fault-interval 3s --time-limit 10s",
-            anomaly: "lost: after a power failure of a majority; no kill brings it out",
+            anomaly: "lost: a power failure on a majority loses entries; killing processes does not",
         },
         BugInfo {
             bug: Bug::IgnoresFsyncError,
             name: "raft.ignores-fsync-error",
-            summary: "a server goes on after a failed fsync as if its log were on disk",
+            summary: "a server ignores a failed fsync and treats its log as durable",
             precedent: "Rebello et al., ATC 2020; PostgreSQL's fsyncgate of 2018",
             workload: "set",
             faults: "disk:fsync-error,disk:lose-unsynced",
             run: "--workload set --faults disk:fsync-error,disk:lose-unsynced --fault-interval 3s --time-limit 30s",
-            anomaly: "lost: when the power fails after the disk has",
+            anomaly: "lost: a power failure after a disk error loses entries",
         },
     ];
 }

@@ -1,105 +1,105 @@
-//! The places at which a server of this store can be told to die; see [`serving::failpoints`].
+//! The failpoints of raft-kv. See [`serving::failpoints`].
 
 use std::fmt;
 use std::str::FromStr;
 
 use serving::failpoints::FailpointId;
 
-/// A place at which a server can be told to die.
+/// A point in the code at which a server can be made to crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Failpoint {
-    /// A vote is written and not fsynced.
+    /// A vote is written but not fsynced.
     BeforeVoteFsync,
-    /// A vote is on disk, and nobody has been told.
+    /// A vote is durable but has not been sent.
     AfterVoteFsync,
-    /// Log entries are written and not fsynced.
+    /// Log entries are written but not fsynced.
     BeforeAppendFsync,
-    /// Log entries are on disk, and nobody has been told.
+    /// Log entries are durable but not acknowledged.
     AfterAppendFsync,
-    /// A snapshot is on disk and has not got its name.
+    /// A snapshot is durable under its temporary name.
     BeforeSnapshotRename,
-    /// The new snapshot is in place, and the log is still the old one.
+    /// The snapshot file has been replaced, but the log file has not.
     BetweenSnapshotAndLog,
-    /// Entries are known to be committed and have not been applied.
+    /// Entries are committed but not applied.
     BeforeApply,
-    /// A leader has applied a command and has not answered the client.
+    /// A leader has applied a command but has not responded to the client.
     AfterApplyBeforeReply,
-    /// An election is won, and nobody knows.
+    /// A server has won an election but has not announced it.
     OnBecomingLeader,
-    /// A part of a snapshot is to be sent, or has arrived.
+    /// A snapshot chunk is about to be sent or has just arrived.
     InSnapshotTransfer,
 }
 
-/// What there is to know about a [`Failpoint`].
+/// The name and description of a [`Failpoint`].
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct FailpointInfo {
-    /// The place.
+    /// The failpoint that this entry describes.
     pub failpoint: Failpoint,
-    /// Its name in requests and on command lines.
+    /// The name used in requests and on the command line.
     pub name: &'static str,
-    /// In which moment the server dies, in one sentence.
+    /// One sentence that describes the moment of the crash.
     pub summary: &'static str,
 }
 
-/// All the failpoints there are.
+/// All failpoints, in the order of the enum.
 pub const CATALOGUE: &[FailpointInfo] = &[
     FailpointInfo {
         failpoint: Failpoint::BeforeVoteFsync,
         name: "before-vote-fsync",
-        summary: "a vote, its own or another's, is written to the log file and not yet fsynced",
+        summary: "a vote for this or another server is written to the log file but not yet fsynced",
     },
     FailpointInfo {
         failpoint: Failpoint::AfterVoteFsync,
         name: "after-vote-fsync",
-        summary: "a vote is on disk, and the candidate has not been told",
+        summary: "a vote is durable but not yet sent to the candidate",
     },
     FailpointInfo {
         failpoint: Failpoint::BeforeAppendFsync,
         name: "before-append-fsync",
-        summary: "log entries are written to the log file and not yet fsynced",
+        summary: "log entries are written to the log file but not yet fsynced",
     },
     FailpointInfo {
         failpoint: Failpoint::AfterAppendFsync,
         name: "after-append-fsync",
-        summary: "log entries are on disk, and the leader has not been told",
+        summary: "log entries are durable but not yet acknowledged to the leader",
     },
     FailpointInfo {
         failpoint: Failpoint::BeforeSnapshotRename,
         name: "before-snapshot-rename",
-        summary: "a snapshot is on disk under a temporary name, and the former one is still in its place",
+        summary: "a new snapshot is durable under a temporary name but has not yet replaced the old one",
     },
     FailpointInfo {
         failpoint: Failpoint::BetweenSnapshotAndLog,
         name: "between-snapshot-and-log",
-        summary: "the new snapshot is in place, and the log that it replaces still begins where the former one ended",
+        summary: "the snapshot file has been replaced, but the log file has not",
     },
     FailpointInfo {
         failpoint: Failpoint::BeforeApply,
         name: "before-apply",
-        summary: "entries are known to be committed, and have not been applied to the state",
+        summary: "entries are committed but not yet applied",
     },
     FailpointInfo {
         failpoint: Failpoint::AfterApplyBeforeReply,
         name: "after-apply-before-reply",
-        summary: "a leader has applied a client's command, and has not answered it",
+        summary: "a leader has applied a command but has not yet responded to the client",
     },
     FailpointInfo {
         failpoint: Failpoint::OnBecomingLeader,
         name: "on-becoming-leader",
-        summary: "a server has won an election, and nobody else knows",
+        summary: "a server has won an election but has not yet announced it",
     },
     FailpointInfo {
         failpoint: Failpoint::InSnapshotTransfer,
         name: "in-snapshot-transfer",
-        summary: "a part of a snapshot is about to be sent to another server, or has just come from one",
+        summary: "a snapshot chunk is about to be sent or has just arrived",
     },
 ];
 
 impl Failpoint {
-    /// The catalogue's entry.
+    /// Returns this failpoint's entry in the [`CATALOGUE`].
     pub fn info(self) -> &'static FailpointInfo {
-        // The catalogue is in the order of the enum; a test says so.
+        // A test ensures that the catalogue follows the order of the enum.
         &CATALOGUE[self as usize]
     }
 }
@@ -110,9 +110,9 @@ impl fmt::Display for Failpoint {
     }
 }
 
-/// A failpoint's name that the catalogue does not have.
+/// The error for a name that is not in the [`CATALOGUE`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("unknown failpoint {name:?}; known are {}", known())]
+#[error("unknown failpoint {name:?}; expected one of: {}", known())]
 pub struct UnknownFailpoint {
     name: String,
 }
@@ -137,7 +137,7 @@ impl FailpointId for Failpoint {
     }
 }
 
-/// Those of a server that are armed.
+/// The armed failpoints of one server.
 pub type Failpoints = serving::failpoints::Failpoints<Failpoint>;
 
 #[cfg(test)]

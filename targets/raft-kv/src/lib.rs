@@ -1,20 +1,20 @@
-//! A Raft key-value store that is put under test: written to be right, and able to be wrong.
+//! A Raft key-value store that serves as a system under test.
 //!
-//! It serves strings, numbers and lists under string keys, linearizably, from a cluster of servers
-//! that survive crashes, partitions and restarts. With `--bug NAME` a server breaks one rule of
-//! Raft on purpose, so that a test harness can show that it notices.
+//! It stores strings, numbers and lists under string keys, and stays linearizable under crashes,
+//! partitions and restarts. `--bug NAME` enables a seeded bug that breaks one rule of Raft, which a test
+//! harness should detect.
 //!
-//! The map, from the inside out:
+//! The modules, from the bottom up:
 //!
-//! - [`types`]: terms, entries, members: the words.
-//! - [`machine`]: the replicated state: keys and values, commands, client sessions.
-//! - [`api`]: what clients ask and are answered, and which failures are definite.
-//! - [`core`]: **start here.** Raft without I/O: inputs in, outputs out.
+//! - [`types`]: terms, entries, snapshots and members.
+//! - [`machine`]: the state machine, with its commands and client sessions.
+//! - [`api`]: requests, responses, and which failures are definite.
+//! - [`core`]: **start here.** The Raft algorithm without I/O.
 //! - [`bugs`]: the seeded bugs.
-//! - [`failpoints`]: places at which a server can be told to die.
-//! - [`wire`]: all of this as bytes. `PROTOCOL.md` has it in prose.
-//! - [`storage`]: the files of one server.
-//! - [`server`]: the core as a process.
+//! - [`failpoints`]: points at which a server can be made to crash.
+//! - [`wire`]: the binary encoding, specified in `PROTOCOL.md`.
+//! - [`storage`]: the log and snapshot files.
+//! - [`server`]: the command line and the server process.
 
 pub mod api;
 pub mod bugs;

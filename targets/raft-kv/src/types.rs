@@ -1,4 +1,4 @@
-//! Words that every module uses: node names, terms, entries, members.
+//! Basic Raft types: terms, entries, snapshots and members.
 
 use std::sync::Arc;
 
@@ -12,12 +12,12 @@ pub type Term = u64;
 /// A position in the replicated log, counted from 1. Index 0 is "before the first entry".
 pub type Index = u64;
 
-/// What Raft must never forget (figure 2, "persistent state"), except the log.
+/// The persistent state of figure 2, excluding the log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct HardState {
     /// The latest term this server has seen.
     pub term: Term,
-    /// Whom this server voted for in `term`.
+    /// The candidate that this server voted for in `term`.
     pub vote: Option<NodeId>,
 }
 
@@ -28,24 +28,24 @@ pub struct Entry {
     pub index: Index,
     /// Term of the leader that created it.
     pub term: Term,
-    /// What it does when it is applied.
+    /// The operation to apply.
     pub payload: Payload,
 }
 
-/// What an entry does when it is applied. Cheap to clone: an entry goes to every peer and the disk.
+/// The contents of an entry. Cloning is cheap, because each entry goes to every peer and to the disk.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Payload {
-    /// Nothing: a new leader's first entry, so that it can commit what it inherited (§8).
+    /// A new leader's first entry, which lets it commit inherited entries (§8).
     Noop,
     /// Opens a client session (thesis §6.3); the entry's index becomes its id.
     Register,
     /// A client's command.
     Command(Arc<SessionCommand>),
-    /// The members from this entry on, committed or not (thesis §4.1).
+    /// A new membership, which takes effect before it is committed (thesis §4.1).
     Members(Arc<Members>),
 }
 
-/// What a snapshot stands for (§7).
+/// Describes the log prefix that a snapshot replaces (§7).
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct SnapshotMeta {
     /// The snapshot replaces all entries up to and including this one.
@@ -59,7 +59,7 @@ pub struct SnapshotMeta {
 /// A snapshot: the encoded state machine, sessions included, after `meta.index`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Snapshot {
-    /// What it stands for.
+    /// The last index, term and membership that the snapshot covers.
     pub meta: SnapshotMeta,
     /// The encoded state machine.
     pub data: bytes::Bytes,

@@ -1,60 +1,60 @@
-//! Seeded bugs: how a server can be told to be wrong.
+//! Seeded bugs: deliberate mistakes that `--bug` enables.
 //!
-//! Every bug is off unless `--bug` names it. The rule that a bug breaks is broken at the place
-//! where the rule lives, under a comment `BUG <name>`; a server's catalogue only names and describes.
+//! Each bug is implemented next to the rule that it breaks, under a comment `BUG <name>`. A server's
+//! catalogue only names and describes its bugs.
 
 use std::fmt::Debug;
 use std::marker::PhantomData;
 
-/// What there is to know about a bug.
+/// The description of a seeded bug.
 #[derive(Debug, Clone, Copy)]
 pub struct BugInfo<B> {
-    /// The bug.
+    /// The bug that this entry describes.
     pub bug: B,
-    /// Its switch, as in `--bug raft.vote-not-persisted`.
+    /// The value for `--bug`, such as `raft.vote-not-persisted`.
     pub name: &'static str,
     /// What the server does wrong, in one sentence.
     pub summary: &'static str,
-    /// Where this was seen for real, or which text warns of it.
+    /// A real incident with this bug, or a publication that warns of it.
     pub precedent: &'static str,
-    /// The workload whose checker sees it.
+    /// The workload that detects the bug.
     pub workload: &'static str,
-    /// The faults that bring it out, in the nemesis' notation; `none` if it needs none.
+    /// The `--faults` value that triggers the bug, or `none`.
     pub faults: &'static str,
-    /// Options of a run that brings it out, beside `--bug` and `--seed`.
+    /// The options of a run that triggers the bug, excluding `--bug` and `--seed`.
     pub run: &'static str,
-    /// What the checker should report.
+    /// The expected anomalies and a description, as `name|name: description`.
     pub anomaly: &'static str,
 }
 
-/// A server's seeded bugs.
+/// An enum of a server's seeded bugs.
 pub trait Bug: Copy + Debug + PartialEq + Send + 'static {
-    /// All of them.
+    /// One entry for each bug.
     const CATALOGUE: &'static [BugInfo<Self>];
 
-    /// The bug of this name.
+    /// Looks up a bug by name.
     ///
     /// # Errors
-    /// There is none; the text has the names that there are.
+    /// Returns a message that lists the valid names if `name` is unknown.
     fn named(name: &str) -> Result<Self, String> {
         let found = Self::CATALOGUE.iter().find(|info| info.name == name);
         found.map(|info| info.bug).ok_or_else(|| {
             let names: Vec<&str> = Self::CATALOGUE.iter().map(|info| info.name).collect();
-            format!("no bug {name:?}: there are {}", names.join(", "))
+            format!("unknown bug {name:?}; expected one of: {}", names.join(", "))
         })
     }
 }
 
-/// The bugs that are switched on.
+/// The set of enabled bugs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bugs<B> {
-    /// A bit for each, in the order of the catalogue.
+    /// One bit per bug, in catalogue order.
     bits: u64,
     of: PhantomData<B>,
 }
 
 impl<B: Bug> Bugs<B> {
-    /// Whether `bug` is on.
+    /// Returns whether `bug` is enabled.
     pub fn has(self, bug: B) -> bool {
         self.bits != 0 && self.bits & bit(bug) != 0
     }
@@ -99,11 +99,11 @@ mod tests {
 
     #[test]
     fn only_named_bugs_are_enabled() {
-        let large = Mistake::named("test.large").expect("there is one");
+        let large = Mistake::named("test.large").expect("the name is valid");
         let bugs = Bugs::from_iter([large]);
         assert!(bugs.has(Mistake::Large) && !bugs.has(Mistake::Small));
         assert!(!Bugs::default().has(Mistake::Large));
-        let unknown = Mistake::named("test.larg").expect_err("there is none");
+        let unknown = Mistake::named("test.larg").expect_err("the name is unknown");
         assert!(unknown.contains("test.small, test.large"), "{unknown}");
     }
 }

@@ -1,4 +1,4 @@
-//! A client's connection to one server: no retries, no redirects, nothing hidden.
+//! A client connection to one server. It never retries or follows redirects.
 
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -11,8 +11,8 @@ use tokio::time::timeout;
 use crate::core::Core;
 use crate::wire::{self, Encodable, FrameError, MAX_CLIENT_FRAME};
 
-/// Appends a request or an answer as a frame. Both carry the number that the client chose; answers may
-/// come in any order.
+/// Appends a request or response frame. Both carry the client's request number, because responses may
+/// arrive in any order.
 pub(crate) fn put_numbered(number: u64, body: &impl Encodable, out: &mut Vec<u8>) {
     wire::put_frame(out, |out| {
         number.put(out);
@@ -20,10 +20,10 @@ pub(crate) fn put_numbered(number: u64, body: &impl Encodable, out: &mut Vec<u8>
     });
 }
 
-/// A connection on which one request at a time is asked.
+/// A connection that sends one request at a time.
 ///
-/// A request whose future is dropped before it finished, by a time limit for example, leaves the
-/// connection unusable: its answer could be taken for the next one's.
+/// Dropping a request's future, for example on a timeout, makes the connection unusable. Its late
+/// response could otherwise be mistaken for the next one.
 #[derive(Debug)]
 pub struct Connection<C> {
     stream: TcpStream,
@@ -33,34 +33,34 @@ pub struct Connection<C> {
     core: PhantomData<fn() -> C>,
 }
 
-/// Why there is no answer.
+/// The reason why a request got no response.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConnectionError {
-    /// No connection came about.
+    /// The connection could not be established.
     #[error("cannot connect to {address}: {source}")]
     Connect {
-        /// Where to.
+        /// The server's client address.
         address: String,
-        /// Why not.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
     /// The connection was left unusable by an earlier request; nothing was sent.
-    #[error("the connection is unusable since an earlier request was not answered")]
+    #[error("the connection is unusable because an earlier request got no response")]
     Unusable,
-    /// The connection broke while a request was under way.
+    /// The connection broke while a request was in flight.
     #[error("the connection broke: {0}")]
     Broken(#[from] std::io::Error),
-    /// The server closed the connection while a request was under way.
+    /// The server closed the connection while a request was in flight.
     #[error("the server closed the connection")]
     Closed,
-    /// The server's answer made no sense.
-    #[error("the server's answer makes no sense: {0}")]
+    /// The response could not be decoded.
+    #[error("invalid response from the server: {0}")]
     Protocol(#[from] FrameError),
 }
 
 impl ConnectionError {
-    /// Whether it is certain that the request was never executed and never will be.
+    /// Returns whether the request definitely was not executed and never will be.
     pub fn is_definite(&self) -> bool {
         match self {
             ConnectionError::Connect { .. } | ConnectionError::Unusable => true,
@@ -73,7 +73,7 @@ impl<C: Core> Connection<C> {
     /// Connects to a server's client address, such as `10.0.0.1:7000`.
     ///
     /// # Errors
-    /// [`ConnectionError::Connect`], also when `limit` has passed.
+    /// Returns [`ConnectionError::Connect`] if connecting fails or takes longer than `limit`.
     pub async fn connect(address: &str, limit: Duration) -> Result<Self, ConnectionError> {
         let connected = timeout(limit, TcpStream::connect(address)).await;
         let late = |_| Err(std::io::ErrorKind::TimedOut.into());
@@ -90,17 +90,18 @@ impl<C: Core> Connection<C> {
         })
     }
 
-    /// Whether requests can be asked, and the server has not hung up, as far as is known without asking.
+    /// Returns whether the connection appears usable. Sends nothing to the server.
     pub fn is_open(&self) -> bool {
-        // Nothing is under way, so whatever can be read is the end, or what nobody asked for.
+        // No request is in flight, so a readable socket means EOF or unexpected data.
         let read = self.stream.try_read(&mut [0]);
         self.is_usable && matches!(read, Err(error) if error.kind() == std::io::ErrorKind::WouldBlock)
     }
 
-    /// Asks, and waits for the answer for as long as the connection lives.
+    /// Sends a request and waits for the response, without a timeout.
     ///
     /// # Errors
-    /// There is no answer; whether the request was executed, [`ConnectionError::is_definite`] says.
+    /// Fails if no response arrives. [`ConnectionError::is_definite`] indicates whether the request may
+    /// have been executed.
     pub async fn request(&mut self, request: C::Request) -> Result<C::Response, ConnectionError> {
         if !std::mem::replace(&mut self.is_usable, false) {
             return Err(ConnectionError::Unusable);

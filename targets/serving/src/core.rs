@@ -1,4 +1,4 @@
-//! What goes into a core, and what comes out of it.
+//! The [`Core`] trait with its inputs and outputs.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -7,112 +7,113 @@ use crate::failpoints::FailpointCommand;
 use crate::identity::{Members, NodeId};
 use crate::wire::Encodable;
 
-/// A server without I/O. All that it does follows from what it is told, and from the seed that it
-/// was made with.
+/// A server without I/O. Its behavior depends only on its inputs and its seed.
 pub trait Core: Sized + Send + 'static {
-    /// What a client asks.
+    /// A request from a client.
     type Request: Encodable;
-    /// What it is answered.
+    /// A response to a client.
     type Response: Encodable;
-    /// What servers say to each other. Messages may be lost, delayed, doubled and reordered.
+    /// A message between servers. Messages may be lost, delayed, duplicated and reordered.
     type Message: Encodable;
-    /// What the disk is told.
+    /// A write to stable storage.
     type Write: Clone + Debug + Send + 'static;
 
-    /// Takes note of what happened. What is to be done about it, [`flush`](Core::flush) says.
+    /// Processes one input. [`flush`](Core::flush) returns the resulting outputs.
     fn step(&mut self, now: Now, input: Input<Self>);
 
-    /// What is to be done since it was last asked. Asked once for many steps, so that one write, one
-    /// fsync and one message can serve all of them.
+    /// Returns the outputs since the last call. One flush may follow many steps, so that they share one
+    /// write, one fsync and one message per peer.
     fn flush(&mut self) -> Outputs<Self>;
 
-    /// When the next [`Input::Tick`] is due, in [`Now::monotonic`] time.
+    /// Returns the [`Now::monotonic`] time at which the next [`Input::Tick`] is due.
     fn next_deadline(&self) -> Duration;
 
-    /// Everybody that it may speak to, itself or not.
+    /// Returns all servers that the core may send to. They may include this server.
     fn peers(&self) -> &Members;
 
-    /// Called when all that a flush wanted was done, except that clients have no answer yet.
+    /// Called after a flush has dispatched its messages and writes, just before clients get their
+    /// responses.
     fn before_answers(&mut self) {}
 
-    /// Takes note of where clients reach a server: this one, and each that has spoken to it.
+    /// Records the client address of a server. Called for this server and for each peer that connects.
     fn meet(&mut self, _id: NodeId, _client_address: &str) {}
 
-    /// What a request wants of the process that the core lives in; such a request never gets to the core.
+    /// Returns the failpoint command in a request, if any. Such a request bypasses [`step`](Core::step).
     fn order(_request: &Self::Request) -> Option<FailpointCommand> {
         None
     }
 
-    /// What a client is told whose order was carried out.
+    /// Returns the response to a successful failpoint command.
     fn obeyed() -> Self::Response {
-        Self::malformed("this server takes no orders".to_owned())
+        Self::malformed("this server does not support failpoint commands".to_owned())
     }
 
-    /// What a client is told whose request made no sense.
+    /// Returns the response to an invalid request.
     fn malformed(reason: String) -> Self::Response;
 }
 
-/// What a server's clocks say.
+/// A reading of a server's clocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
-    /// Since the server started. Never goes back.
+    /// The time since the server started. It never decreases.
     pub monotonic: Duration,
-    /// Since 1970, as the wall clock has it: it may jump, either way.
+    /// The wall-clock time since the Unix epoch. It may jump in either direction.
     pub wall: Duration,
 }
 
-/// Names a client's request until it is answered. The caller chooses it; the core gives it back.
+/// Identifies a pending client request. The caller chooses it, and the core returns it with the
+/// response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
-/// Something that happened to a server.
+/// An event for the core to process.
 #[derive(Clone, Debug)]
 pub enum Input<C: Core> {
-    /// Time passed. Due whenever [`Core::next_deadline`] is reached.
+    /// The timer fired. The caller must send this at [`Core::next_deadline`].
     Tick,
-    /// A message arrived. `from` is the server itself for messages that it sent to itself.
+    /// A message arrived from a peer or from the server itself.
     Message {
-        /// The sender.
+        /// The ID of the sender.
         from: NodeId,
-        /// What it says.
+        /// The protocol message.
         message: C::Message,
     },
-    /// A client asks.
+    /// A client request arrived.
     Request {
-        /// Comes back with the response.
+        /// Identifies the request in [`Outputs::responses`].
         token: Token,
-        /// The request.
+        /// The decoded request.
         request: C::Request,
     },
     /// All [`Outputs::writes`] up to and including this batch are durable. Batches are counted from 1.
     Persisted {
-        /// The batch.
+        /// The number of the latest durable batch.
         batch: u64,
     },
 }
 
-/// A message and where it goes.
+/// A message and its recipient.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Envelope<M> {
-    /// The receiver.
+    /// The ID of the recipient.
     pub to: NodeId,
-    /// The message.
+    /// The protocol message.
     pub message: M,
 }
 
-/// What a server wants done. Empty fields are the normal case.
+/// The I/O that the caller must perform. Most fields are usually empty.
 #[derive(Clone, Debug)]
 pub struct Outputs<C: Core> {
-    /// To be written in this order and made durable: a batch, if there are any.
+    /// The writes to persist in order. A non-empty list forms one batch.
     pub writes: Vec<C::Write>,
-    /// Messages that may leave at once.
+    /// Messages to send immediately.
     pub send: Vec<Envelope<C::Message>>,
-    /// Messages that promise something, so they may leave only when all `writes` up to now are
-    /// durable. One to the server itself tells it that they are.
+    /// Messages to send only once all `writes` so far are durable. A server can address one to itself to
+    /// learn when that is.
     pub send_when_durable: Vec<Envelope<C::Message>>,
-    /// Answers to clients.
+    /// Responses to client requests.
     pub responses: Vec<(Token, C::Response)>,
-    /// Whether [`Core::peers`] says something else than before.
+    /// Whether [`Core::peers`] has changed.
     pub peers_changed: bool,
 }
 

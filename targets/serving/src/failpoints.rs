@@ -1,10 +1,10 @@
-//! Failpoints: named places at which a server can be told to die, as if by SIGKILL.
+//! Failpoints: named points in the code at which a server can be made to kill itself with SIGKILL.
 //!
-//! A kill from outside comes at any time, and hardly ever between two steps that are microseconds
-//! apart. One that is armed here comes there, the next time the server passes the place.
+//! An external kill rarely lands between two steps that are microseconds apart. An armed failpoint
+//! crashes the server exactly there.
 //!
-//! [`Failpoint`] has the places that every server has. One with places of its own has an enum of its
-//! own for them.
+//! [`Failpoint`] lists the generic failpoints. A server can define its own enum by implementing
+//! [`FailpointId`].
 
 use std::fmt::Display;
 use std::marker::PhantomData;
@@ -19,20 +19,20 @@ use tracing::warn;
 #[doc(hidden)]
 pub use crate::compat::failpoints::*;
 
-/// A place in a server's program, of at most 32 in an enum.
+/// An enum of at most 32 failpoints.
 pub trait FailpointId: Copy + Display {
-    /// Its position in the enum.
+    /// Returns the index of this variant.
     fn position(self) -> u32;
 }
 
-/// A place that every server has.
+/// A failpoint that any server can use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Failpoint {
-    /// What is to be durable is written and not fsynced.
+    /// Data is written but not fsynced.
     BeforeFsync,
-    /// It is on disk, and nobody has been told.
+    /// Data is durable but not acknowledged.
     AfterFsync,
-    /// Something is done that took more than this server's word, and the client has no answer.
+    /// A request that waited for the disk or for peers is complete, but its response has not been sent.
     BeforeReply,
 }
 
@@ -44,13 +44,14 @@ crate::named!(
 );
 
 impl Failpoint {
-    /// In which moment the server dies, in one sentence.
+    /// Returns one sentence that describes the moment of the crash.
     pub const fn summary(self) -> &'static str {
         match self {
-            Failpoint::BeforeFsync => "what is to be durable is written to the file and not yet fsynced",
-            Failpoint::AfterFsync => "it is on disk, and neither clients nor other servers have been told",
+            Failpoint::BeforeFsync => "data is written to the file but not yet fsynced",
+            Failpoint::AfterFsync => "data is durable but not yet acknowledged to clients or peers",
             Failpoint::BeforeReply => {
-                "what a client wants is done, with the disk or with others, and it has not been answered"
+                "a request that waited for the disk or for peers is complete, but the response is not \
+                 yet sent"
             }
         }
     }
@@ -62,22 +63,22 @@ impl FailpointId for Failpoint {
     }
 }
 
-/// What a client can want of a process rather than of its core.
+/// A client request that the server process handles instead of the core.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FailpointCommand {
-    /// That it dies the next time that it passes this failpoint.
+    /// Makes the server kill itself with SIGKILL when it next reaches the named failpoint.
     Arm(String),
-    /// That it lives after all.
+    /// Disarms all failpoints of the server.
     Disarm,
 }
 
-/// What a core says to an [`FailpointCommand`], which only simulated clients bring to one.
-pub const NO_PROCESS: &str = "there is no process here that could obey";
+/// The error message of a core that receives a [`FailpointCommand`], which happens only in simulation.
+pub const NO_PROCESS: &str = "failpoints require a server process";
 
-/// The failpoints of one server that are armed. Clones arm and pass the same ones.
+/// The armed failpoints of one server. Clones share the same set.
 #[derive(Debug)]
 pub struct Failpoints<P> {
-    /// A bit for each.
+    /// One bit per failpoint.
     armed: Arc<AtomicU32>,
     of: PhantomData<fn(P)>,
 }
@@ -95,27 +96,27 @@ impl<P> Default for Failpoints<P> {
 }
 
 impl<P: FailpointId> Failpoints<P> {
-    /// Lets the process die the next time that it passes `failpoint`.
+    /// Makes the process crash when it next reaches `failpoint`.
     pub fn arm(&self, failpoint: P) {
         self.armed.fetch_or(1 << failpoint.position(), Relaxed);
     }
 
-    /// Takes back whatever is armed.
+    /// Disarms all failpoints of the server.
     pub fn disarm(&self) {
         self.armed.store(0, Relaxed);
     }
 
-    /// Whether any is armed.
+    /// Returns whether any failpoint is armed.
     pub fn any(&self) -> bool {
         self.armed.load(Relaxed) != 0
     }
 
-    /// Marks the place: if it is armed, the process ends here.
+    /// Kills the process if `failpoint` is armed.
     pub fn hit(&self, failpoint: P) {
         if self.armed.load(Relaxed) & (1 << failpoint.position()) != 0 {
-            warn!(%failpoint, "dies here, as it was told");
+            warn!(%failpoint, "crashing at an armed failpoint");
             let _ = kill(Pid::this(), Signal::SIGKILL);
-            // Not reached: a process does not come back from a SIGKILL to itself.
+            // Unreachable, because SIGKILL ends the process.
             std::process::abort();
         }
     }

@@ -1,4 +1,4 @@
-//! Who a server is, and where the others are.
+//! Server IDs and cluster membership.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,14 +6,14 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// Longest node name, in bytes. Names are kept inline so that a [`NodeId`] is `Copy`.
+/// The maximum length of a node ID in bytes. IDs are stored inline so that [`NodeId`] is `Copy`.
 pub const MAX_NODE_NAME: usize = 31;
 
-/// Who a server is: 1 to [`MAX_NODE_NAME`] bytes.
+/// The ID of a server, 1 to [`MAX_NODE_NAME`] bytes long.
 ///
-/// Founders of a cluster go by their name alone, such as `n1`. Whoever joins later has a mark
-/// behind it that no other server ever had, as in `n1#7f3a09c2`, because a server that has lost its
-/// disk is another server: what the former one promised, it has forgotten.
+/// An initial member uses its plain name, such as `n1`. A server that joins later adds a unique suffix,
+/// as in `n1#7f3a09c2`. A server that has lost its disk has forgotten its votes and acknowledgements, so
+/// it must not reuse its old ID.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct NodeId {
@@ -22,30 +22,30 @@ pub struct NodeId {
     len: u8,
 }
 
-/// What parts a name from the mark of one who joined.
+/// Separates the name from the suffix.
 const SUFFIX_SEPARATOR: char = '#';
 
-/// A node name that is empty or too long.
+/// The error for a node name that is empty, too long or contains an invalid character.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("node name {0:?} must have 1 to 31 bytes and no control character or '='")]
 pub struct BadNodeName(String);
 
 impl NodeId {
-    /// Name and mark as text.
+    /// Returns the full ID, including any suffix.
     pub fn as_str(&self) -> &str {
         // The bytes come from a `&str` (see `from_str`), so this never falls back.
         std::str::from_utf8(&self.bytes[..usize::from(self.len)]).unwrap_or("?")
     }
 
-    /// The name without a mark: what people and command lines call the server.
+    /// Returns the name without the suffix, as used on the command line.
     pub fn name(&self) -> &str {
         self.as_str().split(SUFFIX_SEPARATOR).next().unwrap_or_default()
     }
 
-    /// Another server of the same name.
+    /// Returns an ID with the same name and the given suffix.
     ///
     /// # Errors
-    /// The name is too long to bear a mark.
+    /// Fails if the name is too long to add a suffix.
     pub fn with_suffix(&self, suffix: u32) -> Result<NodeId, BadNodeName> {
         format!("{}{SUFFIX_SEPARATOR}{suffix:08x}", self.name()).parse()
     }
@@ -94,14 +94,14 @@ impl fmt::Debug for NodeId {
     }
 }
 
-/// Servers, each with the address where its peers reach it.
+/// Maps each server to its peer address.
 pub type Members = BTreeMap<NodeId, String>;
 
-/// What is decided when a server's data directory is made, and never again.
+/// The identity of a server, fixed when its data directory is created.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// Who the server is.
+    /// The ID of this server.
     pub id: NodeId,
-    /// The members of the cluster that it founded; none if it came to a running one.
+    /// The initial members of the cluster. Empty if the server joined a running cluster.
     pub founders: Members,
 }

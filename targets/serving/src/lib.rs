@@ -1,21 +1,20 @@
-//! What the servers under test have in common: sockets, disk and clock around a core without I/O.
+//! The shared runtime of the built-in servers: networking, storage and simulation.
 //!
-//! A server is a [`Core`]: it is told what happened and says what is to be done, and has neither
-//! sockets nor threads nor a clock. This crate runs one as a process, and many of them in virtual
-//! time, where a seed decides everything.
+//! Each server implements [`Core`], a state machine without sockets, threads or a clock. This crate runs
+//! one core as a process, or many cores in a deterministic simulation with virtual time.
 //!
-//! | module | what lives there |
+//! | module | contents |
 //! |---|---|
-//! | [`core`] | **start here**: what goes into a core and what comes out of it |
-//! | [`identity`] | who a server is, and where the others are |
-//! | [`server`] | a core as a process: `driver` owns it, `clients` and `peers` own the sockets, `disk` the thread that writes |
-//! | [`store`] | keys and values on disk |
-//! | [`bugs`] | how a server can be told to be wrong |
-//! | [`failpoints`] | where a server can be told to die |
-//! | [`named!`] | choices that are made by name |
+//! | [`core`] | **start here**: the trait with its inputs and outputs |
+//! | [`identity`] | server IDs and cluster membership |
+//! | [`server`] | runs a core as a process |
+//! | [`store`] | durable key-value storage |
+//! | [`bugs`] | seeded bugs |
+//! | [`failpoints`] | points at which a server can be made to crash |
+//! | [`named!`] | parses and formats enum options |
 //! | [`connection`] | a client's connection to one server |
-//! | [`wire`] | how all of it travels |
-//! | [`sim`] | a cluster, its network and its disks in virtual time; clients and faults for it in [`sim::scenario`] |
+//! | [`wire`] | framing and encoding |
+//! | [`sim`] | a simulated cluster, network and disks; [`sim::scenario`] adds clients and faults |
 
 pub mod bugs;
 mod compat;

@@ -1,20 +1,21 @@
-//! Choices that are made by name, on a command line.
+//! Parses and formats enums that are command-line values.
 
-/// Gives an enum without fields `ALL`, `Display` and `FromStr` from one table of names. The refusal of
-/// another name has those that there are.
+/// Implements `ALL`, `Display` and `FromStr` for a fieldless enum from one table of names. The parse
+/// error lists the valid names.
 ///
 /// ```
 /// #[derive(Clone, Copy, Debug, PartialEq)]
 /// enum Colour { Red, Blue }
 /// serving::named!(Colour, "colour", "red" => Red, "blue" => Blue);
 /// assert_eq!("blue".parse(), Ok(Colour::Blue));
-/// assert_eq!("green".parse::<Colour>(), Err(r#""green" is no colour: there are red, blue"#.to_owned()));
+/// let error = "green".parse::<Colour>().unwrap_err();
+/// assert_eq!(error, r#"unknown colour "green"; expected one of: red, blue"#);
 /// ```
 #[macro_export]
 macro_rules! named {
     ($type:ident, $what:literal, $($name:literal => $variant:ident),+ $(,)?) => {
         impl $type {
-            /// All of them, by name.
+            /// All variants with their names.
             pub const ALL: &[(&str, $type)] = &[$(($name, $type::$variant)),+];
         }
 
@@ -32,7 +33,7 @@ macro_rules! named {
                 let found = Self::ALL.iter().find(|(name, _)| *name == text).map(|(_, value)| *value);
                 found.ok_or_else(|| {
                     let names: Vec<&str> = Self::ALL.iter().map(|(name, _)| *name).collect();
-                    format!("{text:?} is no {}: there are {}", $what, names.join(", "))
+                    format!("unknown {} {text:?}; expected one of: {}", $what, names.join(", "))
                 })
             }
         }

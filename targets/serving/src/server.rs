@@ -1,13 +1,11 @@
-//! A core as a process: sockets, disk and clock.
+//! Runs a core as a process with sockets, a disk and a clock.
 //!
-//! One thread runs everything except the disk, which has its own, so that heartbeats go on while
-//! an fsync takes its time. Start with `driver`, the loop that owns the core: every other task only
-//! sends it events. `clients` and `peers` own the sockets, `disk` the thread that writes, `args` the
-//! part of the command line that all servers share.
+//! Everything runs on one thread except storage, so that heartbeats continue during a slow fsync. Start
+//! at `driver`, the event loop that owns the core; all other tasks send it events. `clients` and `peers`
+//! own the sockets, `disk` is the storage thread, and `args` has the shared command-line options.
 //!
-//! A server ends when it is killed, or by itself when its disk can no longer be relied on: with the
-//! exit code [`EXIT_DISK_FAILED`] or [`EXIT_DATA_CORRUPT`], and the reason in the last line of its
-//! log.
+//! A server runs until it is killed or its storage fails. In the latter case it exits with
+//! [`EXIT_DISK_FAILED`] or [`EXIT_DATA_CORRUPT`], and the last log line gives the reason.
 
 mod args;
 mod clients;
@@ -35,59 +33,59 @@ use driver::{Driver, FailpointControl};
 #[doc(hidden)]
 pub use crate::compat::server::*;
 
-/// Events that may wait for the driver; a socket that has more to say waits.
+/// The capacity of the driver's queue. A full queue applies backpressure to the sockets.
 const EVENT_QUEUE: usize = 8192;
 
-/// How a server ends after a read, write or fsync that failed, also one for want of space: the
-/// `EX_IOERR` of `sysexits.h`. What it had promised is on disk; started again, it goes on from there.
+/// The exit code after a failed read, write or fsync, including a full disk (`EX_IOERR` in
+/// `sysexits.h`). Acknowledged data is durable, and a restart recovers it.
 pub const EXIT_DISK_FAILED: i32 = 74;
 
-/// How a server ends when what it finds in its data directory is damaged, or not its own: the
-/// `EX_DATAERR` of `sysexits.h`. It will not start until it is given another directory.
+/// The exit code for a data directory that is corrupt or belongs to another server (`EX_DATAERR` in
+/// `sysexits.h`). The server needs a different directory to start.
 pub const EXIT_DATA_CORRUPT: i32 = 65;
 
-/// Why a server stopped.
+/// The reason why a server stopped or could not start.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ServerError {
-    /// A socket to listen on could not be had.
+    /// A listening socket could not be bound.
     #[error("cannot listen on {address}: {source}")]
     Listen {
-        /// The address.
+        /// The requested listen address.
         address: String,
-        /// Why not.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The disk failed or is corrupt.
     #[error(transparent)]
     Storage(#[from] StorageError),
     /// The data directory belongs to another server.
-    #[error("the data directory is that of {owner}, not of {name}")]
+    #[error("the data directory belongs to {owner}, not to {name}")]
     Foreign {
-        /// Whose it is.
+        /// The ID stored in the directory.
         owner: NodeId,
-        /// Who was started with it.
+        /// The name given on the command line.
         name: NodeId,
     },
-    /// What is stored makes no sense to this version.
-    #[error("what is stored makes no sense: {0}")]
+    /// The stored data cannot be decoded.
+    #[error("invalid stored data: {0}")]
     Stored(String),
-    /// It was told something that its cluster does not allow.
-    #[error("cannot serve like this: {0}")]
+    /// The configuration is invalid for this cluster.
+    #[error("invalid configuration: {0}")]
     Setup(String),
-    /// A name that is too long to join with.
+    /// The name of a joining server is too long to add a suffix.
     #[error("cannot join: {0}")]
     Name(#[from] BadNodeName),
-    /// The operating system gave no event loop or no thread.
+    /// The runtime or a thread could not be created.
     #[error("cannot start: {0}")]
     Start(#[from] io::Error),
-    /// The storage thread is gone, which only a panic in it can cause.
-    #[error("the storage thread is gone")]
+    /// The storage thread panicked.
+    #[error("the storage thread exited unexpectedly")]
     DiskGone,
 }
 
 impl ServerError {
-    /// The exit code of a server that has to stop although nobody made a mistake in starting it.
+    /// Returns the dedicated exit code for a storage problem, or `None` for other errors.
     pub fn exit_code(&self) -> Option<i32> {
         match self {
             ServerError::Storage(StorageError::Io { .. }) => Some(EXIT_DISK_FAILED),
@@ -106,23 +104,23 @@ impl ServerError {
 /// A core with its disk, ready to serve.
 #[derive(Debug)]
 pub struct Ready<C, D> {
-    /// Who it is, with its mark if it joined.
+    /// The server's full ID, including any suffix.
     pub id: NodeId,
-    /// The core.
+    /// The state machine, recovered from `disk`.
     pub core: C,
-    /// Where its writes go.
+    /// The storage for the core's writes.
     pub disk: D,
-    /// Where it may be told to die.
+    /// The failpoints at which the process can be made to crash.
     pub failpoints: Failpoints<Failpoint>,
 }
 
-/// Runs a server until it fails; it does not stop by itself.
+/// Runs a server until it fails.
 ///
-/// Made for a process of its own: logs to stderr, turns every panic into an abort, so that no half
-/// of a server lives on, and ends the process if the disk fails (see the module's beginning).
+/// This function takes over the process. It logs to stderr, aborts on any panic so that no partial
+/// server keeps running, and exits if the storage fails (see the module docs).
 ///
 /// # Errors
-/// The server could not start.
+/// Fails if the server cannot start.
 pub fn run<F>(serving: impl FnOnce() -> F) -> Result<(), ServerError>
 where
     F: Future<Output = Result<(), ServerError>>,
@@ -134,7 +132,7 @@ where
     if let Err(reason) = &ended
         && let Some(exit_code) = reason.exit_code()
     {
-        error!(exit_code, %reason, "stopped: the disk cannot be relied on");
+        error!(exit_code, %reason, "stopped: storage failure");
         std::process::exit(exit_code);
     }
     ended
@@ -143,7 +141,7 @@ where
 /// Serves on the current runtime until `shutdown` is ready.
 ///
 /// # Errors
-/// As [`run`].
+/// Fails if the server cannot start or its storage fails.
 pub async fn serve<C, D>(
     args: &NodeArgs,
     ready: Ready<C, D>,
@@ -167,7 +165,7 @@ where
     };
     info!(node = %id, listen_peer = hello.peer_address, listen_client = hello.client_address, "serving");
     let (events, inbox) = mpsc::channel(EVENT_QUEUE);
-    // Unbounded, but what can wait here is bounded: by the requests and messages that a server takes on.
+    // The channel is unbounded, but the limits on pending requests and messages bound its contents.
     let (jobs, writes) = std::sync::mpsc::channel();
     let disk_thread = disk::spawn(disk, writes, events.clone(), failpoints.clone())?;
     // Aborted when this function returns, together with every connection they own.
@@ -175,11 +173,12 @@ where
     tasks.spawn(peers::accept(peer_listener, id, events.clone()));
     tasks.spawn(clients::accept(client_listener, events.clone()));
     let mut addresses = args.peers();
-    // Who joined goes by another name than the command line's; it need not call itself.
+    // A joined server's ID differs from its command-line name. Remove the name so that it does not dial
+    // itself.
     addresses.remove(&args.id);
     let control = FailpointControl { failpoints, may_be_armed: args.failpoints };
     let ended = Driver::new(core, jobs, hello, addresses, control).run(inbox, shutdown).await;
-    // Whoever starts a server on the same directory next must not find it in use.
+    // Wait until the directory is released, so that another server can open it.
     let _ = disk_thread.join();
     ended
 }
@@ -193,12 +192,12 @@ fn address(listener: &TcpListener) -> io::Result<String> {
     Ok(listener.local_addr()?.to_string())
 }
 
-/// Small messages leave at once.
+/// Disables Nagle's algorithm.
 fn no_delay(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)
 }
 
-/// Sends the log to stderr, unless the program has already decided otherwise.
+/// Logs to stderr unless a subscriber is already installed.
 fn log_to_stderr() {
     let subscriber = tracing_subscriber::fmt()
         .with_writer(io::stderr)
@@ -216,33 +215,36 @@ fn abort_on_panic() {
     }));
 }
 
-/// The first frame of a connection between servers: who dialled.
+/// The handshake that starts a connection between servers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Hello {
-    /// The dialler.
+    /// The ID of the sender.
     id: NodeId,
-    /// Whom it means to reach. Another server may live at that address by now.
+    /// The intended recipient. Another server may have taken over its address.
     to: NodeId,
-    /// Where the dialler's peers reach it.
+    /// The sender's peer address.
     peer_address: String,
-    /// Where its clients reach it.
+    /// The sender's client address.
     client_address: String,
 }
 
-/// What the driver is told.
+/// An input to the driver.
 #[derive(Debug)]
 enum Event<C: Core> {
-    /// A client asks.
-    Request { request: C::Request, reply_to: clients::ReplyTo<C::Response> },
-    /// Another server dialled us.
+    Request {
+        request: C::Request,
+        reply_to: clients::ReplyTo<C::Response>,
+    },
+    /// A peer has connected.
     Hello(Hello),
-    /// Another server says something.
-    Message { from: NodeId, message: C::Message },
+    Message {
+        from: NodeId,
+        message: C::Message,
+    },
     /// Everything up to this batch is durable.
     Persisted(u64),
-    /// The disk failed.
     DiskFailed(StorageError),
 }
 
-/// All addresses that a server knows by now.
+/// The peer addresses that a server has learned.
 type Addresses = Members;

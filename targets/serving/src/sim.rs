@@ -1,8 +1,7 @@
-//! A cluster, its network and its disks in virtual time: a seed decides everything, so whatever goes
-//! wrong is replayed by its seed.
+//! Simulates a cluster, its network and its disks in virtual time. A seed reproduces any failure.
 //!
-//! Clients are whoever calls [`Cluster::next`]: they ask, and are told what became of it. [`scenario`] has
-//! some that use registers, with faults around them.
+//! The caller acts as the clients: it sends requests and receives the results from [`Cluster::next`].
+//! [`scenario`] provides register clients and faults.
 
 mod disk;
 pub mod scenario;
@@ -22,17 +21,17 @@ use disk::Disk;
 #[doc(hidden)]
 pub use crate::compat::sim::*;
 
-/// When the world begins, since 1970.
+/// The wall-clock time at which a simulation starts, since the Unix epoch.
 const EPOCH: Duration = Duration::from_secs(1_700_000_000);
 
-/// What the network does to each message.
+/// The loss, duplication and delay of all simulated links.
 #[derive(Clone, Copy, Debug)]
 pub struct LinkConditions {
-    /// Chance that a message is lost.
+    /// The probability that a message is lost.
     pub loss: f64,
-    /// Chance that it comes twice; the second may come much later.
+    /// The probability that a message is duplicated. The copy may arrive much later.
     pub duplication: f64,
-    /// Longest delay.
+    /// The maximum delay of a message.
     pub delay: Duration,
 }
 
@@ -42,73 +41,72 @@ impl Default for LinkConditions {
     }
 }
 
-/// What a server is made from.
+/// The inputs for creating a core when a server starts.
 #[derive(Debug)]
 pub struct Startup<'a> {
-    /// Who it is.
+    /// The ID of this server.
     pub id: NodeId,
-    /// What is on its disk.
+    /// The contents of the server's disk.
     pub stored: &'a Stored,
-    /// For its random choices.
+    /// The seed for the core's random choices.
     pub seed: u64,
-    /// Whether its disk was empty and the cluster was running already.
+    /// Whether the server was added to a running cluster.
     pub joins: bool,
 }
 
-/// What a server loses when it dies.
+/// Determines which state a crash loses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CrashKind {
-    /// What it had in memory.
+    /// Loses the state in memory.
     Kill,
-    /// Also what was written and not fsynced.
+    /// Also loses unsynced writes.
     PowerFailure,
 }
 
-/// Something that happened to a client.
+/// An event for a simulated client.
 #[derive(Clone, Debug)]
 pub enum ClientEvent<R> {
-    /// What became of a request.
+    /// A request has completed.
     Answered {
-        /// The number that [`Cluster::ask`] gave.
+        /// The request number from [`Cluster::ask`].
         ask: u64,
-        /// The answer.
+        /// The response or connection error.
         answer: Answer<R>,
     },
-    /// The time that a client had asked to be woken at has come.
+    /// The timer with this number from [`Cluster::wake`] has fired.
     Woke(u64),
 }
 
-/// What became of a request.
+/// The result of a simulated request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Answer<R> {
-    /// The server answered.
+    /// The server responded.
     Response(R),
-    /// Nobody listens there: it was not sent.
+    /// The server was down, so the request was not sent.
     Refused,
-    /// The server died with it.
+    /// The server crashed while the request was pending.
     Closed,
 }
 
-/// Makes a core.
 type CoreFactory<C> = Box<dyn Fn(Startup<'_>) -> C>;
 
-/// Servers of one kind, and the network between them.
+/// Simulated servers and the network between them.
 pub struct Cluster<C: Core> {
-    /// Now, since the world began.
+    /// The virtual time since the start of the simulation.
     pub now: Duration,
-    /// The chances of this world, also for whoever makes its faults.
+    /// The source of all randomness, including the choice of faults.
     pub rng: ChaCha8Rng,
-    /// What the network does.
+    /// The conditions that apply to every link.
     pub weather: LinkConditions,
-    /// Directed pairs that cannot talk.
+    /// The cut links, as `(from, to)` pairs.
     pub cut: BTreeSet<(NodeId, NodeId)>,
-    /// When servers take for durable what they have written.
+    /// Whether writes are fsynced before they are reported as durable.
     pub syncing: Syncing,
     make: CoreFactory<C>,
     servers: BTreeMap<NodeId, Server<C>>,
     queue: BinaryHeap<Reverse<Event<C>>>,
     numbers: u64,
-    /// Requests that have no answer yet, by server and token.
+    /// The pending requests by server and token.
     open: HashMap<(NodeId, Token), u64>,
 }
 
@@ -116,16 +114,16 @@ struct Server<C: Core> {
     core: Option<C>,
     disk: Disk,
     joins: bool,
-    /// Counts lives: events for an earlier life are void.
+    /// Incremented by each crash. Events for earlier incarnations are ignored.
     incarnation: u64,
     started: Duration,
     persisted: u64,
     held: VecDeque<(u64, Envelope<C::Message>)>,
     disk_free_at: Duration,
     tick_at: Duration,
-    /// What came while it was paused.
+    /// `Some` while the server is paused, with the events deferred so far.
     paused: Option<Vec<EventKind<C>>>,
-    /// How far its wall clock is ahead, in microseconds.
+    /// The wall-clock offset in microseconds.
     ahead_us: i64,
 }
 
@@ -164,7 +162,7 @@ impl<C: Core> Ord for Event<C> {
 }
 
 impl<C: Core<Write = Write>> Cluster<C> {
-    /// A world without servers, in which `make` makes them.
+    /// Creates an empty cluster. `make` creates a core whenever a server starts.
     pub fn new(seed: u64, make: impl Fn(Startup<'_>) -> C + 'static) -> Self {
         Cluster {
             now: Duration::ZERO,
@@ -180,7 +178,7 @@ impl<C: Core<Write = Write>> Cluster<C> {
         }
     }
 
-    /// Starts a server with an empty disk: as a founder, or to join those that run.
+    /// Adds and starts a server with an empty disk, as an initial member unless `joins` is set.
     pub fn add(&mut self, id: NodeId, joins: bool) {
         let server = Server {
             core: None,
@@ -199,23 +197,23 @@ impl<C: Core<Write = Write>> Cluster<C> {
         self.start(id);
     }
 
-    /// Takes a server away with its disk.
+    /// Removes a server and its disk.
     pub fn remove(&mut self, id: NodeId) {
         self.kill(id, CrashKind::PowerFailure);
         self.servers.remove(&id);
     }
 
-    /// Everybody who has a disk.
+    /// Returns the IDs of all servers, running or not.
     pub fn ids(&self) -> Vec<NodeId> {
         self.servers.keys().copied().collect()
     }
 
-    /// The core of a server, if it runs.
+    /// Returns the core of a running server.
     pub fn core(&self, id: NodeId) -> Option<&C> {
         self.servers.get(&id)?.core.as_ref()
     }
 
-    /// Starts a server that has a disk and does not run.
+    /// Starts a stopped server.
     pub fn start(&mut self, id: NodeId) {
         let seed = self.rng.random();
         let now = self.now;
@@ -228,7 +226,7 @@ impl<C: Core<Write = Write>> Cluster<C> {
         self.schedule_tick(id);
     }
 
-    /// Lets a server die, if it runs.
+    /// Crashes a server.
     pub fn kill(&mut self, id: NodeId, crash: CrashKind) {
         let now = self.now;
         let Some(server) = self.servers.get_mut(&id) else { return };
@@ -253,14 +251,14 @@ impl<C: Core<Write = Write>> Cluster<C> {
         }
     }
 
-    /// Stops a server where it is, as SIGSTOP does.
+    /// Pauses a server, as SIGSTOP does.
     pub fn pause(&mut self, id: NodeId) {
         if let Some(server) = self.servers.get_mut(&id).filter(|server| server.core.is_some()) {
             server.paused.get_or_insert_default();
         }
     }
 
-    /// Lets a paused server go on.
+    /// Resumes a paused server.
     pub fn resume(&mut self, id: NodeId) {
         let missed = self.servers.get_mut(&id).and_then(|server| server.paused.take());
         for kind in missed.into_iter().flatten() {
@@ -268,7 +266,7 @@ impl<C: Core<Write = Write>> Cluster<C> {
         }
     }
 
-    /// Sets a server's wall clock so far ahead of the true time, or behind it.
+    /// Sets the offset of a server's wall clock in microseconds.
     pub fn skew(&mut self, id: NodeId, ahead_us: i64) {
         if let Some(server) = self.servers.get_mut(&id) {
             server.ahead_us = ahead_us;
@@ -286,7 +284,7 @@ impl<C: Core<Write = Write>> Cluster<C> {
         }
     }
 
-    /// Sends a client's request, and gives the number that the answer will bear.
+    /// Sends a client request and returns the number that identifies its result.
     pub fn ask(&mut self, id: NodeId, request: C::Request) -> u64 {
         let delay = Duration::from_micros(self.rng.random_range(50..1000));
         let ask = self.numbers + 1;
@@ -294,14 +292,14 @@ impl<C: Core<Write = Write>> Cluster<C> {
         ask
     }
 
-    /// Tells a client when this much time has passed, by the number that it gives.
+    /// Starts a client timer and returns its number.
     pub fn wake(&mut self, after: Duration) -> u64 {
         let number = self.numbers + 1;
         self.at(after, EventKind::Notify(ClientEvent::Woke(number)));
         number
     }
 
-    /// Lets time pass until something happens to a client, or at most until `until`.
+    /// Advances virtual time to the next client event, but not beyond `until`.
     pub fn next(&mut self, until: Duration) -> Option<ClientEvent<C::Response>> {
         while let Some(Reverse(next)) = self.queue.peek()
             && next.at <= until
@@ -375,7 +373,7 @@ impl<C: Core<Write = Write>> Cluster<C> {
     }
 
     fn input(&mut self, id: NodeId, input: Input<C>) {
-        // Sometimes one flush serves many steps, as under load.
+        // Sometimes batch several steps into one flush, as a real server does under load.
         let is_lazy = !matches!(input, Input::Tick | Input::Persisted { .. }) && self.rng.random_bool(0.1);
         let now = self.now;
         let Some(server) = self.servers.get_mut(&id) else { return };

@@ -1,10 +1,10 @@
-//! Keys and values on disk: a database in one file, read whole at the start and written behind.
+//! Durable key-value storage in a single file. The server loads it fully at startup and writes to it
+//! asynchronously.
 //!
-//! **Errors.** A server stops at the first write or fsync that fails. After a failed fsync the
-//! kernel takes the pages for clean: the next fsync claims success, and whoever reads the file,
-//! also after a restart, is shown bytes that are on no disk (Rebello et al., "Can Applications
-//! Recover from fsync Failures?", ATC 2020). So opening writes all that it has read into a new file
-//! before anybody relies on it.
+//! **Errors.** A server stops at the first failed write or fsync. After a failed fsync, the kernel marks
+//! the pages clean: the next fsync succeeds, and reads return data that is not on disk, even after the
+//! process restarts (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020). Opening
+//! therefore rewrites all recovered data before the server relies on it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,28 +19,28 @@ use crate::identity::Identity;
 use crate::server::Disk;
 use crate::wire;
 
-/// What a server has on disk.
+/// The stored keys and values of a server.
 pub type Stored = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// A change of what is on disk.
+/// A modification of the stored data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
     /// Sets a key.
     Put {
-        /// Which.
+        /// The key to write.
         key: Vec<u8>,
-        /// To what.
+        /// The new value.
         value: Vec<u8>,
     },
-    /// Removes a key, if it is there.
+    /// Removes a key if it exists.
     Delete {
-        /// Which.
+        /// The key to delete.
         key: Vec<u8>,
     },
 }
 
 impl Write {
-    /// Does to `stored` what a disk does.
+    /// Applies the write to an in-memory copy of the data.
     pub fn apply(&self, stored: &mut Stored) {
         match self {
             Write::Put { key, value } => drop(stored.insert(key.clone(), value.clone())),
@@ -49,29 +49,29 @@ impl Write {
     }
 }
 
-/// Why the disk could not be read or written. After a failed write nothing may be promised any
-/// more, and a failed fsync must not be retried, so a server stops at the first of these.
+/// A storage failure. A server must stop at the first one: it can no longer acknowledge writes, and
+/// retrying a failed fsync is unsafe.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StorageError {
-    /// The operating system said no.
+    /// A file system operation failed.
     #[error("cannot {action} {}: {source}", path.display())]
     Io {
-        /// What was tried.
+        /// The operation, such as `read` or `fsync`.
         action: &'static str,
-        /// On which file.
+        /// The file or directory that was accessed.
         path: PathBuf,
-        /// Why not.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// A file's content is damaged where no crash of ours can have damaged it.
+    /// A file has damage that a crash cannot explain.
     #[error("{} is corrupt{}: {reason}", path.display(), offset_note(*offset))]
     Corrupt {
-        /// The file.
+        /// The path of the corrupt file.
         path: PathBuf,
-        /// Bytes from its beginning, if that is known.
+        /// The byte offset of the damage, if known.
         offset: Option<u64>,
-        /// What is wrong.
+        /// A description of the damage.
         reason: String,
     },
 }
@@ -80,21 +80,20 @@ fn offset_note(offset: Option<u64>) -> String {
     offset.map(|offset| format!(" at offset {offset}")).unwrap_or_default()
 }
 
-/// When a server takes for durable what it has written.
+/// Whether writes are fsynced before they are reported as durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Syncing {
-    /// When it is fsynced.
+    /// Every commit is fsynced.
     #[default]
     Always,
-    /// At once: what is written after opening is left to the page cache, which outlives a kill and no
-    /// power failure.
+    /// Writes after opening stay in the page cache. They survive a kill but not a power failure.
     Never,
 }
 
 const FILE: &str = "store";
 const NEW_FILE: &str = "store.new";
 const LOCK: &str = "lock";
-/// Who the server is, beside its data. Cores' keys are in a table of their own.
+/// Holds the server's identity, separate from the core's keys.
 const OWNER: TableDefinition<'_, (), &[u8]> = TableDefinition::new("owner");
 const DATA: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("data");
 
@@ -103,16 +102,16 @@ const DATA: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("data");
 pub struct Store {
     database: Database,
     path: PathBuf,
-    /// Of two servers on one directory, the second would lose what the first one promises.
+    /// Prevents a second server from opening the directory and losing acknowledged writes.
     _lock: fs::File,
 }
 
 impl Store {
-    /// Opens a data directory and reads what it holds. An empty one, or one that has to be made,
-    /// becomes that of `initial_identity`; any other keeps the identity that it has. `failpoints` are passed.
+    /// Opens a data directory and recovers its contents. A new or empty directory gets
+    /// `initial_identity`; an existing one keeps its identity.
     ///
     /// # Errors
-    /// A file cannot be read or written, or is corrupt.
+    /// Fails if a file is corrupt or cannot be read or written.
     pub fn open(
         directory: &Path,
         initial_identity: Identity,
@@ -126,22 +125,22 @@ impl Store {
         };
         fs::create_dir_all(directory).map_err(at("create", directory))?;
         let lock = fs::File::create(directory.join(LOCK)).map_err(at("create", &directory.join(LOCK)))?;
-        // It is let go when the process ends, however that comes about.
+        // The kernel releases the lock when the process exits for any reason.
         lock.try_lock().map_err(|busy| at("lock", directory)(busy.into()))?;
         let (identity, stored) = match path.try_exists().map_err(at("read", &path))? {
             true => read(&path).map_err(|error| storage_error("read", &path, error))?,
             false => (initial_identity, Stored::new()),
         };
         let new = directory.join(NEW_FILE);
-        // What an earlier crash may have left there.
+        // Remove any file left by an earlier crash.
         match fs::remove_file(&new) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(at("remove", &new)(error)),
             _ => {}
         }
         let database = write(&new, &identity, &stored, syncing, failpoints)
             .map_err(|e| storage_error("write", &new, e))?;
-        // Also for who never syncs again: a power failure is to take what came later, not make it no
-        // database at all.
+        // Sync even with `Syncing::Never`. A power failure should lose later writes but leave a valid
+        // database.
         fs::File::open(&new).and_then(|file| file.sync_all()).map_err(at("fsync", &new))?;
         fs::rename(&new, &path).map_err(at("rename to", &path))?;
         let names = fs::File::open(directory).and_then(|directory| directory.sync_all());
@@ -161,7 +160,7 @@ fn read(path: &Path) -> Result<(Identity, Stored), redb::Error> {
     let reading = database.begin_read()?;
     let owner = reading.open_table(OWNER)?;
     let owner = owner.get(())?.and_then(|owner| wire::decode(owner.value()).ok());
-    let owner = owner.ok_or_else(|| redb::Error::Corrupted("it does not say whose it is".to_owned()))?;
+    let owner = owner.ok_or_else(|| redb::Error::Corrupted("the server identity is missing".to_owned()))?;
     let mut stored = Stored::new();
     for pair in reading.open_table(DATA)?.iter()? {
         let (key, value) = pair?;
@@ -179,7 +178,7 @@ fn write(
 ) -> Result<Database, redb::Error> {
     let file = fs::File::options().read(true).write(true).create_new(true).open(path)?;
     let mut builder = Database::builder();
-    // All that is there is in the memory of the core too.
+    // A small cache suffices because the core keeps all data in memory.
     builder.set_cache_size(4 << 20);
     let database = builder.create_with_backend(DatabaseFile {
         file: FileBackend::new(file),
@@ -218,13 +217,13 @@ fn storage_error(action: &'static str, path: &Path, error: redb::Error) -> Stora
             StorageError::Corrupt { path, offset: None, reason: source.to_string() }
         }
         redb::Error::Io(source) => StorageError::Io { action, path, source },
-        // It says so after any error; the first was told.
+        // redb returns this after any I/O error. The original error was already reported.
         redb::Error::PreviousIo => StorageError::Io { action, path, source: io::ErrorKind::Other.into() },
         other => StorageError::Corrupt { path, offset: None, reason: other.to_string() },
     }
 }
 
-/// The database's file, with an fsync that may do nothing.
+/// The database file, with a failpoint and an optional fsync.
 #[derive(Debug)]
 struct DatabaseFile {
     file: FileBackend,

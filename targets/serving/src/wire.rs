@@ -1,7 +1,6 @@
 //! Frames: `length (u32, little endian) | version (u8) | body`. The length counts version and body.
 //!
-//! What is in a body is a [`Encodable`]'s own matter; what serde knows is encoded by
-//! [postcard](https://postcard.jamesmunns.com/).
+//! [`Encodable`] defines the body. Serde types use [postcard](https://postcard.jamesmunns.com/).
 
 use std::fmt::Debug;
 
@@ -12,15 +11,15 @@ use serde::de::DeserializeOwned;
 #[doc(hidden)]
 pub use crate::compat::wire::*;
 
-/// What can travel between processes.
+/// A value that can be sent between processes.
 pub trait Encodable: Clone + Debug + Send + 'static {
-    /// Appends it as bytes, which say themselves where they end.
+    /// Appends a self-delimiting encoding to `out`.
     fn put(&self, out: &mut Vec<u8>);
 
-    /// What these bytes are, all of them.
+    /// Decodes a value that fills `bytes` exactly.
     ///
     /// # Errors
-    /// They are none, or more than one.
+    /// Fails if the input is malformed or has trailing bytes.
     fn take(bytes: &[u8]) -> Result<Self, Malformed>;
 }
 
@@ -34,87 +33,87 @@ impl<T: Serialize + DeserializeOwned + Clone + Debug + Send + 'static> Encodable
     }
 }
 
-/// Bytes that make no sense, and why.
+/// A decoding error with its message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Malformed(pub String);
 
-/// The version of the protocol. A frame of another version is refused.
+/// The protocol version. Frames of any other version are rejected.
 pub const FRAME_VERSION: u8 = 1;
 
-/// Longest frame between a client and a server, in bytes.
+/// The maximum size of a frame between a client and a server, in bytes.
 pub const MAX_CLIENT_FRAME: usize = 16 << 20;
 
-/// Longest frame between two servers, in bytes.
+/// The maximum size of a frame between two servers, in bytes.
 pub const MAX_PEER_FRAME: usize = 32 << 20;
 
-/// A stream that cannot be followed any further.
+/// A framing error. The stream cannot be read any further.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FrameError {
     /// The frame is longer than allowed.
-    #[error("a frame of {length} bytes, where {limit} are allowed")]
+    #[error("a frame of {length} bytes exceeds the limit of {limit} bytes")]
     TooLong {
-        /// The announced length.
+        /// The length in the frame header.
         length: usize,
-        /// The limit.
+        /// The maximum length in bytes.
         limit: usize,
     },
     /// The frame is empty.
-    #[error("a frame without a version")]
+    #[error("empty frame")]
     Empty,
-    /// The frame is of a version that this build does not speak.
-    #[error("protocol version {found}, where only {FRAME_VERSION} is spoken")]
+    /// The frame has an unsupported version.
+    #[error("unsupported protocol version {found}; expected {FRAME_VERSION}")]
     Version {
-        /// The version found.
+        /// The version in the frame header.
         found: u8,
     },
-    /// The frame's body is not what it should be.
-    #[error("a frame that makes no sense: {0}")]
+    /// The body cannot be decoded.
+    #[error("malformed frame: {0}")]
     Body(#[from] Malformed),
 }
 
-/// A value as bytes.
+/// Encodes a value with postcard.
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    // Only a type that does not know how long it is cannot be encoded, and we have none.
+    // Encoding fails only for sequences of unknown length, which the servers do not use.
     postcard::to_stdvec(value).unwrap_or_default()
 }
 
-/// The value that these bytes are.
+/// Decodes a value that fills `bytes` exactly.
 ///
 /// # Errors
-/// They are none, or more than one.
+/// Fails if the input is malformed or has trailing bytes.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Malformed> {
     match decode_prefix(bytes)? {
         (value, []) => Ok(value),
-        _ => Err(Malformed("something follows that does not belong to it".to_owned())),
+        _ => Err(Malformed("trailing bytes after the value".to_owned())),
     }
 }
 
-/// What these bytes begin with, and what follows.
+/// Decodes a value from the start of `bytes` and also returns the remaining bytes.
 ///
 /// # Errors
-/// They begin with something else.
+/// Fails if the input does not start with a valid value.
 pub fn decode_prefix<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), Malformed> {
     postcard::take_from_bytes(bytes).map_err(|error| Malformed(error.to_string()))
 }
 
-/// Appends one frame to `out`, whose body `put_body` appends.
+/// Appends one frame to `out`. `put_body` writes the body.
 pub fn put_frame(out: &mut Vec<u8>, put_body: impl FnOnce(&mut Vec<u8>)) {
     let start = out.len();
     out.extend_from_slice(&[0, 0, 0, 0, FRAME_VERSION]);
     put_body(out);
-    // Bodies are bounded far below 4 GiB by what a server puts into one message.
+    // Message size limits keep a body far below 4 GiB.
     let length = (out.len() - start - 4) as u32;
     out[start..start + 4].copy_from_slice(&length.to_le_bytes());
 }
 
-/// Takes the first frame's body off `buffer`, or `None` while it is incomplete.
+/// Removes the first frame from `buffer` and returns its body, or returns `None` if it is incomplete.
 ///
-/// Reserves nothing for a frame that was only announced: `buffer` grows with what arrives.
+/// The declared length causes no allocation. `buffer` grows only as data arrives.
 ///
 /// # Errors
-/// The frame is too long, empty, or of another version.
+/// Fails if the frame is too long, is empty or has an unsupported version.
 pub fn next_frame(buffer: &mut BytesMut, limit: usize) -> Result<Option<Bytes>, FrameError> {
     let Some(prefix) = buffer.first_chunk::<4>() else {
         return Ok(None);
@@ -126,7 +125,7 @@ pub fn next_frame(buffer: &mut BytesMut, limit: usize) -> Result<Option<Bytes>, 
     if length == 0 {
         return Err(FrameError::Empty);
     }
-    // The version is checked as soon as it is there: another protocol is refused at once.
+    // Check the version without waiting for the body, to reject other protocols early.
     match buffer.get(4) {
         Some(&FRAME_VERSION) | None => {}
         Some(&found) => return Err(FrameError::Version { found }),

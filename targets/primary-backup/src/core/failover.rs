@@ -1,9 +1,9 @@
-//! Who is primary, and who comes next.
+//! Detects a failed primary and elects a new one.
 //!
-//! A server that hears no primary stands for it, the next in rank first. Where a majority decides, a
-//! member gives its vote by promising never to obey an older primary again, so that the former one can
-//! confirm nothing any more, and it promises that only to who has all that it has itself. That is how Raft
-//! elects (Ongaro and Ousterhout 2014, §5.2 and §5.4.1) and Viewstamped Replication changes views.
+//! Servers that lose contact with the primary become candidates in rank order. With majority failover, a
+//! voter rejects all older epochs from then on, so the old primary can no longer commit. A member votes
+//! only for a candidate that has all its changes. Raft elections (Ongaro and Ousterhout 2014, §5.2 and
+//! §5.4.1) and view changes in Viewstamped Replication work the same way.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,15 +18,14 @@ use crate::bugs::Bug;
 use crate::config::Failover;
 use crate::log::{Change, Epoch, Position};
 
-/// What a server knows of the primary, and does about its absence.
 #[derive(Debug, Default)]
 pub(super) struct ElectionState {
-    /// Who was heard as primary, and when.
+    /// The last primary that this server heard from, and when.
     heard: Option<(NodeId, Duration)>,
-    /// When this server stands unless it hears a primary before.
+    /// The time at which this server becomes a candidate unless it hears from a primary.
     deadline: Duration,
     candidate: Option<CandidateState>,
-    /// The newest epoch that it has heard of.
+    /// The highest epoch seen so far.
     newest: Epoch,
 }
 
@@ -37,7 +36,7 @@ struct CandidateState {
 }
 
 impl Node {
-    /// Whom this server takes for the primary.
+    /// Returns the server that this server considers the primary.
     pub(super) fn primary(&self) -> Option<NodeId> {
         let is_recent = |at: Duration| at + self.config.failover_timeout > self.now.monotonic;
         match self.election.heard {
@@ -47,7 +46,7 @@ impl Node {
         }
     }
 
-    /// Whether this primary is to be obeyed.
+    /// Follows `primary` if its epoch is acceptable, and returns whether it is.
     pub(super) fn accept_primary(&mut self, primary: NodeId, epoch: Epoch) -> bool {
         if epoch < self.epoch && self.config.is_fenced() {
             self.send(primary, Message::Refused { epoch: self.epoch });
@@ -65,7 +64,7 @@ impl Node {
         true
     }
 
-    /// Never obeys an older primary from now on, not even itself.
+    /// Persists `epoch` and steps down. Older epochs are rejected from now on.
     fn accept_epoch(&mut self, epoch: Epoch) {
         self.epoch = epoch;
         self.election.newest = self.election.newest.max(epoch);
@@ -80,12 +79,12 @@ impl Node {
         }
     }
 
-    /// Gives the primary time to be heard, and those before this server in rank to take its place.
+    /// Sets the election deadline, leaving time for the primary and for members of earlier rank.
     pub(super) fn reset_election_timer(&mut self) {
         let timeout = self.config.failover_timeout;
         let (rank, members) = (self.rank(), self.members.len());
-        // Downwards from the last primary: clients look for the next one upwards from their home, and most
-        // of them then find it before they come to the one that does not answer.
+        // Rank descends from the last primary. Clients search in ascending order from their home node,
+        // so most find the new primary before they reach the unresponsive one.
         let before = match self.epoch.rank(members) {
             Some(last) => (last + members - rank - 1) % members,
             None => rank,
@@ -113,7 +112,7 @@ impl Node {
             let place = self.replica.position();
             let others: Vec<NodeId> =
                 self.members.keys().copied().filter(|id| *id != self.config.id).collect();
-            // What it says that it has, it must still have after a crash.
+            // The advertised position must survive a crash.
             others.into_iter().for_each(|id| self.send_when_durable(id, Message::Elect { epoch, place }));
         }
         self.count_votes();
@@ -130,7 +129,7 @@ impl Node {
         if epoch <= self.epoch {
             return self.send(from, Message::Refused { epoch: self.epoch });
         }
-        // BUG backup.promotes-laggard: whoever asks first.
+        // BUG backup.promotes-laggard: votes for the first candidate, however far behind it is.
         if place < self.replica.position() && !self.config.bugs.has(Bug::PromotesLaggard) {
             return;
         }
@@ -152,9 +151,9 @@ impl Node {
         }
     }
 
-    /// Its own vote comes last: until it can win, a candidate goes on to obey the primary that there may
-    /// be. The office begins when that vote is on disk, or another life of this server could begin the same
-    /// epoch once more.
+    /// Casts the candidate's own vote once that is enough to win. Until then, the candidate still
+    /// follows any existing primary. It becomes primary only when its vote is durable, because otherwise
+    /// it could reuse the epoch after a restart.
     fn count_votes(&mut self) {
         let needed = match self.config.failover {
             Failover::Majority => self.majority() - 1,

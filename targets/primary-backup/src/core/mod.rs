@@ -1,10 +1,10 @@
-//! A server without I/O: inputs in, outputs out.
+//! The server as a state machine without I/O.
 //!
-//! | module | what it owns |
+//! | module | contents |
 //! |---|---|
-//! | `primary` | **start here**: what clients ask, until enough members have confirmed it |
-//! | `replica` | what this server has, and how it takes over what the primary has |
-//! | `failover` | who is primary, and who comes next |
+//! | `primary` | **start here**: handles client requests and waits for acknowledgements |
+//! | `replica` | stores the local data and applies the primary's changes |
+//! | `failover` | detects a failed primary and elects a new one |
 
 mod failover;
 mod primary;
@@ -30,76 +30,76 @@ use replica::Replica;
 #[doc(hidden)]
 pub use crate::compat::core::*;
 
-/// How often a server looks at what is due.
+/// The interval between timer checks.
 const TICK: Duration = Duration::from_millis(10);
 
-/// Keys with their values.
+/// The contents of the store.
 pub type Data = BTreeMap<String, String>;
 
 /// A message between servers.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Message {
-    /// The primary gives its backups what is new, and asks whether they obey it.
+    /// Replicates new changes to a backup. Also serves as a heartbeat.
     Changes {
-        /// The primary's.
+        /// The primary's epoch.
         epoch: Epoch,
-        /// Comes back with the answer.
+        /// The replication round, which the reply echoes.
         round: u64,
-        /// The place before the first change.
+        /// The position before the first entry.
         after: Position,
-        /// The changes, without a gap.
+        /// Consecutive changes.
         entries: Vec<Entry>,
     },
-    /// The same, for a backup that lacks more than the primary remembers.
+    /// A full copy for a backup that lags behind the primary's backlog.
     Copy {
-        /// The primary's.
+        /// The primary's epoch.
         epoch: Epoch,
-        /// Comes back with the answer.
+        /// The replication round, which the reply echoes.
         round: u64,
-        /// The place of the latest change in it.
+        /// The position of the latest change in the copy.
         place: Position,
-        /// All that there is.
+        /// All keys and values.
         data: Data,
     },
-    /// "I obey, and have all up to here on disk."
+    /// Acknowledges the primary's epoch and reports the durable position.
     Have {
-        /// As asked.
+        /// The epoch from the request.
         epoch: Epoch,
-        /// As asked.
+        /// The round from the request.
         round: u64,
-        /// The place of the latest change.
+        /// The position of the sender's latest change.
         place: Position,
-        /// Whether something is missing between that and what came.
+        /// Whether changes are missing between that position and the received entries.
         has_gap: bool,
     },
-    /// "I have promised to obey a newer primary than you."
+    /// Rejects a message because the sender has accepted a newer epoch.
     Refused {
-        /// Its epoch.
+        /// The sender's epoch.
         epoch: Epoch,
     },
-    /// "I hear no primary. Let it be me."
+    /// Requests a vote.
     Elect {
-        /// The epoch that is to begin.
+        /// The epoch that the candidate wants to start.
         epoch: Epoch,
-        /// The latest change that the sender has.
+        /// The position of the sender's latest change.
         place: Position,
     },
-    /// "I shall obey you, and nobody older."
+    /// Grants a vote. The sender rejects older epochs from now on.
     Vote {
-        /// As asked.
+        /// The epoch from the request.
         epoch: Epoch,
     },
 }
 
-/// A server.
+/// The state of one server.
 #[derive(Debug)]
 pub struct Node {
     config: Config,
     members: Members,
-    /// The newest epoch that it has promised to obey. On disk before anybody hears of it.
+    /// The highest accepted epoch. It is persisted before it is acknowledged.
     epoch: Epoch,
     replica: Replica,
-    /// What it has to do as long as it is primary.
+    /// `Some` while this server is the primary.
     primary_state: Option<PrimaryState>,
     election: ElectionState,
     now: Now,
@@ -108,22 +108,22 @@ pub struct Node {
     out: Outputs<Node>,
 }
 
-/// Why a server cannot be what it was told to be.
+/// An error while creating a [`Node`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum InitError {
-    /// What is stored makes no sense.
-    #[error("no value that this version wrote under the key {key:?}")]
+    /// The stored data cannot be decoded.
+    #[error("cannot decode the value of the key {key:?}")]
     Stored {
-        /// Where.
+        /// The storage key of the invalid value.
         key: Vec<u8>,
     },
-    /// It is no founder, and nobody else belongs to a cluster.
-    #[error("{0} is no member, and members do not change")]
+    /// The server or the witness is not one of the initial members.
+    #[error("{0} is not a member, and the membership is fixed")]
     NoMember(NodeId),
 }
 
-/// What a key on disk begins with.
+/// The prefixes of storage keys.
 mod on_disk {
     pub(super) const DATA: u8 = b'd';
     pub(super) const EPOCH: u8 = b'e';
@@ -131,10 +131,10 @@ mod on_disk {
 }
 
 impl Node {
-    /// A server of the cluster of `members` that has this on its disk.
+    /// Creates a server from its stored data.
     ///
     /// # Errors
-    /// What is stored was not written by this version, or this server or the witness is no member.
+    /// Fails if the stored data cannot be decoded, or if this server or the witness is not in `members`.
     pub fn new(config: Config, members: Members, stored: &Stored, seed: u64) -> Result<Self, InitError> {
         for id in [Some(config.id), config.witness].into_iter().flatten() {
             if !members.contains_key(&id) {
@@ -162,7 +162,7 @@ impl Node {
         Ok(node)
     }
 
-    /// What it knows about itself.
+    /// Returns the server's view of itself and its cluster.
     pub fn status(&self) -> Status {
         Status {
             id: self.config.id,
@@ -173,7 +173,7 @@ impl Node {
         }
     }
 
-    /// Everything that it has.
+    /// Returns the local copy of all keys and values.
     pub fn data(&self) -> &Data {
         self.replica.data()
     }
@@ -182,7 +182,7 @@ impl Node {
         self.config.witness == Some(self.config.id)
     }
 
-    /// More than half of all members, the witness among them.
+    /// Returns the size of a majority. The witness counts as a member.
     fn majority(&self) -> usize {
         self.members.len() / 2 + 1
     }
@@ -203,7 +203,7 @@ impl Node {
             _ if self.primary_state.is_none() => {
                 let reason = match self.primary() {
                     Some(primary) => format!("the primary is {primary}"),
-                    None => "there is no primary that this server knows of".to_owned(),
+                    None => "no primary is known".to_owned(),
                 };
                 self.fail(token, Failure::Unavailable(reason));
             }
@@ -212,16 +212,16 @@ impl Node {
             (Request::Write { key, value: None }, _) => self.change(token, Change::Delete { key }),
             (Request::CompareAndSet { key, from, to }, _) => match self.data().get(&key) {
                 Some(value) if *value == from => self.change(token, Change::Put { key, value: to }),
-                // Nothing depends on whether this is still so: nothing was changed.
-                _ => self.fail(token, Failure::Refused("the key has another value".to_owned())),
+                // No confirmation is needed, because nothing was changed.
+                _ => self.fail(token, Failure::Refused("the key has a different value".to_owned())),
             },
             (Request::Read { .. } | Request::Scan { .. }, None) => {}
         }
     }
 
-    /// Whether reads are answered without asking anybody.
+    /// Returns whether reads are served without contacting other members.
     fn reads_locally(&self) -> bool {
-        // BUG backup.stale-primary-reads: whoever takes itself for the primary.
+        // BUG backup.stale-primary-reads: the primary does not confirm its role.
         let skips_confirmation = self.primary_state.is_some() && self.config.bugs.has(Bug::StalePrimaryReads);
         !self.is_witness() && (self.config.reads == Reads::Any || skips_confirmation)
     }
@@ -267,7 +267,7 @@ impl Node {
         self.out.send.push(Envelope { to, message });
     }
 
-    /// Sends what promises something about the disk.
+    /// Sends a message once all pending writes are durable.
     fn send_when_durable(&mut self, to: NodeId, message: Message) {
         self.out.send_when_durable.push(Envelope { to, message });
     }
@@ -290,7 +290,7 @@ impl Core for Node {
     }
 
     fn flush(&mut self) -> Outputs<Self> {
-        // Here, so that one message per backup serves all that was asked since.
+        // Replicating here batches all requests since the last flush into one message per backup.
         self.replicate();
         std::mem::take(&mut self.out)
     }

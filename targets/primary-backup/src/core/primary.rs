@@ -1,9 +1,9 @@
-//! What clients ask the primary, until enough members have confirmed it.
+//! Handles client requests on the primary.
 //!
-//! All answers wait in the same way. A change is made here at once and told to all members; it is
-//! answered when enough of them have it on disk. A read is answered with what was here when it came, once
-//! that is confirmed as a change would be, and a majority has said since that it still obeys: nobody else
-//! was primary then.
+//! The primary applies a change immediately, sends it to all members, and responds when enough of them
+//! have persisted it. A read returns the local data as of its arrival. The response waits until that
+//! data is confirmed like a change, and until a majority has acknowledged a later round, which proves
+//! that no other server was primary.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,40 +16,38 @@ use crate::bugs::Bug;
 use crate::config::Replication;
 use crate::log::{Change, Position};
 
-/// A member that needs a whole copy gets one in this time. The first may still be under way.
+/// The minimum time between full copies to one member. The previous copy may still be in flight.
 const COPY_INTERVAL: Duration = Duration::from_millis(250);
 
-/// What a server has to do as long as it is primary.
 #[derive(Debug)]
 pub(super) struct PrimaryState {
-    /// All of them, this server too: it confirms like the others when its own disk is done.
+    /// All members. The primary acknowledges to itself like a backup when its write is durable.
     members: BTreeMap<NodeId, Member>,
-    /// How often they were told something.
+    /// The number of the latest replication round.
     round: u64,
     is_round_due: bool,
     heartbeat_at: Duration,
     waiting: Vec<Waiting>,
 }
 
-/// What the primary knows about a member.
 #[derive(Debug, Clone)]
 struct Member {
-    /// The latest change of this epoch that it has on disk; 0 if there is none.
+    /// The number of the member's latest durable change in this epoch, or 0.
     has: u64,
-    /// The latest round in which it obeyed.
+    /// The latest round that the member acknowledged.
     round: u64,
-    /// Up to where it was told.
+    /// The latest position sent to the member.
     sent: Position,
     heard_at: Duration,
     copied_at: Option<Duration>,
 }
 
-/// An answer that is not confirmed yet.
+/// A response that is waiting for acknowledgements.
 #[derive(Debug)]
 struct Waiting {
     token: Token,
     response: Response,
-    /// The latest change that it depends on.
+    /// The number of the latest change that the response depends on.
     number: u64,
     kind: Kind,
     deadline: Duration,
@@ -58,14 +56,14 @@ struct Waiting {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Change,
-    /// A majority must obey in this round or a later one.
+    /// A majority must acknowledge this round or a later one.
     Read {
         round: u64,
     },
 }
 
 impl PrimaryState {
-    /// Begins with what everybody may have already.
+    /// Optimistically assumes that every member has all changes up to `sent`.
     pub(super) fn new(members: impl Iterator<Item = NodeId>, sent: Position, now: Duration) -> Self {
         let member = Member { has: 0, round: 0, sent, heard_at: now, copied_at: None };
         PrimaryState {
@@ -83,7 +81,7 @@ impl PrimaryState {
 }
 
 impl Node {
-    /// Answers a read when it is certain that nobody else was primary when it came.
+    /// Responds to a read after confirming that no other server was primary when it arrived.
     pub(super) fn answer_if_still_primary(&mut self, token: Token, response: Response) {
         if !self.reaches_majority() {
             return self.fail_without_majority(token);
@@ -92,7 +90,7 @@ impl Node {
         self.answer_when_confirmed(token, response, Kind::Read { round });
     }
 
-    /// Makes a change, and answers when enough members have it.
+    /// Applies a change and responds when enough members have persisted it.
     pub(super) fn change(&mut self, token: Token, change: Change) {
         if self.config.replication() == Replication::Sync && !self.reaches_majority() {
             return self.fail_without_majority(token);
@@ -101,9 +99,9 @@ impl Node {
         self.answer_when_confirmed(token, Response::Written, Kind::Change);
     }
 
-    /// Nothing would come of it, so nothing is begun.
+    /// Rejects a request up front because it could not be confirmed.
     fn fail_without_majority(&mut self, token: Token) {
-        self.fail(token, Failure::Unavailable("the primary hears no majority".to_owned()));
+        self.fail(token, Failure::Unavailable("the primary cannot reach a majority".to_owned()));
     }
 
     fn answer_when_confirmed(&mut self, token: Token, response: Response, kind: Kind) {
@@ -115,7 +113,7 @@ impl Node {
         }
     }
 
-    /// Whether a majority has answered lately.
+    /// Returns whether a majority has responded within the failover timeout.
     pub(super) fn reaches_majority(&self) -> bool {
         let since = self.now.monotonic.saturating_sub(self.config.failover_timeout);
         let id = self.config.id;
@@ -125,7 +123,7 @@ impl Node {
         others.count() + 1 >= self.majority()
     }
 
-    /// Tells all members what is new, if anything is.
+    /// Starts a replication round if one is due.
     pub(super) fn replicate(&mut self) {
         if !self.primary_state.as_ref().is_some_and(|primary_state| primary_state.is_round_due) {
             return;
@@ -160,9 +158,12 @@ impl Node {
         }
     }
 
-    /// How far the witness is to know of changes. It votes for nobody who has less. So as long as
-    /// enough others have data, it only hears of what these have confirmed, and any of them can be
-    /// elected; when too few are left, its word stands for the copy that is missing.
+    /// Returns the position to send to the witness, which votes only for candidates that have reached
+    /// it.
+    ///
+    /// While a majority of the members are live and store data, the witness learns only confirmed
+    /// positions, so those members remain electable. Otherwise it learns the latest position, and its
+    /// acknowledgement replaces the missing copy.
     fn witness_position(&self) -> Position {
         let since = self.now.monotonic.saturating_sub(self.config.failover_timeout);
         let Some(primary_state) = &self.primary_state else { return Position::default() };
@@ -180,7 +181,7 @@ impl Node {
         }
     }
 
-    /// A member obeys, and says what it has.
+    /// Handles a member's acknowledgement.
     pub(super) fn on_have(&mut self, from: NodeId, round: u64, place: Position, has_gap: bool) {
         let Some(primary_state) = &mut self.primary_state else { return };
         let Some(member) = primary_state.members.get_mut(&from) else { return };
@@ -191,7 +192,7 @@ impl Node {
         }
         if has_gap {
             member.sent = place;
-            // Whoever needs a copy gets it with the next that there is to say.
+            // A member that needs a full copy waits for the next regular round.
             primary_state.is_round_due |= self.replica.after(place).is_some();
         }
         self.answer_confirmed();
@@ -229,7 +230,7 @@ impl Node {
         is_still_primary && is_replicated
     }
 
-    /// Lets members know that the primary lives, and clients that it takes too long.
+    /// Schedules heartbeats and times out pending requests.
     pub(super) fn check_primary_timers(&mut self) {
         let now = self.now.monotonic;
         let Some(primary_state) = &mut self.primary_state else { return };
@@ -239,10 +240,10 @@ impl Node {
         self.fail_pending(late, "too few members confirmed it in time");
     }
 
-    /// Is primary no more.
+    /// Gives up the primary role and fails all pending requests.
     pub(super) fn step_down(&mut self) {
         if let Some(primary_state) = self.primary_state.take() {
-            self.fail_pending(primary_state.waiting, "the primary has lost its office");
+            self.fail_pending(primary_state.waiting, "the primary stepped down");
         }
     }
 
@@ -251,7 +252,7 @@ impl Node {
             let reason = reason.to_owned();
             let failure = match kind {
                 Kind::Read { .. } => Failure::Unavailable(reason),
-                // BUG backup.timeout-is-failure: nobody confirmed it, so it did not happen.
+                // BUG backup.timeout-is-failure: reports an unknown outcome as a definite failure.
                 Kind::Change if self.config.bugs.has(Bug::TimeoutIsFailure) => Failure::Refused(reason),
                 Kind::Change => Failure::Indefinite(reason),
             };

@@ -1,4 +1,4 @@
-//! What this server has, and how it takes over what the primary has.
+//! Stores the local data and applies the primary's changes.
 
 use std::ops::Bound;
 
@@ -7,7 +7,7 @@ use serving::{NodeId, Outputs, Stored, Write};
 use super::{Data, InitError, Message, Node, on_disk, read, write};
 use crate::log::{Change, Entry, Epoch, Log, Position};
 
-/// What a server has. Changes are written behind: whoever promises something waits for the disk.
+/// The local data. Writes reach the disk asynchronously, so acknowledgements must wait for them.
 #[derive(Debug)]
 pub(super) struct Replica {
     data: Data,
@@ -41,28 +41,28 @@ impl Replica {
         found.map(|(key, value)| (key.clone(), value.clone())).collect()
     }
 
-    /// The place of its latest change.
+    /// Returns the position of the latest change.
     pub(super) fn position(&self) -> Position {
         self.log.last()
     }
 
-    /// The changes after a place, if they are still known.
+    /// Returns the changes after a position, if they are still in the backlog.
     pub(super) fn after(&self, place: Position) -> Option<Vec<Entry>> {
         self.log.after(place)
     }
 
-    /// Puts a new change into the order, as only the primary may.
+    /// Appends a new change. Only the primary may call this.
     pub(super) fn append(&mut self, epoch: Epoch, change: Change, out: &mut Outputs<Node>) {
         let place = Position { epoch, number: self.position().number + 1 };
         self.apply(Entry { place, change }, out);
         self.persist_position(out);
     }
 
-    /// Makes those changes that are new. Whether nothing is missing.
+    /// Applies the entries that are new. Returns `false` if there is a gap before them.
     fn apply_entries(&mut self, after: Position, entries: Vec<Entry>, out: &mut Outputs<Node>) -> bool {
         let own = self.position();
         let last = entries.last().map_or(after, |entry| entry.place);
-        // An old message may come late.
+        // Ignore a delayed message.
         if own.epoch == last.epoch && own.number >= last.number {
             return true;
         }
@@ -93,8 +93,8 @@ impl Replica {
         self.log.push(entry);
     }
 
-    /// Takes a copy for what it has. What is not in it goes, also if somebody was told that it is safe:
-    /// the primary has no place for it.
+    /// Replaces the local data with a full copy. This discards even acknowledged changes if the primary
+    /// lacks them.
     fn replace(&mut self, place: Position, data: Data, backlog: usize, out: &mut Outputs<Node>) {
         let gone = self.data.keys().filter(|key| !data.contains_key(*key));
         out.writes.extend(gone.map(|key| Write::Delete { key: disk_key(key) }));
@@ -104,7 +104,7 @@ impl Replica {
         self.reset_log(place, backlog, out);
     }
 
-    /// Goes on from a place without the changes that lead there.
+    /// Restarts the log at a position, without the changes that precede it.
     fn reset_log(&mut self, place: Position, backlog: usize, out: &mut Outputs<Node>) {
         self.log = Log::from(place, backlog);
         self.persist_position(out);
@@ -135,7 +135,7 @@ impl Node {
         if !self.is_witness() {
             has_gap = !self.replica.apply_entries(after, entries, &mut self.out);
         } else if after > self.replica.position() {
-            // A witness keeps in mind how far the others are, so that it votes for nobody who is behind.
+            // The witness tracks only the position, so that it never votes for a lagging candidate.
             self.replica.reset_log(after, 0, &mut self.out);
         }
         let place = self.replica.position();
@@ -147,7 +147,7 @@ impl Node {
             return;
         }
         let own = self.replica.position();
-        // Of the same primary it has more by now.
+        // Ignore a delayed copy that newer changes from the same primary have superseded.
         let is_late = own.epoch == place.epoch && own.number >= place.number;
         if !is_late {
             self.replica.replace(place, data, self.config.backlog, &mut self.out);

@@ -1,4 +1,4 @@
-//! Whole clusters in virtual time, judged by the checkers that judge real ones.
+//! Simulates clusters in virtual time and checks their histories with the real checkers.
 
 mod sim;
 mod simulation;

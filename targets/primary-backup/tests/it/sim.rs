@@ -1,4 +1,4 @@
-//! What the store promises, what each option takes away, and that each seeded bug breaks it.
+//! Tests the default guarantees, the effect of each option, and each seeded bug.
 
 use checkers::Verdict;
 use primary_backup::bugs::{Bug, Bugs};
@@ -9,7 +9,7 @@ use super::simulation::{Configure, has_converged, scenario, simulate};
 
 use Fault::{Bridge, Clock, Kill, Partition, Pause, PowerFailure, Rolling};
 
-/// Seeds per test; `PRIMARY_BACKUP_SIM_SEEDS` in the environment asks for more or fewer.
+/// The number of seeds per test. `PRIMARY_BACKUP_SIM_SEEDS` overrides it.
 const SEEDS: u64 = 25;
 
 fn seeds() -> u64 {
@@ -23,14 +23,14 @@ fn always_linearizable(scenario: Scenario, config: Configure) {
     for seed in 0..seeds() {
         let (sim, verdict) = simulate(scenario.clone(), config, seed);
         assert_eq!(verdict, Verdict::Valid, "seed {seed} under {faults:?}");
-        assert!(has_converged(&sim), "seed {seed} under {faults:?}: servers differ in the end");
+        assert!(has_converged(&sim), "seed {seed} under {faults:?}: the servers did not converge");
         done += sim.done;
     }
     println!("{faults:?}: {done} operations");
     assert!(done > 300 * seeds() as usize, "only {done} operations under {faults:?}");
 }
 
-/// The first seed whose history is not linearizable.
+/// Returns the first seed whose history is not linearizable.
 fn first_invalid(scenario: &Scenario, config: Configure) -> Option<u64> {
     (0..100).find(|seed| simulate(scenario.clone(), config, *seed).1 == Verdict::Invalid)
 }
@@ -65,8 +65,7 @@ fn semi_sync_is_safe_with_three_servers_but_not_five() {
     assert!(first_invalid(&scenario(&[Partition]), semi_sync).is_some());
 }
 
-/// Each option that trades safety away is right as long as nothing happens, and wrong under what it
-/// ignores.
+/// Each unsafe option is linearizable until the fault that it ignores occurs.
 #[test]
 fn faults_expose_unsafe_options() {
     let wrong: [(&str, Configure, &[Fault]); 3] = [
@@ -78,7 +77,7 @@ fn faults_expose_unsafe_options() {
         always_linearizable(scenario(&[Clock]), config);
         let seed = first_invalid(&scenario(faults), config);
         println!("{name} under {faults:?}: {seed:?}");
-        assert!(seed.is_some(), "{name} was not noticed under {faults:?}");
+        assert!(seed.is_some(), "{name} was not detected under {faults:?}");
     }
 }
 
@@ -88,7 +87,7 @@ fn reads_from_backups_are_stale() {
     assert!(first_invalid(&scenario(&[]), any).is_some());
 }
 
-/// The proof that these tests can fail: each seeded bug is found, in worlds that are fine without.
+/// Proves that the simulation can fail: it detects each bug in a scenario that passes without the bug.
 #[test]
 fn every_seeded_bug_is_caught() {
     macro_rules! buggy {
@@ -96,7 +95,7 @@ fn every_seeded_bug_is_caught() {
             let config = |id| Config { bugs: Bugs::from_iter([Bug::$bug]), ..Config::new(id) };
             let seed = first_invalid(&scenario($faults), config);
             println!("{:?}: {seed:?}", Bug::$bug);
-            assert!(seed.is_some(), "{:?} was not noticed", Bug::$bug);
+            assert!(seed.is_some(), "{:?} was not detected", Bug::$bug);
             for seed in 0..=seed.unwrap_or_default() {
                 assert_eq!(simulate(scenario($faults), Config::new, seed).1, Verdict::Valid);
             }

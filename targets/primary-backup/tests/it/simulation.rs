@@ -1,4 +1,4 @@
-//! Servers in a world with clients and faults, and what is to be said of it afterwards.
+//! Runs the store in a simulation and checks the result.
 
 use std::time::Duration;
 
@@ -13,23 +13,23 @@ use serving::NodeId;
 use serving::sim::scenario::{Action, ClientAdapter, Fault, Outcome, Scenario, Simulation};
 use serving::store::Syncing;
 
-/// What each server's configuration is made of.
+/// Builds the configuration of each server.
 pub type Configure = fn(NodeId) -> Config;
 
-/// Five servers, and what happens to them.
+/// Returns a scenario with five servers and the given faults.
 pub fn scenario(faults: &'static [Fault]) -> Scenario {
     let (time, syncing) = (Duration::from_secs(8), Syncing::Always);
     Scenario { servers: 5, clients: 6, faults, time, cas_one_in: 4, syncing }
 }
 
-/// The verdict on one life.
+/// Runs one simulation and checks its history for linearizability.
 pub fn simulate(scenario: Scenario, config: Configure, seed: u64) -> (Simulation<Node>, Verdict) {
     let bugs = config("n1".parse().expect("a name")).bugs;
     let syncing = if bugs.has(Bug::ReplyBeforeFsync) { Syncing::Never } else { Syncing::Always };
     let mut sim =
         Simulation::new(Scenario { syncing, ..scenario }, adapter(), seed, move |startup, members| {
             Node::new(config(startup.id), members, startup.stored, startup.seed)
-                .expect("what it wrote itself")
+                .expect("the server can read its own data")
         });
     let history = jsonl::read(sim.run().as_bytes(), TornTail::Refuse).expect("a history").history;
     let checker = linearizable_by_name("per-key-cas-register").expect("a checker");
@@ -56,13 +56,13 @@ fn adapter() -> ClientAdapter<Node> {
     ClientAdapter { request, change: None, outcome, refused: Outcome::Elsewhere }
 }
 
-/// Whether in the end there is one primary, and every server has what it has.
+/// Returns whether there is exactly one primary and every server has its data.
 pub fn has_converged(sim: &Simulation<Node>) -> bool {
     let ids = sim.cluster.ids();
     let cores: Vec<&Node> = ids.iter().filter_map(|id| sim.cluster.core(*id)).collect();
     let primaries: Vec<&&Node> = cores.iter().filter(|core| core.status().is_primary).collect();
     let [primary] = primaries[..] else { return false };
-    // A witness knows how much there is, and has none of it.
+    // A witness tracks the position but stores no data.
     let has_all = |core: &&Node| core.data() == primary.data() || core.data().is_empty();
     cores.iter().all(|core| core.status().changes == primary.status().changes && has_all(core))
 }

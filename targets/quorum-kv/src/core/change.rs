@@ -1,9 +1,8 @@
-//! Who decides on the next members: those of now, by Paxos (Lamport, "Paxos Made Simple", 2001), once
-//! for each epoch. Two changes that are asked for at the same time cannot both be the next one.
+//! Membership changes. The current members choose the next membership with one Paxos instance per epoch
+//! (Lamport, "Paxos Made Simple", 2001), so only one of two concurrent changes can win.
 //!
-//! Whoever asks for a change is answered when a later epoch than that of the question has it, also if the
-//! members were as wanted before: a change that somebody had asked for earlier, and given up, can then
-//! not come after this one.
+//! A request succeeds only once a later epoch contains the change, even if the membership already
+//! matches. This prevents an earlier, abandoned request from taking effect afterwards.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,15 +18,15 @@ use super::{Message, Node, on_disk, write};
 use crate::api::{Failure, Response};
 use crate::bugs::Bug;
 
-/// How long a client waits for a change.
+/// The time limit for a membership request.
 const CHANGE_LIMIT: Duration = Duration::from_secs(5);
-/// After this long without progress it is said again.
+/// Membership messages are resent after this time without progress.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A proposal's number: higher ones win, and no two nodes use the same.
+/// A proposal number. Higher ballots win, and the node ID makes each unique.
 type Ballot = (u64, NodeId);
 
-/// A message about the members of the epoch after the present one.
+/// A Paxos message about the membership of the next epoch.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Paxos {
     epoch: u64,
@@ -39,7 +38,7 @@ pub struct Paxos {
 enum Step {
     /// Phase 1a.
     Prepare,
-    /// Phase 1b, with what the sender has accepted before.
+    /// Phase 1b, with the proposal that the sender accepted earlier, if any.
     Promise(Option<(Ballot, View)>),
     /// Phase 2a.
     Accept(View),
@@ -47,16 +46,16 @@ enum Step {
     Accepted,
 }
 
-/// What a node must not forget about the next epoch.
+/// The durable acceptor state for the next epoch.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Promised {
     epoch: u64,
-    /// Nothing below it is answered any more.
+    /// Lower ballots are ignored.
     ballot: Option<Ballot>,
     accepted: Option<(Ballot, View)>,
 }
 
-/// Changes of members, as one node has to do with them.
+/// The state of membership changes on one node.
 #[derive(Debug)]
 pub(super) struct Changes {
     promised: Promised,
@@ -78,14 +77,14 @@ impl Changes {
     }
 }
 
-/// What a client wants.
+/// A pending client request to add or remove a member.
 #[derive(Debug, Clone)]
 struct ChangeRequest {
     token: Token,
     id: NodeId,
-    /// Where to, or `None` if away.
+    /// The address of the member to add, or `None` to remove it.
     address: Option<String>,
-    /// As of the question.
+    /// The epoch in which the request arrived.
     epoch: u64,
     deadline: Duration,
 }
@@ -101,17 +100,17 @@ struct Proposal {
 }
 
 impl Node {
-    /// Adds a member that is at an address, or removes one.
+    /// Adds the member `id` if `address` is given, and otherwise removes it.
     pub(super) fn change_members(&mut self, token: Token, id: NodeId, address: Option<String>) {
         if !self.is_member() {
-            return self.fail(token, Failure::Unavailable("this node is no member".to_owned()));
+            return self.fail(token, Failure::Unavailable("this node is not a member".to_owned()));
         }
         let (deadline, epoch) = (self.now.monotonic + CHANGE_LIMIT, self.layout.views().now.epoch);
         self.changes.waiting.push(ChangeRequest { token, id, address, epoch, deadline });
         self.advance_change();
     }
 
-    /// Does what is due about changes of members.
+    /// Advances pending membership requests, proposals and key transfers.
     pub(super) fn advance_change(&mut self) {
         let now = self.now.monotonic;
         self.answer_change_requests();
@@ -137,7 +136,10 @@ impl Node {
         let over: Vec<ChangeRequest> = self.changes.waiting.extract_if(.., is_over).collect();
         for request in over {
             if !is_decided(&request) {
-                self.fail(request.token, Failure::Indefinite("members are still changing".to_owned()));
+                self.fail(
+                    request.token,
+                    Failure::Indefinite("a membership change is in progress".to_owned()),
+                );
             } else if views.now.members.get(&request.id) == request.address.as_ref() {
                 self.respond(request.token, Response::Members(views.now.members.clone()));
             } else {
@@ -155,11 +157,12 @@ impl Node {
         }
         if view.members.is_empty() {
             self.changes.waiting.retain(|other| other.token != request.token);
-            return self.fail(request.token, Failure::Refused("it is the last member".to_owned()));
+            return self
+                .fail(request.token, Failure::Refused("the last member cannot be removed".to_owned()));
         }
         let highest = self.changes.promised.ballot.map_or(0, |(number, _)| number);
         let ballot = (highest + 1, self.config.id);
-        // Two that propose at the same time must not do so for ever.
+        // A random timeout prevents livelock between competing proposers.
         let timeout = RETRY_INTERVAL.mul_f64(self.rng.random_range(1.0..3.0));
         let epoch = view.epoch;
         self.changes.proposal = Some(Proposal {
@@ -170,19 +173,19 @@ impl Node {
             is_prepared: false,
             give_up_at: self.now.monotonic + timeout,
         });
-        // On disk before anybody hears of it: the number must not be used again in another life.
+        // Persist the ballot before sending it, so that it is not reused after a restart.
         self.promise_ballot(epoch, ballot);
         self.send_to_acceptors(Paxos { epoch, ballot, step: Step::Prepare });
     }
 
-    /// Says something to those who decide on the next epoch: the members of now.
+    /// Sends a message to the acceptors, which are the current members.
     fn send_to_acceptors(&mut self, paxos: Paxos) {
         let acceptors = self.layout.views().now.members.keys();
         let envelope = |to: &NodeId| Envelope { to: *to, message: Message::Paxos(paxos.clone()) };
         self.out.send_when_durable.extend(acceptors.map(envelope));
     }
 
-    /// Answers nothing below this ballot any more; false if it is too low itself.
+    /// Promises to ignore lower ballots. Returns `false` if a higher ballot was already promised.
     fn promise_ballot(&mut self, epoch: u64, ballot: Ballot) -> bool {
         let promised = &mut self.changes.promised;
         if promised.epoch != epoch {
@@ -236,7 +239,7 @@ impl Node {
             return;
         }
         proposal.is_prepared = true;
-        // What may have been decided already is proposed again.
+        // An accepted proposal may already have been chosen, so it takes precedence.
         if let Some((_, view)) = proposal.promises.values().flatten().max_by_key(|(ballot, _)| *ballot) {
             proposal.view = view.clone();
         }
@@ -253,7 +256,7 @@ impl Node {
         proposal.accepted_by.insert(from);
         if proposal.accepted_by.len() > acceptors / 2 {
             let (now, before) = (proposal.view.clone(), self.layout.views().now.clone());
-            // Where nobody comes or goes, no key moves.
+            // No keys move if the members are unchanged.
             let moves = now.members != before.members;
             self.adopt(Views { now, before: moves.then_some(before) });
         }
@@ -268,9 +271,9 @@ impl Node {
         }
     }
 
-    /// Acts by these views from now on.
+    /// Persists the views and switches to them.
     pub(super) fn adopt(&mut self, mut views: Views) {
-        // BUG quorum.no-hand-over: keys are taken to be where they are to be.
+        // BUG quorum.no-hand-over: skips the key transfer.
         if self.config.bugs.has(Bug::NoHandOver) {
             views.before = None;
         }
@@ -295,7 +298,7 @@ impl Node {
         self.answer_change_requests();
     }
 
-    /// Lets all those know whom it concerns, also who has just left.
+    /// Sends the views to all members, including those that were just removed.
     fn broadcast_views(&mut self) {
         self.changes.broadcast_at = self.now.monotonic + RETRY_INTERVAL;
         let others: Vec<NodeId> =

@@ -1,11 +1,11 @@
-//! The requests that this node was asked, until enough replicas have answered.
+//! Coordinates client requests across the replicas.
 //!
-//! A read asks all replicas what they have, takes the newest once enough have answered, and, where
-//! reads repair, writes it back before it answers: no later read can then find less. A write takes a
-//! stamp, for which it may have to ask first, and is done when enough replicas have it on disk. With
-//! majorities for both and stamps that are higher than all seen, each key is an atomic register
-//! (Attiya, Bar-Noy and Dolev, "Sharing Memory Robustly in Message-Passing Systems", 1995; with several
-//! writers: Lynch and Shvartsman, 1997).
+//! A read queries all replicas and takes the newest version once a quorum has responded. With blocking
+//! read repair, it writes that version back before responding, so no later read returns an older one. A
+//! write picks a stamp, which may require a query first, and completes when a quorum has persisted it.
+//! With majority quorums and logical stamps, each key is an atomic register (Attiya, Bar-Noy and Dolev,
+//! "Sharing Memory Robustly in Message-Passing Systems", 1995; for multiple writers, Lynch and
+//! Shvartsman, 1997).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,16 +22,16 @@ use crate::bugs::Bug;
 use crate::config::{ReadRepair, Stamps};
 use crate::version::{Stamp, Version, VersionVector, Versions};
 
-/// After this long replicas are asked again, and others in the place of those that are silent.
+/// After this time, requests are resent to silent replicas and also sent to fallback nodes.
 const RETRY_INTERVAL: Duration = Duration::from_millis(150);
 
-/// A longer value is refused: it would have to travel in one piece, again and again.
+/// Values are limited because each is sent repeatedly in a single message.
 const MAX_VALUE_BYTES: usize = 1 << 20;
 
-/// The number of what nobody waits for.
+/// The ID for background writes whose replies are ignored.
 const BACKGROUND_OP: OpId = 0;
 
-/// What is under way.
+/// The operations in progress.
 #[derive(Debug)]
 pub(super) struct Operations {
     last_id: OpId,
@@ -40,7 +40,7 @@ pub(super) struct Operations {
 
 impl Operations {
     pub(super) fn new(rng: &mut ChaCha8Rng) -> Self {
-        // Answers to an earlier life of this node must not be taken for answers to this one.
+        // Start at a random ID so that replies from before a restart do not match new operations.
         Operations { last_id: rng.random::<u64>() >> 1, open: BTreeMap::new() }
     }
 
@@ -50,12 +50,11 @@ impl Operations {
     }
 }
 
-/// A request of a client.
 #[derive(Debug)]
 struct Operation {
     token: Token,
     goal: Goal,
-    /// How many replicas its client wants to take part, if it has said so.
+    /// The quorum size that the client requested, if any.
     quorum: Option<usize>,
     wanted: KeySelector,
     phase: Phase,
@@ -63,12 +62,11 @@ struct Operation {
     retry_at: Duration,
 }
 
-/// What it is to come to.
 #[derive(Debug, Clone)]
 enum Goal {
     Read,
     Scan,
-    /// Who the members are. A majority of each set must go by the same.
+    /// Reads the membership. A majority of each replica set must be in the same epoch.
     Members,
     Write {
         value: Option<String>,
@@ -82,17 +80,17 @@ enum Goal {
 
 #[derive(Debug)]
 enum Phase {
-    /// Asks replicas what they have: the answers so far.
+    /// Queries the replicas. Holds the responses so far.
     Querying(BTreeMap<NodeId, Data>),
-    /// Gives them `data`, which `acked` have on disk.
+    /// Writes `data` to the replicas. Those in `acked` have persisted it.
     Writing { data: Data, acked: BTreeSet<NodeId> },
 }
 
 impl Node {
-    /// Begins what a client asks for.
+    /// Starts coordinating a client request.
     pub(super) fn begin(&mut self, token: Token, request: Request) {
         if !self.is_member() {
-            return self.fail(token, Failure::Unavailable("this node is no member".to_owned()));
+            return self.fail(token, Failure::Unavailable("this node is not a member".to_owned()));
         }
         let quorum = match &request {
             Request::Read { quorum, .. } | Request::Write { quorum, .. } => *quorum,
@@ -100,7 +98,7 @@ impl Node {
         };
         if quorum.is_some_and(|size| !(1..=self.config.copies).contains(&size)) {
             let reason =
-                format!("each key has {} replicas, and at least one must take part", self.config.copies);
+                format!("the quorum must be between 1 and the replication factor, {}", self.config.copies);
             return self.fail(token, Failure::Refused(reason));
         }
         let (wanted, goal) = match request {
@@ -114,15 +112,15 @@ impl Node {
                 return self.fail(token, Failure::Refused(reason));
             }
             Request::Write { key, value, seen, .. } => (KeySelector::Key(key), Goal::Write { value, seen }),
-            // BUG quorum.cas-by-read-then-write: it is tried all the same.
+            // BUG quorum.cas-by-read-then-write: attempts the operation instead of rejecting it.
             Request::CompareAndSet { key, from, to } if self.config.bugs.has(Bug::CasByReadThenWrite) => {
                 (KeySelector::Key(key), Goal::CompareAndSet { from, to })
             }
             Request::CompareAndSet { .. } => {
-                let reason = "quorums cannot compare and set: that needs consensus";
+                let reason = "compare-and-set requires consensus and is not supported";
                 return self.fail(token, Failure::Refused(reason.to_owned()));
             }
-            _ => return self.fail(token, Failure::Malformed("not about keys".to_owned())),
+            _ => return self.fail(token, Failure::Malformed("not a key-value request".to_owned())),
         };
         let id = self.operations.next_id();
         let now = self.now.monotonic;
@@ -150,11 +148,11 @@ impl Node {
     }
 
     fn queries_before_writing(&self) -> bool {
-        // BUG quorum.stamps-from-wall-clock: nobody is asked.
+        // BUG quorum.stamps-from-wall-clock: skips the query phase.
         self.config.stamps == Stamps::Logical && !self.config.bugs.has(Bug::StampsFromWallClock)
     }
 
-    /// How many replicas must have what an operation writes, and answer what it asks.
+    /// Returns the sizes of the operation's write and read quorums.
     fn quorum_sizes(&self, operation: &Operation) -> (usize, usize) {
         let (mut writes, mut reads) = (self.config.writes, self.config.reads);
         match (&operation.goal, operation.quorum) {
@@ -162,20 +160,20 @@ impl Node {
             (Goal::Write { .. }, Some(wanted)) => writes = wanted,
             _ => {}
         }
-        // BUG quorum.one-replica-short: one less will do.
+        // BUG quorum.one-replica-short: both quorums are too small by one.
         if self.config.bugs.has(Bug::OneReplicaShort) {
             return (writes.saturating_sub(1).max(1), reads.saturating_sub(1).max(1));
         }
         (writes, reads)
     }
 
-    /// Whether one that stands in for a replica counts like it.
+    /// Returns whether fallback nodes count toward quorums.
     fn fallbacks_count(&self) -> bool {
-        // BUG quorum.hints-count: also where quorums are strict.
+        // BUG quorum.hints-count: they count even toward strict quorums.
         self.config.is_sloppy || self.config.bugs.has(Bug::HintsCount)
     }
 
-    /// A new value, with a stamp that replaces `known` or what its writer has seen.
+    /// Creates a version that supersedes `known`, or the client's causal context if there is one.
     fn stamped(
         &mut self,
         key: String,
@@ -203,15 +201,16 @@ impl Node {
         if self.config.stamps != Stamps::Causal {
             return Data::from([(key, new)]);
         }
-        // Whoever gets this write must have all earlier ones of this coordinator, or what replaced them:
-        // clocks say "up to". So the whole state travels, and stays here also if the key belongs elsewhere.
+        // A version vector entry covers all earlier writes of a coordinator, so a recipient also needs
+        // those writes or their successors. The coordinator therefore sends the key's whole state, and
+        // keeps it even if it is not a replica.
         versions.merge(&new);
         let data = Data::from([(key, versions)]);
         self.replica.merge(data.clone(), &mut self.out);
         data
     }
 
-    /// Gives replicas `data`, which some have already.
+    /// Starts the write phase. The replicas in `acked` already have `data`.
     fn begin_write(&mut self, id: OpId, data: Data, acked: BTreeSet<NodeId>) {
         let Some(operation) = self.operations.open.get_mut(&id) else { return };
         operation.phase = Phase::Writing { data, acked };
@@ -220,8 +219,8 @@ impl Node {
         self.advance(id);
     }
 
-    /// Says what the phase has to say to each replica that has not answered, and if `is_retry`, to those
-    /// that stand in for them.
+    /// Sends the current phase's request to each replica that has not responded. Also uses fallback
+    /// nodes on a retry or if a replica is down.
     fn send_requests(&mut self, id: OpId, is_retry: bool) {
         let Some(operation) = self.operations.open.get(&id) else { return };
         let replicas: BTreeSet<NodeId> = self.layout.sets(&operation.wanted).into_iter().flatten().collect();
@@ -249,14 +248,14 @@ impl Node {
         }
         for (to, call) in calls {
             match (&call, self.config.stamps) {
-                // Its number must not be given again, so it is on disk before anybody hears of it.
+                // Persist the counter before sending it, so that it is never reused.
                 (Call::Store { .. }, Stamps::Causal) => self.call_when_durable(to, call),
                 _ => self.call(to, call),
             }
         }
     }
 
-    /// What `replica` is told, or whoever stands in for it.
+    /// Builds the request for `replica`, or for its fallback if `owner` is set.
     fn request_for(&self, op: OpId, operation: &Operation, replica: NodeId, owner: Option<NodeId>) -> Call {
         match &operation.phase {
             Phase::Querying(_) => Call::Fetch { op, wanted: operation.wanted.clone(), owner },
@@ -264,7 +263,7 @@ impl Node {
         }
     }
 
-    /// Those of `data` that a node is to have.
+    /// Returns the part of `data` that `node` replicates.
     fn share_of(&self, node: NodeId, data: &Data) -> Data {
         let belongs = |key: &str| self.layout.replicas(key).contains(&node);
         data.iter().filter(|(key, _)| belongs(key)).map(|(key, v)| (key.clone(), v.clone())).collect()
@@ -272,7 +271,7 @@ impl Node {
 
     pub(super) fn on_fetched(&mut self, op: OpId, replica: NodeId, data: Data) {
         if let Some(Operation { phase: Phase::Querying(found), .. }) = self.operations.open.get_mut(&op) {
-            // A replica and one that stands in for it may both answer.
+            // A replica and its fallback may both respond.
             let known = found.entry(replica).or_default();
             for (key, versions) in data {
                 known.entry(key).or_default().merge(&versions);
@@ -297,7 +296,7 @@ impl Node {
         }
     }
 
-    /// Goes on with an operation if enough replicas have answered.
+    /// Completes the current phase if a quorum has responded.
     fn advance(&mut self, id: OpId) {
         let Some(operation) = self.operations.open.get(&id) else { return };
         let sets = self.layout.sets(&operation.wanted);
@@ -320,7 +319,7 @@ impl Node {
         }
     }
 
-    /// What to do about what replicas have.
+    /// Merges the query responses and starts the next phase.
     fn decide(&mut self, id: OpId, found: &BTreeMap<NodeId, Data>) {
         let Some(operation) = self.operations.open.get(&id) else { return };
         let mut newest = Data::new();
@@ -337,7 +336,7 @@ impl Node {
             (Goal::CompareAndSet { from, to }, KeySelector::Key(key)) => {
                 let known = versions_of(&key);
                 if !known.values().eq([from.as_str()]) {
-                    let reason = "the register has another value".to_owned();
+                    let reason = "the key has a different value".to_owned();
                     return self.abort(id, Failure::Refused(reason));
                 }
                 let data = self.stamped(key, Some(to), None, known);
@@ -347,7 +346,7 @@ impl Node {
         }
     }
 
-    /// Lets those know who have older versions than a read has found, and answers it.
+    /// Repairs outdated replicas and completes the read.
     fn write_back(&mut self, id: OpId, found: &BTreeMap<NodeId, Data>, newest: Data) {
         let is_up_to_date = |node: NodeId, data: &Data| {
             let covers =
@@ -358,7 +357,7 @@ impl Node {
         };
         let up_to_date: BTreeSet<NodeId> =
             found.iter().filter(|(node, data)| is_up_to_date(**node, data)).map(|(node, _)| *node).collect();
-        // BUG quorum.no-write-back: the answer does not wait, and nobody is told.
+        // BUG quorum.no-write-back: disables read repair.
         let repair = match self.config.read_repair {
             _ if self.config.bugs.has(Bug::NoWriteBack) => ReadRepair::Off,
             repair => repair,
@@ -391,7 +390,9 @@ impl Node {
         let views = self.layout.views();
         let response = match operation.goal {
             Goal::Members if views.is_settled() => Response::Members(views.now.members.clone()),
-            Goal::Members => Response::Failed(Failure::Unavailable("members are changing".to_owned())),
+            Goal::Members => {
+                Response::Failed(Failure::Unavailable("a membership change is in progress".to_owned()))
+            }
             Goal::Write { .. } | Goal::CompareAndSet { .. } => Response::Written,
             Goal::Read => {
                 let versions = data.into_values().next().unwrap_or_default();
@@ -411,7 +412,7 @@ impl Node {
         }
     }
 
-    /// Looks after operations that take long.
+    /// Retries slow operations and fails those that have timed out.
     pub(super) fn retry_operations(&mut self) {
         let now = self.now.monotonic;
         let due = self.operations.open.iter().filter(|(_, operation)| operation.retry_at <= now);
@@ -425,14 +426,14 @@ impl Node {
             }
             let (answers, may_take_effect) = match (&operation.phase, &operation.goal) {
                 (Phase::Querying(found), _) => (found.len(), false),
-                // What a read writes back was written by others.
+                // Read repair writes no new value, so a failed read is definite.
                 (Phase::Writing { acked, .. }, Goal::Read | Goal::Scan | Goal::Members) => {
                     (acked.len(), false)
                 }
                 (Phase::Writing { acked, .. }, _) => (acked.len(), true),
             };
             let reason = format!("only {answers} replicas answered in time");
-            // BUG quorum.timeout-is-failure: nobody confirmed it, so it did not happen.
+            // BUG quorum.timeout-is-failure: reports an unknown outcome as a definite failure.
             let failure = match may_take_effect && !self.config.bugs.has(Bug::TimeoutIsFailure) {
                 true => Failure::Indefinite(reason),
                 false => Failure::Unavailable(reason),
@@ -441,7 +442,7 @@ impl Node {
         }
     }
 
-    /// Members have changed: what was answered by the former ones does not count.
+    /// Restarts all phases after a membership change. Responses from the old epoch no longer count.
     pub(super) fn restart_operations(&mut self) {
         let ids: Vec<OpId> = self.operations.open.keys().copied().collect();
         for id in ids {

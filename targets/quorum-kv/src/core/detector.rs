@@ -1,10 +1,9 @@
-//! Who is down: each node asks one other after the other, and all tell what they hear.
+//! A failure detector in which each node probes its peers in turn and gossips the results.
 //!
-//! After "SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol" (Das,
-//! Gupta and Motivala, 2002): who does not answer is asked once more through others, then suspected.
-//! Whoever hears that it is suspected says that it is there, in a new incarnation, which ends all
-//! suspicions of the former one. One voice is not enough: a node whose own network is bad would
-//! take everybody else for dead.
+//! Based on "SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol" (Das,
+//! Gupta and Motivala, 2002). A node that misses a ping is probed indirectly and then suspected. A
+//! suspected node refutes all suspicions by incrementing its incarnation number. One suspicion is not
+//! enough, because a node with a bad link would otherwise declare all others dead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,14 +15,14 @@ use serving::{Members, NodeId};
 
 use super::{Message, Node};
 
-/// How long a node has for an answer; after half of it others are asked to ask.
+/// Indirect probing starts after half of this time.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
-/// How many are asked to ask.
+/// The number of peers that probe indirectly.
 const INDIRECT_PROBES: usize = 2;
-/// How many must suspect a node before it is taken for down.
+/// The number of nodes that must suspect a node before it is considered down.
 const MIN_SUSPICIONS: usize = 2;
 
-/// A question or an answer, with all that the sender has heard.
+/// A probe message with the sender's suspicions piggybacked.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Gossip {
     kind: ProbeKind,
@@ -32,28 +31,26 @@ pub struct Gossip {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 enum ProbeKind {
-    /// "Are you there?", perhaps on behalf of another.
+    /// A probe, possibly on behalf of another node.
     Ping { on_behalf_of: Option<NodeId> },
-    /// "Ask it whether it is there."
+    /// Asks the receiver to probe the given node.
     PingRequest(NodeId),
-    /// "I am", or "it is".
+    /// A direct or relayed reply to a probe.
     Ack { of: NodeId, on_behalf_of: Option<NodeId> },
 }
 
-/// What is said of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Suspicion {
     incarnation: u64,
     suspected_by: BTreeSet<NodeId>,
 }
 
-/// What a node knows of the others.
 #[derive(Debug)]
 pub(super) struct Detector {
     me: NodeId,
     members: BTreeSet<NodeId>,
     suspicions: BTreeMap<NodeId, Suspicion>,
-    /// Whom to ask in this round.
+    /// The members left to probe in this round.
     to_probe: Vec<NodeId>,
     pending: Option<PendingProbe>,
     rng: ChaCha8Rng,
@@ -92,7 +89,7 @@ impl Detector {
         count >= MIN_SUSPICIONS.min(others).max(1)
     }
 
-    /// Whom to say what to, now.
+    /// Advances the probe timer and returns the messages to send.
     fn tick(&mut self, now: Duration) -> Vec<(NodeId, ProbeKind)> {
         match &mut self.pending {
             Some(pending) if now >= pending.since + PROBE_TIMEOUT => {
@@ -120,7 +117,7 @@ impl Detector {
         vec![(target, ProbeKind::Ping { on_behalf_of: None })]
     }
 
-    /// Takes note of what another has heard.
+    /// Merges the suspicions of another node.
     fn merge(&mut self, suspicions: BTreeMap<NodeId, Suspicion>) {
         for (id, received) in suspicions {
             if !self.members.contains(&id) && id != self.me {
@@ -134,7 +131,7 @@ impl Detector {
                 known.suspected_by.extend(received.suspected_by);
             }
         }
-        // Nobody knows better than oneself.
+        // Refute any suspicion of this node.
         let own = self.suspicions.entry(self.me).or_default();
         if !own.suspected_by.is_empty() {
             own.incarnation += 1;
@@ -150,7 +147,7 @@ impl Detector {
 }
 
 impl Node {
-    /// Asks whom it is the turn of.
+    /// Sends the probes that are due.
     pub(super) fn probe(&mut self) {
         for (to, kind) in self.detector.tick(self.now.monotonic) {
             self.send_gossip(to, kind);
@@ -196,7 +193,7 @@ mod tests {
         detector
     }
 
-    /// Lets a detector ask in vain until it has given up on everybody.
+    /// Runs probes without replies until the detector suspects all peers.
     fn probe_without_replies(detector: &mut Detector) {
         for tick in 0..100 {
             detector.tick(PROBE_TIMEOUT / 2 * tick);
@@ -216,7 +213,7 @@ mod tests {
         c.merge(a.suspicions.clone());
         a.merge(c.suspicions.clone());
         assert!(!a.is_down(node("c")));
-        // What is still said of its former incarnation does not count.
+        // Suspicions of an earlier incarnation do not count.
         a.merge(b.suspicions.clone());
         assert!(!a.is_down(node("c")));
     }

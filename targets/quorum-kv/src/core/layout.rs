@@ -1,9 +1,9 @@
-//! Which nodes have which keys, also while they move from one set of members to the next.
+//! Maps keys to replicas, including during a membership change.
 //!
-//! Each change of members has a number, its epoch, and is decided on before the next one begins.
-//! Until all keys are where the change puts them, whoever reads or writes needs enough replicas by
-//! the members of before *and* by those of now, as in RAMBO (Lynch and Shvartsman, "RAMBO: A
-//! Reconfigurable Atomic Memory Service for Dynamic Networks", 2002).
+//! Each membership has an epoch number and is decided before the next change begins. Until the key
+//! transfer is complete, reads and writes need a quorum of both the old *and* the new members, as in
+//! RAMBO (Lynch and Shvartsman, "RAMBO: A Reconfigurable Atomic Memory Service for Dynamic Networks",
+//! 2002).
 
 use std::collections::BTreeSet;
 
@@ -13,36 +13,37 @@ use serving::{Members, NodeId};
 use super::replica::KeySelector;
 use crate::ring::Ring;
 
-/// The members as of one change.
+/// The membership of one epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct View {
-    /// The number of the change; 1 is the founding, 0 is "nobody told me yet".
+    /// The epoch number: 1 for the initial membership, or 0 if the membership is unknown.
     pub epoch: u64,
-    /// Who they are.
+    /// The members and their peer addresses.
     pub members: Members,
 }
 
-/// The members, and those of before as long as keys are moving.
+/// The current view and, during a key transfer, the previous one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Views {
-    /// As of the latest change.
+    /// The latest view.
     pub now: View,
-    /// As of the one before, until all keys are where `now` puts them.
+    /// The previous view, until the key transfer is complete.
     pub before: Option<View>,
 }
 
 impl Views {
-    /// Those of a new cluster; without founders, those of a node that waits to be added to one.
+    /// Returns the views of a new cluster, or of a joining node if `members` is empty.
     pub fn founding(members: Members) -> Self {
         Views { now: View { epoch: u64::from(!members.is_empty()), members }, before: None }
     }
 
-    /// Whether all keys are where they belong.
+    /// Returns whether the key transfer is complete.
     pub fn is_settled(&self) -> bool {
         self.before.is_none()
     }
 
-    /// Whether whoever has these knows something that whoever has `others` does not.
+    /// Returns whether these views have a later epoch than `others`, or are further along in the same
+    /// epoch.
     pub fn is_newer_than(&self, others: &Views) -> bool {
         (self.now.epoch, self.is_settled()) > (others.now.epoch, others.is_settled())
     }
@@ -55,7 +56,7 @@ pub(super) struct Layout {
     copies: usize,
     now: Ring,
     before: Option<Ring>,
-    /// Everybody in either view.
+    /// The members of both views.
     peers: Members,
 }
 
@@ -79,22 +80,22 @@ impl Layout {
         &self.peers
     }
 
-    /// All nodes that may have `key`.
+    /// Returns the replicas of `key` in both views.
     pub(super) fn replicas(&self, key: &str) -> BTreeSet<NodeId> {
         self.rings().flat_map(|ring| ring.replicas(key)).collect()
     }
 
-    /// Whether `id` is to have `key` now.
+    /// Returns whether `id` replicates `key` in the current view.
     pub(super) fn belongs_to(&self, key: &str, id: NodeId) -> bool {
         self.now.replicas(key).contains(&id)
     }
 
-    /// Who could stand in for replicas of `key`, the nearest first.
+    /// Returns the fallback nodes for `key` in preference order.
     pub(super) fn fallbacks(&self, key: &str) -> Vec<NodeId> {
         self.now.preference(key).skip(self.copies).collect()
     }
 
-    /// The sets of nodes in each of which enough must answer for what is `wanted`.
+    /// Returns the replica sets that must each reach a quorum for the selected keys.
     pub(super) fn sets(&self, wanted: &KeySelector) -> BTreeSet<BTreeSet<NodeId>> {
         match wanted {
             KeySelector::Key(key) => self.rings().map(|ring| ring.replicas(key)).collect(),
@@ -104,12 +105,12 @@ impl Layout {
         }
     }
 
-    /// The sets by the members of before.
+    /// Returns the replica sets of the previous view.
     pub(super) fn previous_sets(&self) -> BTreeSet<BTreeSet<NodeId>> {
         self.before.iter().flat_map(Ring::replica_sets).collect()
     }
 
-    /// The sets by the members of now.
+    /// Returns the replica sets of the current view.
     pub(super) fn current_sets(&self) -> BTreeSet<BTreeSet<NodeId>> {
         self.now.replica_sets()
     }
@@ -119,8 +120,7 @@ impl Layout {
     }
 }
 
-/// Whether in each of `sets` at least `need` are among those of whom `has` is true; all, in a set that
-/// is smaller.
+/// Returns whether `has` holds for at least `need` nodes of each set, or for all nodes of a smaller set.
 pub(super) fn is_quorum(
     sets: &BTreeSet<BTreeSet<NodeId>>,
     need: usize,

@@ -1,14 +1,14 @@
-//! A node without I/O: inputs in, outputs out.
+//! The server as a state machine without I/O.
 //!
-//! | module | what it owns |
+//! | module | contents |
 //! |---|---|
-//! | `coordinate` | **start here**: the requests that this node was asked, until enough replicas have answered |
-//! | `replica` | the keys that this node has, and those that it keeps for others |
-//! | `layout` | which nodes have which keys, also while they move |
-//! | `change` | who decides on the next members |
-//! | `transfer` | how keys come to them |
-//! | `detector` | who is down |
-//! | `repair` | how replicas find out that they differ |
+//! | `coordinate` | **start here**: coordinates client requests across the replicas |
+//! | `replica` | local data and hinted handoff |
+//! | `layout` | maps keys to replicas |
+//! | `change` | decides membership changes with Paxos |
+//! | `transfer` | moves keys to new members |
+//! | `detector` | detects failed nodes |
+//! | `repair` | anti-entropy between replicas |
 
 mod change;
 mod coordinate;
@@ -38,92 +38,91 @@ pub use layout::{View, Views};
 use repair::Summary;
 use replica::{KeySelector, Replica};
 
-/// How often a node looks at what is due.
+/// The interval between timer checks.
 const TICK: Duration = Duration::from_millis(25);
 
 /// Keys with their versions.
 pub type Data = BTreeMap<String, Versions>;
 
-/// Names what a node does for a client, or for others, until it is done. Numbers of an earlier life
-/// of the node mean nothing.
+/// Identifies a pending operation. IDs from before a restart are meaningless.
 type OpId = u64;
 
 /// A message between nodes.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Message {
-    /// One that only nodes understand each other in that agree on the members.
+    /// A message that is processed only if both nodes are in the same epoch.
     Agreed {
         /// The sender's [`View::epoch`].
         epoch: u64,
-        /// What it says.
+        /// The request or reply.
         call: Call,
     },
-    /// Who the members are, for whoever does not know.
+    /// The sender's membership views, for a node that may be out of date.
     Views(Views),
-    /// Who is up, and what is said of the others.
+    /// A message of the failure detector.
     Rumours(Gossip),
-    /// About the next members.
+    /// A message about the next membership.
     Paxos(Paxos),
 }
 
-/// A message that depends on who the members are.
+/// A request or reply that is valid only within one epoch.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Call {
-    /// "What do you have?"
+    /// Reads versions from a replica.
     Fetch {
-        /// Comes back with the answer.
+        /// The operation ID, which the reply echoes.
         op: OpId,
-        /// Of what.
+        /// The keys to read.
         wanted: KeySelector,
-        /// For whom the receiver stands in.
+        /// The intended replica, if the receiver is a fallback node.
         owner: Option<NodeId>,
     },
-    /// The answer to `Fetch`.
+    /// The reply to `Fetch`.
     Fetched {
-        /// As asked.
+        /// The operation ID from the request.
         op: OpId,
-        /// All that there is of it.
+        /// All stored versions of the selected keys.
         data: Data,
-        /// As asked.
+        /// The `owner` from the request.
         owner: Option<NodeId>,
     },
-    /// "Keep this."
+    /// Writes versions to a replica.
     Store {
-        /// Comes back with the answer.
+        /// The operation ID, which the reply echoes.
         op: OpId,
-        /// What.
+        /// The versions to merge.
         data: Data,
-        /// For whom, if not for the receiver itself.
+        /// The intended replica, if the receiver is a fallback node.
         owner: Option<NodeId>,
     },
-    /// The answer to `Store`: it is on disk.
+    /// The reply to `Store`, sent once the data is durable.
     Stored {
-        /// As asked.
+        /// The operation ID from the request.
         op: OpId,
-        /// As asked.
+        /// The `owner` from the request.
         owner: Option<NodeId>,
     },
-    /// What the sender has, as hashes.
+    /// One step of an anti-entropy exchange.
     Compare(Summary),
-    /// "Give me what I am to have."
+    /// Requests the next batch of keys that the sender replicates in the new view.
     HandOver {
-        /// Keys after this one.
+        /// The last key received so far.
         after: Option<String>,
     },
-    /// The answer to `HandOver`.
+    /// The reply to `HandOver`.
     HandedOver {
-        /// As asked.
+        /// The `after` from the request.
         after: Option<String>,
-        /// Some of it.
+        /// The next batch of keys.
         data: Data,
-        /// The last key of it; `None` if there are no more.
+        /// The last key in the batch, or `None` if no keys remain.
         up_to: Option<String>,
     },
-    /// "All that I was handed over is on disk." Said to itself first.
+    /// Reports that all transferred keys are durable. A node first sends this to itself.
     Arrived,
 }
 
-/// A node.
+/// The state of one server.
 #[derive(Debug)]
 pub struct Node {
     config: Config,
@@ -140,14 +139,14 @@ pub struct Node {
     out: Outputs<Node>,
 }
 
-/// What is stored makes no sense.
+/// The stored data cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("no value that this version wrote under the key {key:?}")]
+#[error("cannot decode the value of the key {key:?}")]
 pub struct BadStored {
     key: Vec<u8>,
 }
 
-/// What a key on disk begins with.
+/// The prefixes of storage keys.
 mod on_disk {
     pub(super) const DATA: u8 = b'd';
     pub(super) const HINT: u8 = b'h';
@@ -156,11 +155,11 @@ mod on_disk {
 }
 
 impl Node {
-    /// A node that has this on its disk. With an empty one it is a member of the cluster of
-    /// `founders`, or waits to be added if there are none.
+    /// Creates a node from its stored data. Without stored views, the members are `founders`. If that is
+    /// empty, the node waits to be added to a cluster.
     ///
     /// # Errors
-    /// What is stored was not written by this version.
+    /// Fails if the stored data cannot be decoded.
     pub fn new(config: Config, founders: Members, stored: &Stored, seed: u64) -> Result<Self, BadStored> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let views = match stored.get(&[on_disk::VIEWS][..]) {
@@ -190,7 +189,7 @@ impl Node {
         Ok(node)
     }
 
-    /// What it knows about itself.
+    /// Returns the server's view of itself and its cluster.
     pub fn status(&self) -> Status {
         let views = self.layout.views();
         Status {
@@ -204,12 +203,12 @@ impl Node {
         }
     }
 
-    /// Who the members are, as far as it knows.
+    /// Returns the latest membership that this node knows.
     pub fn views(&self) -> &Views {
         self.layout.views()
     }
 
-    /// What it has under a key.
+    /// Returns the locally stored versions of a key.
     pub fn versions(&self, key: &str) -> Option<&Versions> {
         self.replica.get(key)
     }
@@ -242,7 +241,7 @@ impl Node {
                 if epoch == local {
                     return self.on_call(from, call);
                 }
-                // Whichever of the two is behind learns it; what was said is said again.
+                // Exchanging views updates the node that is behind. The dropped call will be retried.
                 self.send(from, Message::Views(self.layout.views().clone()));
             }
             Message::Views(views) => self.on_views(from, views),
@@ -312,7 +311,7 @@ impl Node {
         self.send(to, Message::Agreed { epoch, call });
     }
 
-    /// Sends what promises something about the disk.
+    /// Sends a message once all pending writes are durable.
     fn call_when_durable(&mut self, to: NodeId, call: Call) {
         let epoch = self.layout.views().now.epoch;
         self.out.send_when_durable.push(Envelope { to, message: Message::Agreed { epoch, call } });

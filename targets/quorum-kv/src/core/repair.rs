@@ -1,8 +1,8 @@
-//! How replicas find out that they differ, whoever reads or not: anti-entropy by hash trees.
+//! Anti-entropy: replicas compare Merkle trees to repair keys that are never read.
 //!
-//! After §4.7 of the Dynamo paper (Merkle, 1987). Two nodes compare the keys that both are to have, in
-//! three steps: hashes of sixteen branches, of the sixteen leaves of each branch that differs, and then
-//! the versions of the leaves that differ.
+//! Based on §4.7 of the Dynamo paper (Merkle, 1987). Two nodes compare their shared keys in three steps:
+//! the hashes of 16 branches, the hashes of the 16 leaves of each differing branch, and the versions in
+//! each differing leaf.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,28 +15,28 @@ use super::replica::MAX_BATCH_BYTES;
 use super::{Call, Data, Node};
 use crate::ring::ring_hash;
 
-/// How often a node compares itself with another.
+/// The time between anti-entropy exchanges.
 pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 
-/// What a node has, as much as the other must know.
+/// One level of the Merkle tree comparison.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Summary {
     /// The hashes of all branches that have keys.
     Branches(BTreeMap<u8, u64>),
     /// The hashes of the leaves of some branches.
     Leaves {
-        /// Which branches.
+        /// The branches that differ.
         branches: Vec<u8>,
-        /// Their leaves that have keys.
+        /// The hashes of their non-empty leaves.
         leaves: BTreeMap<u8, u64>,
     },
     /// All versions of some leaves.
     Versions {
-        /// Which leaves.
+        /// The leaves that differ.
         leaves: Vec<u8>,
-        /// Their keys.
+        /// The keys and versions in those leaves.
         data: Data,
-        /// Whether the sender wants the receiver's.
+        /// Whether the receiver should reply with its own versions.
         wants_answer: bool,
     },
 }
@@ -50,7 +50,7 @@ fn branch_of(leaf: u8) -> u8 {
 }
 
 impl Node {
-    /// Compares itself with another member.
+    /// Starts an exchange with a random live member.
     pub(super) fn begin_repair(&mut self) {
         let others = self.layout.views().now.members.keys();
         let others: Vec<NodeId> =
@@ -96,18 +96,18 @@ impl Node {
         }
     }
 
-    /// The hashes of the leaves of what this node and the other are both to have.
+    /// Returns the leaf hashes of the keys that this node shares with `other`.
     fn leaves(&self, other: NodeId) -> BTreeMap<u8, u64> {
         let mut leaves = BTreeMap::new();
         for (key, versions) in self.replica.all().iter().filter(|(key, _)| self.share(other, key)) {
-            // Of a sum, the order does not matter.
+            // A sum is independent of the key order.
             let hash = leaves.entry(leaf_of(key)).or_insert(0u64);
             *hash = hash.wrapping_add(ring_hash(&wire::encode(&(key, versions))));
         }
         leaves
     }
 
-    /// The first of these leaves, as many as travel in one message, with their versions.
+    /// Returns as many of `leaves` as fit in one message, with their versions.
     fn some_leaves(&self, other: NodeId, leaves: Vec<u8>) -> (Vec<u8>, Data) {
         let (mut some, mut data, mut bytes) = (Vec::new(), Data::new(), 0);
         for leaf in leaves {

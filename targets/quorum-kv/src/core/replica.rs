@@ -1,4 +1,4 @@
-//! The keys that this node has, and those that it keeps for others until they are back.
+//! Stores the local data and the hints for unavailable replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -11,15 +11,15 @@ use super::{BadStored, Call, Data, Node, OpId, on_disk, read, write};
 use crate::config::Stamps;
 use crate::version::Versions;
 
-/// How often it is tried to give back what is kept for others.
+/// The time between attempts to deliver hints.
 pub(super) const HINT_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long an owner has to confirm what it was given back.
+/// The time limit for acknowledging delivered hints.
 const HINT_ACK_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many bytes of data travel in one message, about; a single key may need more.
+/// The approximate size limit of a message. A single key may exceed it.
 pub(super) const MAX_BATCH_BYTES: usize = 1 << 20;
 
-/// As much of `data` as travels in one message.
+/// Returns as much of `data` as fits in one message.
 pub(super) fn next_batch<'d>(data: impl IntoIterator<Item = (&'d String, &'d Versions)>) -> Data {
     let mut room = MAX_BATCH_BYTES;
     let fits = |(key, versions): &(&String, &Versions)| {
@@ -30,28 +30,27 @@ pub(super) fn next_batch<'d>(data: impl IntoIterator<Item = (&'d String, &'d Ver
     data.into_iter().take_while(fits).map(|(key, versions)| (key.clone(), versions.clone())).collect()
 }
 
-/// Which keys.
+/// The keys that a request reads.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeySelector {
-    /// This one.
+    /// A single key.
     Key(String),
-    /// All that begin so.
+    /// All keys with this prefix.
     Prefix(String),
-    /// None: who asks wants to know who is there.
+    /// No keys. The sender only needs to know which replicas respond.
     Nothing,
 }
 
-/// What a node has. Changes are written behind: whoever promises something waits for the disk.
+/// The local data. Writes reach the disk asynchronously, so acknowledgements must wait for them.
 #[derive(Debug, Default)]
 pub(super) struct Replica {
     data: Data,
-    /// For whom, and what.
+    /// The hints by intended replica.
     hints: BTreeMap<NodeId, Data>,
-    /// What was given back and is not confirmed yet.
+    /// Hint deliveries that are not yet acknowledged.
     in_flight: BTreeMap<OpId, HintDelivery>,
 }
 
-/// What was given back to an owner.
 #[derive(Debug)]
 struct HintDelivery {
     owner: NodeId,
@@ -95,7 +94,7 @@ impl Replica {
         &self.data
     }
 
-    /// What there is of `wanted`; with what is kept for others, if asked in their place.
+    /// Returns the versions of the selected keys. A fallback node also includes its hints.
     pub(super) fn find(&self, wanted: &KeySelector, with_hints: bool) -> Data {
         let hints = self.hints.values().filter(|_| with_hints);
         let mut found = Data::new();
@@ -119,7 +118,7 @@ impl Replica {
         found
     }
 
-    /// Takes over what is newer.
+    /// Merges newer versions into the local data.
     pub(super) fn merge(&mut self, data: Data, out: &mut Outputs<Node>) {
         for (key, versions) in data {
             let disk_key = [&[on_disk::DATA], key.as_bytes()].concat();
@@ -130,7 +129,7 @@ impl Replica {
         }
     }
 
-    /// Keeps what another node is to have.
+    /// Stores hints for `owner`.
     pub(super) fn store_hints(&mut self, owner: NodeId, data: Data, out: &mut Outputs<Node>) {
         for (key, versions) in data {
             let disk_key = hint_key(owner, &key);
@@ -141,7 +140,7 @@ impl Replica {
         }
     }
 
-    /// Forgets what an owner has got back, unless more has come since.
+    /// Deletes delivered hints, unless newer versions have arrived since.
     fn remove_hints(&mut self, op: OpId, out: &mut Outputs<Node>) {
         let Some(HintDelivery { owner, data, .. }) = self.in_flight.remove(&op) else { return };
         let Some(kept) = self.hints.get_mut(&owner) else { return };
@@ -164,7 +163,7 @@ fn hint_key(owner: NodeId, key: &str) -> Vec<u8> {
 }
 
 impl Node {
-    /// Gives back what is kept for those who are up again.
+    /// Delivers hints to replicas that are up again.
     pub(super) fn deliver_hints(&mut self) {
         let now = self.now.monotonic;
         self.replica.in_flight.retain(|_, in_flight| now < in_flight.since + HINT_ACK_TIMEOUT);
@@ -174,7 +173,7 @@ impl Node {
         let hints: Vec<(NodeId, Data)> = hints.map(|(owner, data)| (*owner, next_batch(data))).collect();
         for (owner, batch) in hints {
             let Some(first) = batch.keys().next() else { continue };
-            // The owner may have left, and others have its keys by now.
+            // If the owner has left the cluster, deliver to a current replica instead.
             let receiver = match self.layout.views().now.members.contains_key(&owner) {
                 true => Some(owner),
                 false => self.layout.replicas(first).into_iter().find(|id| !self.detector.is_down(*id)),
@@ -194,7 +193,7 @@ impl Node {
         self.replica.remove_hints(op, &mut self.out);
     }
 
-    /// Forgets deletions of long ago. Where versions are numbers and no times, they stay.
+    /// Deletes expired tombstones. Only wall-clock stamps have an age, so other tombstones are kept.
     pub(super) fn purge_tombstones(&mut self) {
         if self.config.stamps != Stamps::WallClock {
             return;

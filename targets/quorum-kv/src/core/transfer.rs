@@ -1,8 +1,8 @@
-//! How keys come to the members of a new view.
+//! Transfers keys to the members of a new view.
 //!
-//! Every member fetches what it is to have from enough of the former replicas. These refuse whoever still
-//! acts by the former view, so nothing can be written behind its back. When enough members of each set
-//! have their keys, the former view is forgotten.
+//! Each member fetches its keys from a quorum of the old replicas. Those replicas reject requests from
+//! the old epoch, so the transfer cannot miss a write. The old view is dropped once a quorum of each new
+//! replica set has its keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -15,32 +15,31 @@ use super::layout::{Views, is_quorum};
 use super::replica::next_batch;
 use super::{Call, Data, Node};
 
-/// What is on its way to this node, and who has all that it is to have.
+/// The progress of a key transfer.
 #[derive(Debug, Default)]
 pub(super) struct Transfer {
-    /// From whom, and what after.
+    /// The remaining sources, each with the last key received from it.
     from: BTreeMap<NodeId, Option<String>>,
     done: BTreeSet<NodeId>,
-    /// The sets in each of which enough must be done.
+    /// The old replica sets. A quorum of each must be in `done`.
     sets: BTreeSet<BTreeSet<NodeId>>,
     state: State,
     retry_at: Duration,
-    /// The members that have told that they have their keys.
+    /// The members that have reported a complete transfer.
     arrived: BTreeSet<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
-    /// Nothing is wanted.
     #[default]
     Idle,
     Fetching,
-    /// All is there, and not on disk yet.
+    /// All keys have arrived but are not yet durable.
     Writing,
 }
 
 impl Node {
-    /// Begins to fetch the keys that this node is to have, if they are moving.
+    /// Starts fetching this node's keys if a membership change is in progress.
     pub(super) fn begin_transfer(&mut self) {
         let views = self.layout.views();
         self.detector.watch(&views.now.members);
@@ -60,7 +59,7 @@ impl Node {
         }
     }
 
-    /// Asks again for what has not come, and tells again what has.
+    /// Resends outstanding fetches or the completion announcement.
     pub(super) fn advance_transfer(&mut self) {
         let now = self.now.monotonic;
         let transfer = &mut self.changes.transfer;
@@ -116,13 +115,13 @@ impl Node {
 
     fn complete_transfer(&mut self) {
         let transfer = &mut self.changes.transfer;
-        // A majority in any case: whoever asks a majority who the members are then learns of this view.
+        // Require at least a majority, so that every membership query learns of this view.
         let need = self.config.reads.max(self.config.majority());
         if transfer.state == State::Fetching
             && is_quorum(&transfer.sets, need, |id| transfer.done.contains(id))
         {
             transfer.state = State::Writing;
-            // Said when it is on disk.
+            // This message arrives once the keys are durable.
             self.call_when_durable(self.config.id, Call::Arrived);
         }
     }
@@ -143,7 +142,7 @@ impl Node {
         }
     }
 
-    /// Forgets the members of before, if enough of now have their keys.
+    /// Drops the old view once a quorum of each new replica set has its keys.
     fn settle_if_done(&mut self) {
         let views = self.layout.views();
         let arrived = &self.changes.transfer.arrived;

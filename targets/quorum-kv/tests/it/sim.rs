@@ -1,4 +1,4 @@
-//! What each preset promises, and that each seeded bug breaks it.
+//! Tests the guarantees of each preset and the detection of each seeded bug.
 
 use checkers::Verdict;
 use quorum_kv::bugs::{Bug, Bugs};
@@ -9,7 +9,7 @@ use super::simulation::{Configure, divergent_keys, scenario, simulate, simulate_
 
 use Fault::{Clock, Kill, Membership, Partition, Pause, PowerFailure};
 
-/// Seeds per test; `QUORUM_KV_SIM_SEEDS` in the environment asks for more or fewer.
+/// The number of seeds per test. `QUORUM_KV_SIM_SEEDS` overrides it.
 const SEEDS: u64 = 25;
 
 fn seeds() -> u64 {
@@ -30,12 +30,12 @@ fn always_linearizable(config: Configure, faults: &'static [Fault]) {
         done += sim.done;
         changes += sim.changes;
     }
-    println!("{faults:?}: {done} operations, {changes} changes of members");
+    println!("{faults:?}: {done} operations, {changes} membership changes");
     assert!(done > 300 * seeds() as usize, "only {done} operations");
     assert_eq!(changes > 0, faults.contains(&Membership));
 }
 
-/// The first seed whose history is not linearizable.
+/// Returns the first seed whose history is not linearizable.
 fn first_invalid(scenario: Scenario, config: Configure) -> Option<u64> {
     (0..100).find(|seed| simulate(scenario.clone(), config, *seed).1 == Verdict::Invalid)
 }
@@ -93,11 +93,11 @@ fn per_request_quorum_determines_consistency() {
     let strong = |id| Config::new(id, Preset::Strong);
     assert!((0..20).any(|seed| simulate_with_quorum::<1>(scenario(&[Partition]), strong, seed).1 == Verdict::Invalid));
     assert_eq!(simulate_with_quorum::<2>(scenario(&[Partition]), strong, 0).1, Verdict::Valid);
-    // There are not so many.
+    // A quorum above the replication factor is rejected.
     assert_eq!(simulate_with_quorum::<4>(scenario(&[Partition]), strong, 0).0.done, 0);
 }
 
-/// The proof that these tests can fail: each seeded bug is found, in worlds that are fine without.
+/// Proves that the simulation can fail: it detects each bug in a scenario that passes without the bug.
 #[test]
 fn every_seeded_bug_is_caught() {
     macro_rules! buggy {
@@ -107,7 +107,7 @@ fn every_seeded_bug_is_caught() {
             let cas_one_in = if Bug::$bug == Bug::CasByReadThenWrite { 2 } else { 0 };
             let seed = first_invalid(Scenario { cas_one_in, ..scenario($faults) }, config);
             println!("{:?}: {seed:?}", Bug::$bug);
-            assert!(seed.is_some(), "{:?} was not noticed", Bug::$bug);
+            assert!(seed.is_some(), "{:?} was not detected", Bug::$bug);
         }};
     }
     buggy!(Strong, OneReplicaShort, &[Partition]);

@@ -1,4 +1,4 @@
-//! Nodes in a world with clients and faults, and what is to be said of it afterwards.
+//! Runs the store in a simulation and checks the result.
 
 use std::time::Duration;
 
@@ -14,21 +14,21 @@ use serving::NodeId;
 use serving::sim::scenario::{Action, Change, ClientAdapter, Fault, Outcome, Scenario, Simulation};
 use serving::store::Syncing;
 
-/// What each node's configuration is made of.
+/// Builds the configuration of each server.
 pub type Configure = fn(NodeId) -> Config;
 
-/// Five nodes, and what happens to them.
+/// Returns a scenario with five servers and the given faults.
 pub fn scenario(faults: &'static [Fault]) -> Scenario {
     let (time, syncing) = (Duration::from_secs(8), Syncing::Always);
     Scenario { servers: 5, clients: 6, faults, time, cas_one_in: 0, syncing }
 }
 
-/// The verdict on one life.
+/// Runs one simulation and checks its history for linearizability.
 pub fn simulate(scenario: Scenario, config: Configure, seed: u64) -> (Simulation<Node>, Verdict) {
     simulate_with_quorum::<0>(scenario, config, seed)
 }
 
-/// The same with clients that say how many replicas must take part; 0 if they do not.
+/// Like [`simulate`], but clients request a quorum of `QUORUM` unless it is 0.
 pub fn simulate_with_quorum<const QUORUM: usize>(
     scenario: Scenario,
     config: Configure,
@@ -42,7 +42,7 @@ pub fn simulate_with_quorum<const QUORUM: usize>(
         seed,
         move |startup, founders| {
             Node::new(config(startup.id), founders, startup.stored, startup.seed)
-                .expect("what it wrote itself")
+                .expect("the server can read its own data")
         },
     );
     let history = jsonl::read(sim.run().as_bytes(), TornTail::Refuse).expect("a history").history;
@@ -77,11 +77,11 @@ fn adapter<const QUORUM: usize>() -> ClientAdapter<Node> {
         Response::Failed(_) => Outcome::Unknown,
         other => panic!("{other:?}"),
     };
-    // What an isolated node says is to be heard, so that no client leaves its home.
+    // Clients never switch nodes, so the history includes the responses of isolated nodes.
     ClientAdapter { request, change: Some(change), outcome, refused: Outcome::Failed }
 }
 
-/// Keys that nodes hold differently which are to have them.
+/// Returns the keys whose replicas disagree.
 pub fn divergent_keys(sim: &Simulation<Node>, config: Configure) -> Vec<String> {
     let ids = sim.cluster.ids();
     let views = ids.iter().filter_map(|id| Some(&sim.cluster.core(*id)?.views().now));

@@ -1,4 +1,4 @@
-//! What a majority has is committed, and what is committed is applied (§5.3, §5.4.2).
+//! Commits entries that a majority has stored, and applies them (§5.3, §5.4.2).
 
 use super::{Raft, Role};
 use crate::api::{Failure, Response};
@@ -7,22 +7,22 @@ use crate::machine::Applied;
 use crate::types::{Index, Payload};
 
 impl Raft {
-    /// Commits what enough members have.
+    /// Advances the commit index to the highest entry that a quorum has stored.
     pub(super) fn advance_commit(&mut self) {
         let Role::Leader(leader) = &self.role else {
             return;
         };
         let mut matched: Vec<Index> = leader.peers.values().map(|peer| peer.matched).collect();
         if self.is_member() {
-            // We count ourselves only for what our own disk has (thesis §10.2.1).
+            // The leader counts only for entries that are durable on its own disk (thesis §10.2.1).
             matched.push(self.disk.durable);
         }
         matched.sort_unstable_by(|a, b| b.cmp(a));
         let Some(&majority) = matched.get(self.commit_quorum() - 1) else {
             return;
         };
-        // BUG raft.commit-old-term-by-counting: figure 8's mistake. Rightly, inherited entries
-        // are committed only by an entry of our own that follows them (§5.4.2).
+        // BUG raft.commit-old-term-by-counting: the mistake in figure 8. A correct leader commits
+        // inherited entries only through a later entry of its own term (§5.4.2).
         let countable = majority > leader.inherited || self.config.bugs.has(Bug::CommitOldTermByCounting);
         if majority > self.commit && countable {
             self.commit_up_to(majority);
@@ -30,16 +30,16 @@ impl Raft {
         }
     }
 
-    /// Whether this leader knows everything that was committed before it (§8).
+    /// Returns whether this leader's commit index covers all earlier terms (§8).
     pub(super) fn knows_committed(&self) -> bool {
         let Role::Leader(leader) = &self.role else {
             return false;
         };
-        // BUG raft.commit-old-term-by-counting: there is no entry of our own to wait for.
+        // BUG raft.commit-old-term-by-counting: there is no no-op entry to wait for.
         self.commit > leader.inherited || self.config.bugs.has(Bug::CommitOldTermByCounting)
     }
 
-    /// Learns that everything up to `index` is committed, and applies it.
+    /// Commits and applies all entries up to `index`.
     pub(super) fn commit_up_to(&mut self, index: Index) {
         self.commit = self.commit.max(index);
         while self.applied < self.commit

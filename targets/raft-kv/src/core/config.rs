@@ -1,4 +1,4 @@
-//! How a server is to behave.
+//! Server configuration.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -6,15 +6,15 @@ use std::time::Duration;
 use crate::bugs::Bugs;
 use crate::types::NodeId;
 
-/// Who answers reads, and how sure it must be.
+/// Which servers serve reads, and with what consistency.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ReadMode {
-    /// The leader, after a round of heartbeats has confirmed it: linearizable (thesis §6.4).
+    /// The leader, after a heartbeat round has confirmed its leadership. Linearizable (thesis §6.4).
     #[default]
     ReadIndex,
-    /// The leader, from its own state: stale while another leader exists unnoticed.
+    /// The leader, from its local state. Stale if it has been deposed without noticing.
     LeaderLocal,
-    /// Whoever is asked, from its own state: stale by design.
+    /// Any server, from its local state. Reads may be stale.
     AnyNode,
 }
 
@@ -31,27 +31,27 @@ impl FromStr for ReadMode {
     }
 }
 
-/// How a server is to behave.
+/// The configuration of one server.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// Its name.
+    /// The ID of this server.
     pub id: NodeId,
-    /// Election timeout t: each wait is drawn from [t, 2t). Heartbeats go out every t/6.
+    /// The base election timeout t. Each timeout is drawn from [t, 2t). Heartbeats are sent every t/6.
     pub election_timeout: Duration,
-    /// Who answers reads.
+    /// Which servers serve reads.
     pub read_mode: ReadMode,
-    /// A snapshot is taken when this many entries have been applied since the last.
+    /// The number of applied entries between snapshots.
     pub snapshot_threshold: u64,
-    /// Bytes of a snapshot that travel in one message.
+    /// The maximum number of snapshot bytes per message.
     pub snapshot_chunk: usize,
-    /// Requests that a leader holds unanswered at most; more are refused as unavailable.
+    /// The maximum number of pending requests on a leader. Further requests fail as unavailable.
     pub max_pending: usize,
-    /// The bugs that are switched on.
+    /// The set of enabled bugs.
     pub bugs: Bugs,
 }
 
 impl Config {
-    /// The defaults for a server of this name.
+    /// Returns the default configuration for the server `id`.
     pub fn new(id: NodeId) -> Self {
         Config {
             id,
@@ -64,7 +64,7 @@ impl Config {
         }
     }
 
-    /// The pause between two heartbeats of a leader.
+    /// Returns the time between a leader's heartbeats.
     pub fn heartbeat_interval(&self) -> Duration {
         self.election_timeout / 6
     }

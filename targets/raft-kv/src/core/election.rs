@@ -1,4 +1,4 @@
-//! Who leads: pre-vote (thesis §9.6), votes (§5.2) and the log that a candidate must have (§5.4.1).
+//! Leader election: pre-vote (thesis §9.6), voting (§5.2) and the election restriction (§5.4.1).
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use super::{Message, Raft, Role};
 use crate::bugs::Bug;
 use crate::types::{HardState, Index, NodeId, Term};
 
-/// A log's last entry as elections compare it: by term, then by length.
+/// The last entry of a log, ordered by term and then by index.
 type LastEntry = (Term, Index);
 
 impl Raft {
@@ -53,7 +53,7 @@ impl Raft {
             self.hard.vote = Some(from);
             self.reset_election_timer();
         }
-        // BUG raft.vote-not-persisted: the vote, and the term it came with, stay in memory.
+        // BUG raft.vote-not-persisted: the vote and its term stay in memory.
         if self.hard != before && !self.config.bugs.has(Bug::VoteNotPersisted) {
             self.save_hard_state();
         }
@@ -72,7 +72,7 @@ impl Raft {
         }
     }
 
-    /// Follows a term that a reply showed to be higher than ours.
+    /// Becomes a follower if `term` is higher than the current term.
     pub(super) fn observe_term(&mut self, term: Term) {
         if term > self.hard.term {
             self.become_follower(term, None, "saw a higher term");
@@ -80,7 +80,7 @@ impl Raft {
         }
     }
 
-    /// Whether a leader was heard so recently that an election would only disturb it.
+    /// Returns whether the leader was active so recently that an election would be disruptive.
     fn leader_is_alive(&self) -> bool {
         if matches!(self.role, Role::Leader(_)) {
             return true;
@@ -89,7 +89,7 @@ impl Raft {
         self.leader.is_some() && self.leader_contact.is_some_and(|at| self.now < at + limit)
     }
 
-    /// Whether `candidate` could have our vote in `term`.
+    /// Returns whether this server may vote for `candidate` in `term`.
     fn could_vote(&self, candidate: NodeId, term: Term, candidate_last: LastEntry) -> bool {
         let free = match self.hard.vote {
             _ if term > self.hard.term => true,
@@ -97,7 +97,7 @@ impl Raft {
             Some(vote) => vote == candidate,
             None => true,
         };
-        // BUG raft.no-log-up-to-date-check: any log will do.
+        // BUG raft.no-log-up-to-date-check: accepts any log.
         let is_up_to_date =
             candidate_last >= self.last_entry() || self.config.bugs.has(Bug::NoLogUpToDateCheck);
         free && is_up_to_date
@@ -117,7 +117,7 @@ impl Raft {
 
     fn campaign(&mut self) {
         self.hard = HardState { term: self.hard.term + 1, vote: Some(self.config.id) };
-        // BUG raft.vote-not-persisted: the vote for ourselves stays in memory.
+        // BUG raft.vote-not-persisted: the candidate's own vote stays in memory.
         if !self.config.bugs.has(Bug::VoteNotPersisted) {
             self.save_hard_state();
         }
@@ -127,7 +127,7 @@ impl Raft {
         let (last_term, last_index) = self.last_entry();
         let term = self.hard.term;
         self.broadcast(&Message::Vote { term, last_index, last_term });
-        // Our own vote comes back to us when it is durable, and counts only then.
+        // The candidate sends its vote to itself, so the vote counts only once it is durable.
         let own = Message::VoteReply { term, granted: true };
         self.send_when_durable(self.config.id, own);
     }

@@ -1,18 +1,18 @@
-//! The receiving end of replication (§5.3).
+//! Log replication on a follower (§5.3).
 
 use super::{AppendResult, Event, Message, Persist, Raft};
 use crate::bugs::Bug;
 use crate::types::{Entry, Index, NodeId, Payload, Term};
 
 impl Raft {
-    /// Whether `from` leads our term, or a later one that we then enter.
+    /// Follows `from` unless its term is outdated. Returns whether it was accepted.
     pub(super) fn accept_leader(&mut self, from: NodeId, term: Term) -> bool {
         if term < self.hard.term {
             return false;
         }
         let new_term = term > self.hard.term;
-        // A right cluster has no second leader in our own term. One with seeded bugs may; then
-        // the one who hears of the other gives way.
+        // Only seeded bugs can produce two leaders in one term. The leader that hears from the other
+        // then steps down.
         self.become_follower(term, Some(from), "follows a leader");
         if new_term {
             self.save_hard_state();
@@ -36,22 +36,22 @@ impl Raft {
             return;
         }
         self.take_entries(entries);
-        // A heartbeat proves nothing about what follows `prev`, hence `last_new`.
+        // The message proves nothing about entries after `last_new`, so do not commit them.
         self.commit_up_to(commit.min(last_new));
         self.reply_append(from, round, AppendResult::Matched(last_new));
     }
 
-    /// Tells a deposed leader our term.
+    /// Rejects an append from a deposed leader and reports the current term.
     pub(super) fn reject_append(&mut self, from: NodeId, prev_index: Index, round: u64) {
         let first = self.log.last_index() + 1;
         let rejection = AppendResult::Conflict { prev_index, term: None, first };
         self.reply_append(from, round, rejection);
     }
 
-    /// How our log contradicts that `prev` is in it, with a hint where to look (end of §5.3).
+    /// Returns a conflict with a backtracking hint if the log does not contain `prev` (end of §5.3).
     fn conflict_at(&self, prev: (Index, Term)) -> Option<AppendResult> {
         let (prev_index, prev_term) = prev;
-        // Before the base everything is in a snapshot, hence committed, hence equal.
+        // Entries before the base are in a snapshot, so they are committed and must match.
         if prev_index < self.log.base().0 {
             return None;
         }
@@ -64,7 +64,7 @@ impl Raft {
         Some(AppendResult::Conflict { prev_index, term, first })
     }
 
-    /// Appends what the log does not have yet, after cutting off what contradicts it.
+    /// Truncates conflicting entries and appends the new ones.
     fn take_entries(&mut self, entries: Vec<Entry>) {
         let base = self.log.base().0;
         let mut new = Vec::new();
@@ -74,7 +74,7 @@ impl Raft {
             }
             match self.log.term(entry.index) {
                 Some(term) if term == entry.term => continue,
-                // BUG raft.no-truncate-on-conflict: what is there, stays.
+                // BUG raft.no-truncate-on-conflict: keeps the conflicting entry.
                 Some(_) if self.config.bugs.has(Bug::NoTruncateOnConflict) => continue,
                 Some(_) => self.truncate_from(entry.index),
                 None => {}
@@ -89,7 +89,7 @@ impl Raft {
         }
     }
 
-    /// Adds an entry to the log in memory; members count from here on (thesis §4.1).
+    /// Appends an entry to the in-memory log. A membership entry takes effect immediately (thesis §4.1).
     pub(super) fn append(&mut self, entry: Entry) {
         if let Payload::Members(members) = &entry.payload {
             self.members.push(entry.index, members.clone());

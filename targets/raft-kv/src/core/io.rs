@@ -1,4 +1,4 @@
-//! What goes into the core and what comes out of it.
+//! The inputs and outputs of the Raft core.
 
 use bytes::Bytes;
 
@@ -7,70 +7,70 @@ use crate::types::{Entry, HardState, Index, NodeId, Snapshot, SnapshotMeta, Term
 
 pub use serving::Token;
 
-/// Something that happened to a server.
+/// An event for the core to process.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Input {
-    /// Time passed. Due whenever `Raft::next_deadline` is reached.
+    /// The timer fired. The caller must send this at `Raft::next_deadline`.
     Tick,
-    /// A message arrived. `from` is the server itself for messages it sent to itself.
+    /// A message arrived from a peer or from the server itself.
     Message {
-        /// The sender.
+        /// The ID of the sender.
         from: NodeId,
-        /// What it says.
+        /// The protocol message.
         message: Message,
     },
-    /// A client asks.
+    /// A client request arrived.
     Request {
-        /// Comes back with the response.
+        /// Identifies the request in [`Outputs::responses`].
         token: Token,
-        /// The request.
+        /// The decoded request.
         request: Request,
     },
     /// Everything up to and including this [`Outputs::batch`] is on stable storage.
     Persisted {
-        /// The batch.
+        /// The number of the latest durable batch.
         batch: u64,
     },
 }
 
-/// What a server wants done. Empty fields are the normal case.
+/// The I/O that the caller must perform. Most fields are usually empty.
 #[derive(Debug, Default)]
 pub struct Outputs {
-    /// To be written in this order and made durable, then reported as `Input::Persisted`.
+    /// The writes to persist in order and then report with `Input::Persisted`.
     pub persist: Vec<Persist>,
-    /// The number of this batch, increasing by one with each batch that persists something.
+    /// The batch number. It increases by one whenever `persist` is not empty.
     pub batch: u64,
-    /// Messages that may leave at once: a leader's entries travel while it writes them itself
+    /// Messages to send immediately. A leader replicates entries in parallel with its own disk write
     /// (thesis §10.2.1).
     pub send: Vec<Envelope>,
-    /// Messages that promise something, so they may leave only when everything up to `batch` is
-    /// durable. One may be addressed to the server itself: its own vote.
+    /// Messages to send only once all batches up to `batch` are durable. They include a candidate's vote
+    /// for itself.
     pub send_when_durable: Vec<Envelope>,
-    /// Entries that were applied, in order: for whoever checks that all servers apply the same.
+    /// The newly applied entries in order, so that tests can compare servers.
     pub applied: Vec<Entry>,
-    /// Answers to clients.
+    /// Responses to client requests.
     pub responses: Vec<(Token, Response)>,
-    /// What an operator would want to read in the log.
+    /// Events to write to the server log.
     pub events: Vec<Event>,
 }
 
-/// A message and where it goes.
+/// A message and its recipient.
 pub type Envelope = serving::Envelope<Message>;
 
-/// Something to be made durable.
+/// A write to stable storage.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Persist {
     /// Replaces the stored term and vote.
     HardState(HardState),
-    /// Appends entries; stored entries from the first one's index on are replaced.
+    /// Appends entries, replacing any stored entries at or after the first index.
     Entries(Vec<Entry>),
-    /// Replaces the stored snapshot, and the stored log by `base` and `tail`.
+    /// Replaces the stored snapshot and log.
     Snapshot {
         /// The new snapshot.
         snapshot: Snapshot,
-        /// The last entry that the stored log does not have any more, with its term.
+        /// The index and term of the entry that precedes the new log.
         base: (Index, Term),
-        /// The entries after it.
+        /// The entries after `base`.
         tail: Vec<Entry>,
     },
 }
@@ -79,158 +79,158 @@ pub enum Persist {
 /// `PreVoteReply`, where it is the term that the sender would campaign in.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Message {
-    /// "Would you vote for me?" Changes no state at the receiver (thesis §9.6).
+    /// Asks whether the receiver would grant a vote, without changing its state (thesis §9.6).
     PreVote {
         /// The term of the election that would follow.
         term: Term,
-        /// The sender's last entry.
+        /// The index of the sender's last entry.
         last_index: Index,
-        /// Its term.
+        /// The term of the sender's last entry.
         last_term: Term,
     },
-    /// The answer to `PreVote`.
+    /// The reply to `PreVote`.
     PreVoteReply {
-        /// The term asked for if granted, the receiver's own if not.
+        /// The requested term if granted, and otherwise the voter's own term.
         term: Term,
-        /// Whether it would.
+        /// Whether the voter would grant its vote.
         granted: bool,
     },
     /// RequestVote (§5.2).
     Vote {
         /// The candidate's term.
         term: Term,
-        /// The candidate's last entry.
+        /// The index of the sender's last entry.
         last_index: Index,
-        /// Its term.
+        /// The term of the sender's last entry.
         last_term: Term,
     },
-    /// The answer to `Vote`.
+    /// The reply to `Vote`.
     VoteReply {
         /// The voter's term.
         term: Term,
-        /// Whether it voted for the candidate.
+        /// Whether the vote was granted.
         granted: bool,
     },
     /// AppendEntries (§5.3); without entries, a heartbeat.
     Append {
         /// The leader's term.
         term: Term,
-        /// The entry before `entries`.
+        /// The index of the entry before `entries`.
         prev_index: Index,
-        /// Its term.
+        /// The term of the entry at `prev_index`.
         prev_term: Term,
         /// The entries, in order and without gaps.
         entries: Vec<Entry>,
-        /// What the leader knows to be committed.
+        /// The leader's commit index.
         commit: Index,
         /// The leader's latest round of read confirmations (thesis §6.4).
         round: u64,
     },
-    /// The answer to `Append`.
+    /// The reply to `Append`.
     AppendReply {
         /// The follower's term.
         term: Term,
-        /// The round of the message answered.
+        /// The round from the request.
         round: u64,
-        /// What became of the entries.
+        /// Whether the entries were accepted.
         result: AppendResult,
     },
-    /// A part of a snapshot (§7).
+    /// InstallSnapshot (§7): one chunk of a snapshot.
     Install {
         /// The leader's term.
         term: Term,
-        /// What the snapshot stands for.
+        /// The last index, term and membership that the snapshot covers.
         meta: SnapshotMeta,
         /// Position of `data` in the encoded snapshot.
         offset: u64,
-        /// Bytes of the whole encoded snapshot.
+        /// The size of the encoded snapshot in bytes.
         total: u64,
-        /// The part.
+        /// The contents of this chunk.
         data: Bytes,
-        /// As in `Append`.
+        /// The read confirmation round, as in `Append`.
         round: u64,
     },
-    /// The answer to `Install`.
+    /// The reply to `Install`.
     InstallReply {
         /// The follower's term.
         term: Term,
-        /// The round of the message answered.
+        /// The round from the request.
         round: u64,
-        /// Index of the snapshot answered.
+        /// The last index that the snapshot covers.
         index: Index,
-        /// The offset of the part wanted next; `None` when nothing is missing any more.
+        /// The offset of the next chunk, or `None` if the follower needs no more.
         wanted: Option<u64>,
     },
 }
 
-/// A follower's verdict on an `Append`.
+/// The result of an `Append` on a follower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AppendResult {
     /// The follower's log equals the leader's up to this index.
     Matched(Index),
-    /// The follower has another entry than `prev`, or none.
+    /// The follower's entry at `prev_index` is missing or has a different term.
     Conflict {
-        /// The `prev_index` of the message refused.
+        /// The `prev_index` of the rejected message.
         prev_index: Index,
-        /// The term of the follower's entry there; `None` if its log is shorter.
+        /// The term of the follower's entry at that index, or `None` if its log is shorter.
         term: Option<Term>,
         /// Where that term starts in the follower's log, or the index after its last entry.
         first: Index,
     },
 }
 
-/// What an operator would want to read in the log.
+/// A state change to record in the server log.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
     /// The role, the term or the known leader changed.
     Role {
         /// The new role.
         role: RoleName,
-        /// The term.
+        /// The current term.
         term: Term,
-        /// The known leader.
+        /// The current leader, if known.
         leader: Option<NodeId>,
-        /// Why.
+        /// The cause of the change.
         reason: &'static str,
     },
-    /// The log was cut: entries from this index on conflicted with the leader's.
+    /// Entries that conflicted with the leader's log were removed.
     Truncated {
         /// The first entry removed.
         from: Index,
         /// The commit index at that time.
         commit: Index,
     },
-    /// A snapshot of the own state was taken.
+    /// The server took a snapshot.
     SnapshotTaken {
-        /// Its last entry.
+        /// The last index that the snapshot covers.
         index: Index,
-        /// Its size in bytes.
+        /// The size of the snapshot in bytes.
         bytes: usize,
     },
     /// A leader began to send a snapshot.
     SnapshotSending {
-        /// The receiver.
+        /// The ID of the recipient.
         to: NodeId,
-        /// Its last entry.
+        /// The last index that the snapshot covers.
         index: Index,
     },
-    /// A leader's snapshot replaced the own state.
+    /// The server installed a snapshot from the leader.
     SnapshotInstalled {
-        /// Its last entry.
+        /// The last index that the snapshot covers.
         index: Index,
-        /// Its size in bytes.
+        /// The size of the snapshot in bytes.
         bytes: usize,
     },
     /// A leader's snapshot could not be decoded.
     SnapshotBroken {
-        /// Its last entry.
+        /// The last index that the snapshot covers.
         index: Index,
     },
-    /// The members in force changed.
+    /// The active membership changed.
     Members {
-        /// The entry that changed them.
+        /// The log index at which the change takes effect.
         index: Index,
-        /// The members.
+        /// The new members.
         members: Vec<NodeId>,
     },
 }

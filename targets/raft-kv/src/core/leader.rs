@@ -1,4 +1,4 @@
-//! The sending end of replication (§5.3), and how a leader keeps or loses its office.
+//! Log replication on the leader (§5.3), heartbeats and check-quorum.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,45 +11,45 @@ use crate::bugs::Bug;
 use crate::machine::SessionCommand;
 use crate::types::{Entry, Index, NodeId, Payload, Snapshot, Term};
 
-/// Entries and bytes that one message carries at most.
+/// The maximum number of entries and bytes per message.
 const MAX_BATCH: (usize, usize) = (512, 512 << 10);
 
-/// Entries that may be under way to one peer; then only heartbeats go, until it acknowledges.
+/// The maximum number of unacknowledged entries per peer. Beyond it, only heartbeats are sent.
 const MAX_IN_FLIGHT: u64 = 8192;
 
-/// What only a leader knows.
+/// The volatile state of a leader.
 #[derive(Debug)]
 pub(super) struct Leader {
     pub(super) peers: BTreeMap<NodeId, Peer>,
-    /// The last index before this leader's own entries: it may count replicas only beyond.
+    /// The last index from earlier terms. Only later entries may be committed by counting replicas.
     pub(super) inherited: Index,
-    /// Who waits for which entry. All are of the leader's own term.
+    /// The waiting request for each index. All these entries belong to the current term.
     pub(super) pending: BTreeMap<Index, Token>,
     pub(super) reads: Reads,
     pub(super) heartbeat_deadline: Duration,
 }
 
-/// What a leader knows about another member.
+/// The replication progress of one follower.
 #[derive(Debug)]
 pub(super) struct Peer {
     /// The next entry to send.
     pub(super) next: Index,
-    /// The last entry known to be in its log, durably.
+    /// The highest index known to be durable on the peer.
     pub(super) matched: Index,
     pub(super) state: PeerState,
-    /// When it last answered in our term.
+    /// The time of the peer's last reply in this term.
     pub(super) heard: Duration,
-    /// The latest read confirmation round it answered.
+    /// The latest read confirmation round that the peer acknowledged.
     pub(super) round: u64,
 }
 
 #[derive(Debug)]
 pub(super) enum PeerState {
-    /// Searching where the logs agree: one message at a time.
+    /// Searches for the last matching entry, one message at a time.
     Probe { waiting: bool },
-    /// The logs agree: messages follow each other without waiting.
+    /// The logs match, so appends are pipelined.
     Replicate,
-    /// It needs entries that we have only in a snapshot; `offset` of it arrived.
+    /// The peer needs compacted entries and has received `offset` bytes of the snapshot.
     Snapshot { snapshot: Snapshot, offset: u64 },
 }
 
@@ -66,18 +66,18 @@ impl Raft {
         }));
         self.log_role("won the election");
         self.sync_peers();
-        // BUG raft.commit-old-term-by-counting: as in figure 8, a leader appends no entry of its
-        // own, since it believes that it can commit those of others.
+        // BUG raft.commit-old-term-by-counting: as in figure 8, the leader appends no no-op, because it
+        // commits inherited entries directly.
         if !self.config.bugs.has(Bug::CommitOldTermByCounting) {
-            // The founders know each other from their command lines. Whoever joins later learns
-            // of them from the log, as of all other members.
+            // The first entry records the initial members. They come from the command line, but servers
+            // that join later must learn them from the log.
             let founders = Payload::Members(Arc::new(self.members.current().clone()));
             self.append_own(if inherited == 0 { founders } else { Payload::Noop });
         }
         self.on_heartbeat_time();
     }
 
-    /// Makes the peers those of the members in force.
+    /// Updates the peer list to match the active membership.
     pub(super) fn sync_peers(&mut self) {
         let (me, now, next) = (self.config.id, self.now, self.log.last_index() + 1);
         let members = self.members.current();
@@ -96,7 +96,7 @@ impl Raft {
         }
     }
 
-    /// Appends an entry of our own term.
+    /// Appends an entry in the current term.
     pub(super) fn append_own(&mut self, payload: Payload) -> Index {
         let entry = Entry { index: self.log.last_index() + 1, term: self.hard.term, payload };
         let index = entry.index;
@@ -109,8 +109,8 @@ impl Raft {
     }
 
     pub(super) fn on_command(&mut self, token: Token, command: SessionCommand) {
-        // BUG raft.reply-before-commit: the answer is what the command would do now, and goes out
-        // before any other server has the entry.
+        // BUG raft.reply-before-commit: responds with a preview of the result before any other server
+        // has the entry.
         if self.config.bugs.has(Bug::ReplyBeforeCommit) && matches!(self.role, Role::Leader(_)) {
             let response = match self.machine.preview(&command.command) {
                 Ok(value) => Response::Value(value),
@@ -123,7 +123,7 @@ impl Raft {
         self.propose(token, Payload::Command(Arc::new(command)));
     }
 
-    /// Appends an entry and answers when it is applied.
+    /// Appends an entry and responds once it is applied.
     pub(super) fn propose(&mut self, token: Token, payload: Payload) {
         let Role::Leader(leader) = &self.role else {
             self.fail(token, self.not_leader());
@@ -140,7 +140,7 @@ impl Raft {
         }
     }
 
-    /// Answers everybody who waits for a leader that is one no more.
+    /// Fails all pending requests after losing leadership.
     pub(super) fn fail_pending(&mut self, leader: Leader) {
         for token in leader.pending.into_values() {
             let reason = "leadership was lost before the command was committed".to_owned();
@@ -174,10 +174,10 @@ impl Raft {
         }
     }
 
-    /// Check-quorum: a leader that nobody answers makes room (thesis §6.2).
+    /// Check-quorum: a leader steps down if a quorum stops responding (thesis §6.2).
     fn has_contact_with_quorum(&self) -> bool {
-        // BUG raft.leader-reads-locally: a leader believes in itself until somebody tells it not
-        // to, or its stale reads would end too soon to be seen.
+        // BUG raft.leader-reads-locally: also disables check-quorum. Otherwise the stale reads would
+        // stop too soon to be observed.
         if self.config.bugs.has(Bug::LeaderReadsLocally) {
             return true;
         }
@@ -185,7 +185,7 @@ impl Raft {
         self.agree(|peer| self.now <= peer.heard + limit)
     }
 
-    /// Whether a quorum, ourselves included, satisfies `test`.
+    /// Returns whether the leader and the peers that satisfy `test` form a quorum.
     pub(super) fn agree(&self, test: impl Fn(&Peer) -> bool) -> bool {
         let Role::Leader(leader) = &self.role else {
             return false;
@@ -194,7 +194,7 @@ impl Raft {
         agreeing + usize::from(self.is_member()) >= self.commit_quorum()
     }
 
-    /// Sends the peers what they do not have yet.
+    /// Sends each peer its missing entries.
     pub(super) fn replicate(&mut self) {
         let Role::Leader(leader) = &self.role else {
             return;
@@ -205,8 +205,8 @@ impl Raft {
         }
     }
 
-    /// Sends one message to a peer, if there is something to say or `heartbeat` demands it.
-    /// Returns whether there may be more to send.
+    /// Sends one message to a peer if there are new entries or `heartbeat` is set. Returns whether there
+    /// may be more to send.
     pub(super) fn send_to(&mut self, id: NodeId, heartbeat: bool) -> bool {
         let last = self.log.last_index();
         let (term, commit) = (self.hard.term, self.commit);
@@ -225,7 +225,7 @@ impl Raft {
             }
             PeerState::Snapshot { .. } => return false,
             PeerState::Probe { waiting: true } if !heartbeat => return false,
-            // The entries are under way already; repeating them is for the next heartbeat.
+            // If a probe is already in flight, omit the entries. The next heartbeat resends them.
             PeerState::Probe { waiting } => bare = std::mem::replace(waiting, true),
             PeerState::Replicate => {
                 let in_flight = peer.next.saturating_sub(peer.matched + 1);
@@ -244,7 +244,8 @@ impl Raft {
         let count = if bare { 0 } else { MAX_BATCH.0.min(room) };
         let entries = self.log.slice(peer.next, count, MAX_BATCH.1);
         if matches!(peer.state, PeerState::Replicate) {
-            // Optimistic: if the message is lost, the next heartbeat is refused and we go back.
+            // Advance optimistically. If the message is lost, the peer rejects the next heartbeat and
+            // the leader backtracks.
             peer.next += entries.len() as u64;
         }
         let more = matches!(peer.state, PeerState::Replicate) && peer.next <= last;
@@ -253,7 +254,7 @@ impl Raft {
         more
     }
 
-    /// Notes that `from` answered. Whether the answer is to us as the leader of this term.
+    /// Records a reply from `from`. Returns whether this server is the leader of the reply's term.
     pub(super) fn accept_reply(&mut self, from: NodeId, term: Term, round: u64) -> bool {
         self.observe_term(term);
         if term != self.hard.term {
@@ -302,14 +303,14 @@ impl Raft {
             AppendResult::Conflict { prev_index, term, first } => {
                 let stale = match peer.state {
                     PeerState::Snapshot { .. } => true,
-                    // Only the message under way can have been refused.
+                    // Only a rejection of the current probe is relevant.
                     PeerState::Probe { .. } => prev_index + 1 != peer.next,
                     PeerState::Replicate => prev_index <= peer.matched,
                 };
                 if stale {
                     return;
                 }
-                // If we share the conflicting term, the logs agree at its end at the latest.
+                // If the leader also has the conflicting term, resume after its last entry of that term.
                 let shared = term.and_then(|term| {
                     let end = self.log.last_at_most(term, prev_index.saturating_sub(1));
                     (self.log.term(end) == Some(term)).then_some(end + 1)

@@ -1,4 +1,4 @@
-//! The log in memory, whose beginning a snapshot may have replaced.
+//! The in-memory log. A snapshot may have replaced a prefix of it.
 
 use std::collections::VecDeque;
 
@@ -13,33 +13,33 @@ pub struct Log {
 }
 
 impl Log {
-    /// A log that starts after `base` of `base_term`, with `entries` that follow it directly.
+    /// Creates a log whose `entries` directly follow the index and term in `base`.
     pub fn new(base: (Index, Term), entries: Vec<Entry>) -> Self {
         Log { base: base.0, base_term: base.1, entries: entries.into() }
     }
 
-    /// The last entry that this log does not have any more, with its term.
+    /// Returns the index and term of the last compacted entry.
     pub fn base(&self) -> (Index, Term) {
         (self.base, self.base_term)
     }
 
-    /// The index of the last entry.
+    /// Returns the index of the last entry, or of the base if the log is empty.
     pub fn last_index(&self) -> Index {
         self.base + self.entries.len() as u64
     }
 
-    /// The term of the last entry.
+    /// Returns the term of the last entry, or of the base if the log is empty.
     pub fn last_term(&self) -> Term {
         self.entries.back().map_or(self.base_term, |e| e.term)
     }
 
-    /// The entry at `index`, if the log has it.
+    /// Returns the entry at `index`, if the log contains it.
     pub fn get(&self, index: Index) -> Option<&Entry> {
         let position = index.checked_sub(self.base + 1)?;
         self.entries.get(position as usize)
     }
 
-    /// The term of the entry at `index`, known also for the base itself.
+    /// Returns the term at `index`, which may be the base.
     pub fn term(&self, index: Index) -> Option<Term> {
         if index == self.base {
             return Some(self.base_term);
@@ -47,7 +47,7 @@ impl Log {
         self.get(index).map(|e| e.term)
     }
 
-    /// Adds an entry, whose index must be the next.
+    /// Appends an entry, which must directly follow the last one.
     pub fn push(&mut self, entry: Entry) {
         debug_assert_eq!(entry.index, self.last_index() + 1);
         self.entries.push_back(entry);
@@ -59,7 +59,7 @@ impl Log {
         self.entries.truncate(keep as usize);
     }
 
-    /// Forgets the entries up to and including `index`.
+    /// Discards the entries up to and including `index`.
     pub fn compact_to(&mut self, index: Index) {
         while self.base < index
             && let Some(first) = self.entries.pop_front()
@@ -69,12 +69,13 @@ impl Log {
         }
     }
 
-    /// Forgets everything; the log starts after `index` of `term`.
+    /// Discards all entries and sets the base to `index` and `term`.
     pub fn reset(&mut self, index: Index, term: Term) {
         *self = Log::new((index, term), Vec::new());
     }
 
-    /// Entries from `from` on: at most `max_count`, and about `max_bytes` but at least one.
+    /// Returns up to `max_count` entries starting at `from`. Stops at about `max_bytes`, but never
+    /// before the first entry.
     pub fn slice(&self, from: Index, max_count: usize, max_bytes: usize) -> Vec<Entry> {
         let start = from.saturating_sub(self.base + 1) as usize;
         let mut bytes = 0;
@@ -89,12 +90,12 @@ impl Log {
         slice
     }
 
-    /// All entries.
+    /// Iterates over the entries after the base.
     pub fn iter(&self) -> impl Iterator<Item = &Entry> {
         self.entries.iter()
     }
 
-    /// The first index of the run of equal terms that `index` belongs to.
+    /// Returns the first index in the log that has the same term as `index`.
     pub fn first_of_term(&self, index: Index) -> Index {
         let term = self.term(index);
         let mut first = index;
@@ -104,7 +105,7 @@ impl Log {
         first
     }
 
-    /// The last index at or before `limit` whose term is at most `term`.
+    /// Returns the last index at or before `limit` whose term is at most `term`.
     pub fn last_at_most(&self, term: Term, limit: Index) -> Index {
         let mut index = limit.min(self.last_index());
         while index > self.base && self.term(index).is_some_and(|t| t > term) {
@@ -115,7 +116,7 @@ impl Log {
 }
 
 impl Entry {
-    /// About how many bytes the entry takes when encoded.
+    /// Returns the approximate encoded size in bytes.
     fn approximate_size(&self) -> usize {
         32 + match &self.payload {
             Payload::Noop | Payload::Register => 0,

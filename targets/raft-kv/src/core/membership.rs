@@ -1,22 +1,21 @@
 //! Single-server membership changes (thesis chapter 4, with the erratum of 2015).
 //!
-//! **Who has lost its disk is another server.** Its votes and acknowledgements were given by the
-//! former one, and a majority may rest on them: if n3 votes for n1, loses its disk, and votes for
-//! n2 in the same term, there are two leaders. So an empty data directory gives a joining server an
-//! identity that was never used ([`NodeId`]). The former one is removed as any member that will not
-//! come back, the new one added as any other. Nothing that was said to the former reaches it, and
-//! nobody counts what it says for the former.
+//! **A server that loses its disk gets a new identity.** A majority may depend on its earlier votes and
+//! acknowledgements: if n3 votes for n1, loses its disk, and votes for n2 in the same term, there are
+//! two leaders. A joining server with an empty data directory therefore picks an unused [`NodeId`]. The
+//! old ID is removed and the new one added like any other member. Messages for the old ID never reach
+//! the new server, and its replies never count for the old ID.
 //!
-//! So a new server may vote at once (thesis §4.2.2), and has to: when a leader dies that has added
-//! it, the new majority may need it. Only candidates that have the entry that adds it ask for its
-//! vote. It does not campaign before it has that entry itself.
+//! This lets a new server vote immediately (thesis §4.2.2). It must, because the new majority may need
+//! it if the leader that added it fails. Only candidates that have the entry adding it request its vote,
+//! and it does not campaign until it has that entry itself.
 //!
-//! **There is no learner phase** (thesis §4.2.1). It would keep a server that has far to catch up
-//! from counting, and so protect availability, never safety. Here the state is small and travels in
-//! milliseconds, and a voter that has caught up with half of it is what a test wants to see.
+//! **There is no learner phase** (thesis §4.2.1). Learners protect availability while a new server
+//! catches up, but are not needed for safety. Here the state transfers in milliseconds, and a partly
+//! caught-up voter is a useful test case.
 //!
-//! **A removed server** is not told, and campaigns in vain: pre-votes do not raise the others' terms,
-//! and nobody grants one while it hears a leader (thesis §4.2.3, §9.6).
+//! **A removed server** is not notified and keeps campaigning. This is harmless: pre-votes do not raise
+//! terms, and servers with a live leader reject them (thesis §4.2.3, §9.6).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +24,7 @@ use super::{Event, Log, Raft, Role, Token};
 use crate::api::Failure;
 use crate::types::{Index, Members, NodeId, Payload, SnapshotMeta};
 
-/// Who the members were at which entry; the last one counts, committed or not.
+/// The membership at each log index. The latest one is active, even if uncommitted.
 #[derive(Debug)]
 pub(super) struct MemberHistory {
     base: Arc<Members>,
@@ -33,7 +32,7 @@ pub(super) struct MemberHistory {
 }
 
 impl MemberHistory {
-    /// The members of a snapshot and of the log that follows it.
+    /// Builds the history from a snapshot and the log that follows it.
     pub(super) fn new(meta: &SnapshotMeta, log: &Log) -> Self {
         let after = log.iter().filter(|entry| entry.index > meta.index);
         let changes = after.filter_map(|entry| match &entry.payload {
@@ -56,7 +55,7 @@ impl MemberHistory {
         self.changes.insert(index, members);
     }
 
-    /// Takes back the changes from `from` on; whether there were any.
+    /// Reverts the changes at or after `from`. Returns whether there were any.
     pub(super) fn truncate_from(&mut self, from: Index) -> bool {
         !self.changes.split_off(&from).is_empty()
     }
@@ -85,17 +84,17 @@ impl Raft {
             return;
         }
         if members == *self.members.current() && self.members.last_change() <= self.commit {
-            // So it is, if nobody else leads by now.
+            // Nothing needs to change, but confirm leadership before reporting success.
             self.on_get_members(token);
             return;
         }
         let rejection = if members.is_empty() {
             Some("the last member cannot be removed")
         } else if self.commit < self.members.last_change() {
-            Some("another membership change is under way")
+            Some("another membership change is in progress")
         } else if !self.has_committed_own_entry() {
-            // The erratum: a change by a leader that has committed nothing can overlap with one
-            // that a former leader began, and their majorities need not meet.
+            // The erratum: until a leader has committed an entry, its change can race with a previous
+            // leader's change, and the two majorities may be disjoint.
             Some("the leader has not committed an entry of its term yet")
         } else {
             None
@@ -108,9 +107,9 @@ impl Raft {
         self.sync_peers();
     }
 
-    /// Whether we are a member, or may be one: we have the entry that removes us, and it may never
-    /// be committed. The others may then need us as a leader, although we do not count ourselves
-    /// (thesis §4.2.2).
+    /// Returns whether this server is in the committed membership or any later one. While its removal is
+    /// uncommitted, the cluster may need it as leader, although its own vote does not count (thesis
+    /// §4.2.2).
     pub(super) fn may_be_needed(&self) -> bool {
         let uncommitted = self.members.changes.range(self.commit + 1..).map(|(_, members)| &**members);
         let mut possible = uncommitted.chain([self.members.at(self.commit)]);
@@ -124,7 +123,7 @@ impl Raft {
         }
     }
 
-    /// A leader that was removed manages the cluster until that is committed (thesis §4.2.2).
+    /// Steps down once this leader's own removal is committed (thesis §4.2.2).
     pub(super) fn leave_if_removed(&mut self) {
         let leads = matches!(self.role, Role::Leader(_));
         if leads && !self.is_member() && self.members.last_change() <= self.commit {

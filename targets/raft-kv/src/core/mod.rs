@@ -1,13 +1,11 @@
-//! Raft without I/O: inputs go in, outputs come out.
+//! Raft as a state machine without I/O.
 //!
-//! The core reads no clock, opens no file and draws no ambient randomness, so the same inputs give
-//! the same outputs, in the server and in a simulator. Feed it with [`Raft::step`], as often as
-//! there are inputs, then take what it wants done from [`Raft::flush`] once: everything stepped in
-//! between shares one write, one fsync and one message per peer.
+//! The core uses no clock, files or ambient randomness, so it behaves identically in the server and in a
+//! simulator. Call [`Raft::step`] for each available input, then [`Raft::flush`] once. All inputs
+//! between two flushes share one write, one fsync and one message per peer.
 //!
-//! Start here, then `election` (who leads), `follower` and `leader` (the log goes from one to the
-//! other), `commit` (what is committed is applied), `reads`, `snapshot`, `membership`. `log` is the
-//! log, `io` the vocabulary, `config` the knobs.
+//! Start here, then read `election`, `follower`, `leader`, `commit`, `reads`, `snapshot` and
+//! `membership`. The supporting types are in `log`, `io` and `config`.
 
 mod commit;
 mod config;
@@ -39,14 +37,14 @@ use leader::Leader;
 use membership::MemberHistory;
 use snapshot::Incoming;
 
-/// What a server finds on its disk when it starts; the default is an empty disk.
+/// The state that a server recovers from disk. The default represents an empty disk.
 #[derive(Debug, Clone, Default)]
 pub struct Durable {
-    /// Term and vote.
+    /// The current term and vote.
     pub hard: HardState,
     /// The latest snapshot, if there is one.
     pub snapshot: Option<Snapshot>,
-    /// The log.
+    /// The entries that have not been compacted.
     pub log: Log,
 }
 
@@ -65,7 +63,8 @@ pub struct Raft {
     snapshot: Snapshot,
     role: Role,
     leader: Option<NodeId>,
-    /// When the leader was last heard; pre-votes are refused for a while after (thesis §9.6).
+    /// The time of the leader's last message. Pre-votes are rejected for an election timeout afterwards
+    /// (thesis §9.6).
     leader_contact: Option<Duration>,
     election_deadline: Duration,
     incoming: Option<Incoming>,
@@ -81,22 +80,22 @@ enum Role {
     Leader(Box<Leader>),
 }
 
-/// What is durable, as far as the caller has reported it.
+/// Tracks which writes the caller has reported as durable.
 #[derive(Debug, Default)]
 struct Disk {
     last_batch: u64,
-    /// The log's last entry as of each batch that is not yet reported.
+    /// The number, last index and last term of each unreported batch.
     in_flight: VecDeque<(u64, Index, Term)>,
     /// The last entry known to be durable.
     durable: Index,
 }
 
 impl Raft {
-    /// A server that starts, or starts again, from what its disk holds. `bootstrap` are the members
-    /// of a cluster that has never changed them; `now` is any monotonic time.
+    /// Creates a server from its durable state. `bootstrap` is the initial membership, and `now` is a
+    /// monotonic time with any origin.
     ///
     /// # Errors
-    /// The snapshot is not an encoded state machine.
+    /// Fails if the snapshot data cannot be decoded.
     pub fn new(
         config: Config,
         bootstrap: Members,
@@ -133,7 +132,7 @@ impl Raft {
         Ok(raft)
     }
 
-    /// Takes one input at the time `now`, which never goes back.
+    /// Processes one input at the monotonic time `now`.
     pub fn step(&mut self, now: Duration, input: Input) {
         self.now = self.now.max(now);
         match input {
@@ -142,11 +141,11 @@ impl Raft {
             Input::Request { token, request } => self.on_request(token, request),
             Input::Persisted { batch } => self.on_persisted(batch),
         }
-        // Not only on `Tick`: a busy server must not forget the time.
+        // Check the timers after every input, because a busy server may not receive a `Tick` in time.
         self.on_time();
     }
 
-    /// Everything that the steps since the last call want done.
+    /// Returns the outputs of all steps since the last call.
     pub fn flush(&mut self) -> Outputs {
         self.launch_reads();
         self.replicate();
@@ -159,7 +158,7 @@ impl Raft {
         std::mem::take(&mut self.out)
     }
 
-    /// When the next `Input::Tick` is due.
+    /// Returns the time at which the next `Input::Tick` is due.
     pub fn next_deadline(&self) -> Duration {
         match &self.role {
             Role::Leader(leader) => leader.heartbeat_deadline,
@@ -167,7 +166,7 @@ impl Raft {
         }
     }
 
-    /// What this server knows about itself.
+    /// Returns the server's view of itself and its cluster.
     pub fn status(&self) -> Status {
         Status {
             id: self.config.id,
@@ -183,7 +182,7 @@ impl Raft {
         }
     }
 
-    /// Its role.
+    /// Returns the current role.
     pub fn role_name(&self) -> RoleName {
         match self.role {
             Role::Follower => RoleName::Follower,
@@ -193,32 +192,32 @@ impl Raft {
         }
     }
 
-    /// Its term.
+    /// Returns the current term.
     pub fn term(&self) -> Term {
         self.hard.term
     }
 
-    /// Its log.
+    /// Returns the in-memory log.
     pub fn log(&self) -> &Log {
         &self.log
     }
 
-    /// The highest entry it knows to be committed.
+    /// Returns the highest index known to be committed.
     pub fn commit(&self) -> Index {
         self.commit
     }
 
-    /// The highest entry it has applied.
+    /// Returns the highest index applied to the state machine.
     pub fn applied(&self) -> Index {
         self.applied
     }
 
-    /// The state that the applied entries built.
+    /// Returns the state machine as of the last applied entry.
     pub fn machine(&self) -> &Machine {
         &self.machine
     }
 
-    /// The members it acts upon.
+    /// Returns the active membership, which may be uncommitted.
     pub fn members(&self) -> &Members {
         self.members.current()
     }
@@ -273,7 +272,7 @@ impl Raft {
             Request::AddServer { id, address } => self.add_server(token, id, address),
             Request::RemoveServer { id } => self.remove_server(token, id),
             Request::Arm { .. } | Request::Disarm => {
-                let reason = "failpoints are the server's, not the core's".to_owned();
+                let reason = "failpoints require a server process".to_owned();
                 self.fail(token, Failure::Unavailable(reason));
             }
         }
@@ -284,7 +283,7 @@ impl Raft {
             && number <= batch
         {
             self.disk.in_flight.pop_front();
-            // The same index with another term: the entry was replaced after it was written.
+            // A different term means that the entry was replaced after it was written.
             if self.log.term(index) == Some(term) {
                 self.disk.durable = self.disk.durable.max(index);
             }
@@ -302,7 +301,6 @@ impl Raft {
         }
     }
 
-    /// Leaves whatever role for that of a follower of `term`.
     fn become_follower(&mut self, term: Term, leader: Option<NodeId>, reason: &'static str) {
         if term > self.hard.term {
             self.hard = HardState { term, vote: None };
@@ -329,10 +327,10 @@ impl Raft {
         self.out.persist.push(Persist::HardState(self.hard));
     }
 
-    /// Servers that must agree before an entry is committed or a read is confirmed.
+    /// Returns the number of servers required to commit an entry or confirm a read.
     fn commit_quorum(&self) -> usize {
         let members = self.members.current().len();
-        // BUG raft.minority-commits: half of the members are taken for a majority.
+        // BUG raft.minority-commits: half of the members count as a majority.
         if self.config.bugs.has(Bug::MinorityCommits) {
             return (members / 2).max(1);
         }
@@ -355,7 +353,7 @@ impl Raft {
         self.respond(token, Response::Failed(failure));
     }
 
-    /// Sends a reply that promises something about what is on disk.
+    /// Sends a message once all pending writes are durable.
     fn send_when_durable(&mut self, to: NodeId, message: Message) {
         self.out.send_when_durable.push(Envelope { to, message });
     }

@@ -1,8 +1,8 @@
-//! Reads that no write can have overtaken: ReadIndex (thesis §6.4).
+//! Linearizable reads with ReadIndex (thesis §6.4).
 //!
-//! A read notes the commit index, waits until a majority has answered a message sent *after* the
-//! read arrived, and is answered from a state that has applied that index. This leader applies
-//! what it commits at once, so the last wait is none.
+//! A read records the commit index, waits for a majority to acknowledge a message sent *after* the read
+//! arrived, and waits for that index to be applied. This leader applies entries as it commits them, so
+//! the second wait is unnecessary.
 
 use std::collections::VecDeque;
 
@@ -22,19 +22,19 @@ enum ReadKind {
     Members,
 }
 
-/// The reads that a leader has not answered.
+/// The pending reads of a leader.
 #[derive(Debug, Default)]
 pub(super) struct Reads {
-    /// The number of the latest round of messages. Every message carries it, every reply echoes it.
+    /// The latest confirmation round. Every message carries it, and every reply echoes it.
     pub(super) round: u64,
-    /// Not in a round yet.
+    /// Reads that are not yet assigned to a round.
     waiting: Vec<Read>,
-    /// Answered when a majority has answered the round.
+    /// Reads that are waiting for a majority to acknowledge their round.
     launched: VecDeque<(u64, Vec<Read>)>,
 }
 
 impl Reads {
-    /// Everybody who waits.
+    /// Returns the tokens of all pending reads.
     pub(super) fn into_tokens(self) -> impl Iterator<Item = Token> {
         let launched = self.launched.into_iter().flat_map(|(_, reads)| reads);
         launched.chain(self.waiting).map(|read| read.token)
@@ -53,7 +53,7 @@ impl Raft {
         let at_once = match self.config.read_mode {
             ReadMode::AnyNode => true,
             ReadMode::LeaderLocal => leads,
-            // BUG raft.leader-reads-locally: nobody is asked whether we still lead.
+            // BUG raft.leader-reads-locally: skips the leadership confirmation.
             ReadMode::ReadIndex => leads && self.config.bugs.has(Bug::LeaderReadsLocally),
         };
         if at_once {
@@ -63,7 +63,7 @@ impl Raft {
         }
     }
 
-    /// Whoever changes members must know how they are, whatever the mode of other reads.
+    /// Membership reads are linearizable in every read mode, because membership changes depend on them.
     pub(super) fn on_get_members(&mut self, token: Token) {
         self.await_round(Read { token, kind: ReadKind::Members });
     }
@@ -81,8 +81,8 @@ impl Raft {
         leader.reads.waiting.push(read);
     }
 
-    /// Starts a round for the reads that have none, unless one is under way: the next then
-    /// carries them all. (A lost round is repeated by the next heartbeat.)
+    /// Starts a round for the waiting reads. If a round is in flight, they are batched into the next
+    /// one. The next heartbeat repeats a lost round.
     pub(super) fn launch_reads(&mut self) {
         let Role::Leader(leader) = &self.role else {
             return;
@@ -109,11 +109,11 @@ impl Raft {
         for id in peers {
             self.send_to(id, true);
         }
-        // A cluster of one is its own majority.
+        // A single-node cluster already has its majority.
         self.answer_reads();
     }
 
-    /// Answers the reads whose round a majority has answered.
+    /// Responds to the reads whose round a majority has acknowledged.
     pub(super) fn answer_reads(&mut self) {
         loop {
             let Role::Leader(leader) = &self.role else {

@@ -8,7 +8,7 @@ use super::{Envelope, Event, Message, Persist, Raft, Role};
 use crate::machine::Machine;
 use crate::types::{Index, NodeId, Snapshot, SnapshotMeta};
 
-/// A snapshot that is arriving.
+/// A partially received snapshot.
 #[derive(Debug)]
 pub(super) struct Incoming {
     meta: SnapshotMeta,
@@ -16,7 +16,7 @@ pub(super) struct Incoming {
 }
 
 impl Raft {
-    /// Replaces the applied part of the log by a snapshot, except a tail for slow followers.
+    /// Takes a snapshot and compacts the log, keeping a tail for slow followers.
     pub(super) fn take_snapshot(&mut self) {
         let index = self.applied;
         let Some(term) = self.log.term(index) else {
@@ -39,7 +39,7 @@ impl Raft {
         self.out.persist.push(persist);
     }
 
-    /// Begins to send our snapshot to a peer whose next entry we have no more.
+    /// Starts sending the snapshot to a peer whose next entry has been compacted.
     pub(super) fn start_snapshot(&mut self, to: NodeId) {
         let snapshot = self.snapshot.clone();
         let index = snapshot.meta.index;
@@ -53,7 +53,7 @@ impl Raft {
         }
     }
 
-    /// Sends, or sends again, the part of the snapshot that a peer wants next.
+    /// Sends or resends the next chunk that a peer needs.
     pub(super) fn send_chunk(&mut self, to: NodeId) {
         let (term, chunk) = (self.hard.term, self.config.snapshot_chunk);
         let Role::Leader(leader) = &self.role else {
@@ -97,7 +97,7 @@ impl Raft {
                 *offset = wanted.min(snapshot.data.len() as u64);
                 self.send_chunk(from);
             }
-            // A repeated part was answered; the one that is wanted is under way.
+            // This is a duplicate reply. The requested chunk is already in flight.
             Some(_) => {}
             None => {
                 peer.matched = peer.matched.max(index);
@@ -144,7 +144,7 @@ impl Raft {
         }
     }
 
-    /// Replaces our state by the snapshot; false if it cannot be decoded.
+    /// Replaces the local state with the snapshot. Returns `false` if it cannot be decoded.
     fn install(&mut self, incoming: Incoming) -> bool {
         let Incoming { meta, bytes } = incoming;
         let index = meta.index;
@@ -153,7 +153,7 @@ impl Raft {
             return false;
         };
         self.machine = machine;
-        // Entries that follow the snapshot are kept, if it is about our log (§7).
+        // Keep later entries if the snapshot is a prefix of the local log (§7).
         if self.log.term(index) == Some(meta.term) {
             self.log.compact_to(index);
         } else {

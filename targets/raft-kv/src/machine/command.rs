@@ -1,99 +1,101 @@
-//! What clients ask the state machine to do, and what it answers.
+//! State machine commands and their results.
 
 use crate::machine::Value;
 use crate::types::Index;
 use crate::wire::codec::{Reader, Wire, WireError};
 
-/// The id of a client session: the log index of the entry that opened it, hence unique.
+/// The ID of a client session. It is the log index of the entry that opened the session, which makes it
+/// unique.
 pub type SessionId = Index;
 
-/// The session of a command that wants no exactly-once guarantee: executed as often as it is sent.
+/// The session ID for commands without deduplication. Each retry executes such a command again.
 pub const NO_SESSION: SessionId = 0;
 
 /// A write. Reads do not go through the log.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Command {
-    /// Sets a key. Answers `Nil`.
+    /// Sets a key. Returns `Nil`.
     Put {
-        /// The key.
+        /// The key to write.
         key: String,
-        /// Its new value; `Nil` deletes it.
+        /// The new value. `Nil` deletes the key.
         value: Value,
     },
-    /// Sets a key if it holds `from` (`Nil`: if it is absent). Answers `Nil`.
+    /// Sets a key if its value is `from`, where `Nil` means absent. Returns `Nil`.
     Cas {
-        /// The key.
+        /// The key to write.
         key: String,
-        /// The value it must hold.
+        /// The expected current value.
         from: Value,
-        /// Its new value.
+        /// The new value.
         to: Value,
     },
-    /// Adds to the end of a list, creating the list. Answers the new length.
+    /// Appends to a list, creating it if necessary. Returns the new length.
     Append {
-        /// The key.
+        /// The key of the list.
         key: String,
         /// The new last element.
         value: Value,
     },
-    /// Removes a key. Answers `Nil`.
+    /// Removes a key. Returns `Nil`.
     Delete {
-        /// The key.
+        /// The key to delete.
         key: String,
     },
-    /// Adds to a number, an absent key counting as 0. Answers the new number.
+    /// Adds to a number, treating an absent key as 0. Returns the new number.
     Incr {
-        /// The key.
+        /// The key of the number.
         key: String,
-        /// How much to add.
+        /// The amount to add, which may be negative.
         delta: i64,
     },
 }
 
-/// A command with the session that makes a retry harmless (thesis §6.3).
+/// A command with the session data that makes retries idempotent (thesis §6.3).
 #[derive(Debug, Clone, PartialEq)]
 pub struct SessionCommand {
     /// The session, or [`NO_SESSION`].
     pub session: SessionId,
-    /// Numbers a session's commands from 1; a retry carries the number of the original.
+    /// The sequence number within the session, starting at 1. A retry reuses the original number.
     pub seq: u64,
-    /// The command itself.
+    /// The write to execute.
     pub command: Command,
 }
 
-/// Why the state machine refused a command: it was executed, and changed nothing.
+/// The reason why the state machine rejected a command. A rejected command has no effect.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum Rejection {
-    /// `cas` found another value.
-    // Without the value, so that errors of one kind have one text.
-    #[error("the key has another value")]
+    /// `cas` found a different value.
+    // The message omits the value so that reports can group these errors.
+    #[error("the key has a different value")]
     CasMismatch {
-        /// What the key held.
+        /// The current value of the key.
         actual: Value,
     },
     /// The key to delete does not exist.
     #[error("no such key")]
     NoSuchKey,
-    /// `append` to something that is not a list, `incr` of something that is not a number.
-    #[error("the value has another type")]
+    /// The value is not a list (`append`) or not a number (`incr`).
+    #[error("the value has the wrong type")]
     WrongType,
-    /// `incr` beyond 64 bits.
+    /// The result of `incr` does not fit in 64 bits.
     #[error("the number would overflow")]
     Overflow,
 }
 
-/// What applying an entry gave.
+/// The result of applying an entry.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Applied {
-    /// The command's answer.
+    /// The command succeeded with this result.
     Value(Value),
-    /// The command was refused.
+    /// The state machine rejected the command without changing anything.
     Rejected(Rejection),
     /// A session was opened.
     Registered(SessionId),
-    /// The session is unknown or was evicted: not executed now, maybe executed earlier.
+    /// The session is unknown or was evicted. This attempt had no effect, but an earlier attempt of the
+    /// same command may have.
     SessionExpired,
-    /// The session has since executed a later command; this one's answer is forgotten.
+    /// The session has already executed a later command, so the outcome of this one is unknown.
     StaleSequence,
 }
 

@@ -1,7 +1,7 @@
 //! The replicated state machine: keys, values and client sessions.
 //!
-//! Deterministic: the same entries give the same state on every server. `value` says what a key
-//! holds, `command` what can be asked, `sessions` how a retry stays harmless.
+//! The machine is deterministic: the same entries produce the same state on every server. `value`
+//! defines the values, `command` the operations, and `sessions` deduplicates retries.
 
 mod command;
 mod sessions;
@@ -18,7 +18,7 @@ use crate::bugs::{Bug, Bugs};
 use crate::types::{Entry, Payload};
 use crate::wire::codec::{self, Reader, Wire, WireError};
 
-/// The state that the log builds.
+/// The state that results from applying the log.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Machine {
     keys: BTreeMap<String, Value>,
@@ -26,7 +26,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Executes an entry. Entries come in log order, each once.
+    /// Applies an entry. The caller must apply each entry once, in log order.
     pub fn apply(&mut self, entry: &Entry, bugs: Bugs) -> Applied {
         match &entry.payload {
             Payload::Noop | Payload::Members(_) => Applied::Value(Value::Nil),
@@ -35,14 +35,14 @@ impl Machine {
         }
     }
 
-    /// The value of a key, `Nil` if it has none.
+    /// Returns the value of a key, or `Nil` if it is absent.
     pub fn get(&self, key: &str) -> Value {
         self.keys.get(key).cloned().unwrap_or_default()
     }
 
-    /// The answer `command` would get now, changing nothing.
+    /// Returns the result that `command` would have, without changing the state.
     ///
-    /// For [`Bug::ReplyBeforeCommit`] only: a right server answers what it applied.
+    /// Only [`Bug::ReplyBeforeCommit`] uses this. A correct server responds after applying.
     pub fn preview(&self, command: &Command) -> Result<Value, Rejection> {
         let key = command.key();
         let mut scratch = BTreeMap::new();
@@ -52,21 +52,21 @@ impl Machine {
         run(&mut scratch, command)
     }
 
-    /// The whole state as bytes, for a snapshot.
+    /// Encodes the whole state for a snapshot.
     pub fn encode(&self) -> Vec<u8> {
         codec::encode(self)
     }
 
-    /// The state that [`Machine::encode`] wrote.
+    /// Decodes the output of [`Machine::encode`].
     ///
     /// # Errors
-    /// The bytes are not an encoded state machine.
+    /// Fails if the snapshot data cannot be decoded.
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         codec::decode(bytes)
     }
 
     fn execute(&mut self, command: &SessionCommand, index: u64, bugs: Bugs) -> Applied {
-        // BUG raft.retry-executes-twice: the session is not asked whether it knows the command.
+        // BUG raft.retry-executes-twice: skips deduplication.
         let dedup = command.session != NO_SESSION && !bugs.has(Bug::RetryExecutesTwice);
         if dedup && let Admission::Answered(answer) = self.sessions.admit(command.session, command.seq, index)
         {
@@ -84,7 +84,7 @@ impl Machine {
 }
 
 impl Command {
-    /// The key that the command is about.
+    /// Returns the key that the command modifies.
     pub fn key(&self) -> &str {
         match self {
             Command::Put { key, .. }
@@ -95,7 +95,7 @@ impl Command {
         }
     }
 
-    /// About how many bytes the command takes when encoded.
+    /// Returns the approximate encoded size in bytes.
     pub(crate) fn approximate_size(&self) -> usize {
         let value = match self {
             Command::Put { value, .. } | Command::Append { value, .. } => value.approximate_size(),
@@ -146,7 +146,7 @@ fn append(keys: &mut BTreeMap<String, Value>, key: &str, value: &Value) -> Resul
             Ok(Value::Int(1))
         }
         Some(Value::List(items)) => {
-            // Copies the list only while an answer that holds it is on its way out.
+            // This copies the list only if a pending response still references it.
             let items = Arc::make_mut(items);
             items.push(value.clone());
             Ok(Value::Int(items.len() as i64))

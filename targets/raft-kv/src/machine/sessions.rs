@@ -9,15 +9,15 @@ use crate::machine::{Applied, Rejection, SessionId, Value};
 use crate::types::Index;
 use crate::wire::codec::{Reader, Wire, WireError};
 
-/// How many sessions the table keeps; opening one more evicts the least recently used.
+/// The maximum number of sessions. Opening another evicts the least recently used one.
 pub const MAX_SESSIONS: usize = 4096;
 
-/// What the table says about a command that is about to be executed.
+/// The result of checking a command against its session.
 #[derive(Debug, PartialEq)]
 pub enum Admission {
-    /// Not seen yet: execute it.
+    /// The command is new and must be executed.
     Execute,
-    /// Seen: this is the answer it got.
+    /// The command must not be executed. This is its cached result or a session error.
     Answered(Applied),
 }
 
@@ -37,7 +37,7 @@ pub struct Sessions {
 }
 
 impl Sessions {
-    /// Opens the session that the entry at `index` asks for.
+    /// Opens a session for the entry at `index`.
     pub fn open(&mut self, index: Index) -> SessionId {
         if self.by_id.len() >= MAX_SESSIONS
             && let Some((_, oldest)) = self.by_use.pop_first()
@@ -50,7 +50,7 @@ impl Sessions {
         index
     }
 
-    /// Whether the command `seq` of `id`, found at `index`, is to be executed.
+    /// Decides whether to execute command `seq` of session `id`, which is at log position `index`.
     pub fn admit(&mut self, id: SessionId, seq: u64, index: Index) -> Admission {
         let Some(session) = self.by_id.get_mut(&id) else {
             return Admission::Answered(Applied::SessionExpired);
@@ -70,7 +70,7 @@ impl Sessions {
         })
     }
 
-    /// Remembers the answer to the command `seq` of `id` for its retries.
+    /// Caches the result of command `seq` of session `id` for retries.
     pub fn remember(&mut self, id: SessionId, seq: u64, answer: &Result<Value, Rejection>) {
         if let Some(session) = self.by_id.get_mut(&id) {
             session.last_seq = seq;
@@ -78,12 +78,12 @@ impl Sessions {
         }
     }
 
-    /// How many sessions are open.
+    /// Returns the number of open sessions.
     pub fn len(&self) -> usize {
         self.by_id.len()
     }
 
-    /// Whether no session is open.
+    /// Returns whether no session is open.
     pub fn is_empty(&self) -> bool {
         self.by_id.is_empty()
     }

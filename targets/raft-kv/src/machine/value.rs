@@ -10,25 +10,25 @@ use crate::wire::codec::{Reader, Wire, WireError};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Value {
-    /// Absent; also what reading an unknown key gives.
+    /// No value. Reading an absent key returns this.
     #[default]
     Nil,
-    /// A number.
+    /// A signed 64-bit integer.
     Int(i64),
-    /// Text.
+    /// A UTF-8 string.
     Str(String),
-    /// A list. Shared, so that a read costs nothing however long the list is.
+    /// A list. It is reference-counted so that reads do not copy it.
     #[serde(with = "shared_list")]
     List(Arc<Vec<Value>>),
 }
 
 impl Value {
-    /// A list of these values.
+    /// Creates a list from `items`.
     pub fn list(items: impl IntoIterator<Item = Value>) -> Self {
         Value::List(Arc::new(items.into_iter().collect()))
     }
 
-    /// About how many bytes the value takes when encoded.
+    /// Returns the approximate encoded size in bytes.
     pub(crate) fn approximate_size(&self) -> usize {
         match self {
             Value::Nil | Value::Int(_) => 8,

@@ -9,27 +9,27 @@ use crate::bugs::Bug;
 use crate::core::{Config, ReadMode};
 use crate::types::NodeId;
 
-/// How to run a Raft server.
+/// Options of a raft-kv server.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
-    /// Where it is and who the others are.
+    /// The name, addresses, peers and data directory of the server.
     #[command(flatten)]
     pub place: server::NodeArgs,
 
-    /// Who answers reads: read-index, leader-local or any-node
+    /// How reads are served: read-index, leader-local or any-node
     #[arg(long, default_value = "read-index", value_name = "MODE")]
     pub read_mode: ReadMode,
 
-    /// Election timeout t; waits are drawn from [t, 2t), heartbeats go out every t/6
+    /// Base election timeout t; timeouts are drawn from [t, 2t), and heartbeats are sent every t/6
     #[arg(long, default_value = "300ms", value_parser = parse_duration, value_name = "TIME")]
     pub election_timeout: Duration,
 
-    /// Take a snapshot when this many entries have been applied since the last
+    /// Number of applied entries between snapshots
     #[arg(long, default_value_t = 10_000, value_name = "N",
           value_parser = clap::value_parser!(u64).range(1..))]
     pub snapshot_threshold: u64,
 
-    /// Break a rule of Raft on purpose; may be repeated
+    /// Enable a seeded bug (repeatable)
     #[arg(long = "bug", value_name = "BUG", value_parser = Bug::named)]
     pub bug: Vec<Bug>,
 }

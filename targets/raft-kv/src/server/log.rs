@@ -1,5 +1,5 @@
-//! What an operator, or a test that reads the log, is told. The fields are stable: `role=leader
-//! term=5` means the same in every version.
+//! Writes the server log. Fields such as `role=leader term=5` are stable across versions, so programs
+//! may match on them.
 
 use tracing::{info, warn};
 

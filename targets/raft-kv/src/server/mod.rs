@@ -1,8 +1,7 @@
-//! The core as a process.
+//! Runs the Raft core as a process.
 //!
-//! [`serving`] has the sockets, the disk's thread and the clock. Here is what only Raft's server has:
-//! its part of the command line (`args`), its log (`log`), and what it does around each step of the
-//! core: failpoints, and the addresses of leaders, which clients are told.
+//! [`serving`] provides the sockets, the storage thread and the clock. This module adds the Raft options
+//! (`args`), logging (`log`), failpoints, and the leader's address in responses.
 
 mod args;
 mod log;
@@ -24,10 +23,10 @@ use crate::machine::Value;
 use crate::storage::{Storage, StorageError, StorageFaults};
 use crate::types::{Identity, Members, NodeId};
 
-/// Runs a server until it fails; it does not stop by itself. See [`server::run`].
+/// Runs a server until it fails. See [`server::run`].
 ///
 /// # Errors
-/// The server could not start.
+/// Fails if the server cannot start.
 pub fn run(args: Args) -> Result<(), ServerError> {
     server::run(|| serve(args, std::future::pending()))
 }
@@ -35,7 +34,7 @@ pub fn run(args: Args) -> Result<(), ServerError> {
 /// Runs a server on the current runtime until `shutdown` is ready.
 ///
 /// # Errors
-/// As [`run`].
+/// Fails if the server cannot start or its storage fails.
 pub async fn serve(args: Args, shutdown: impl Future<Output = ()>) -> Result<(), ServerError> {
     let failpoints = Failpoints::default();
     let faults = StorageFaults { bugs: args.bug.iter().copied().collect(), failpoints: failpoints.clone() };
@@ -54,18 +53,18 @@ pub async fn serve(args: Args, shutdown: impl Future<Output = ()>) -> Result<(),
     server::serve(&args.place, Ready { id, core, disk, failpoints: Default::default() }, shutdown).await
 }
 
-/// The core, with what a process has to do around it.
+/// Adapts [`Raft`] to the [`Core`] trait.
 #[derive(Debug)]
 pub struct RaftServer {
     raft: Raft,
     id: NodeId,
-    /// Those that this server may die at; `None` if clients must not arm any.
+    /// `None` if the server was started without `--failpoints`.
     failpoints: Option<Failpoints>,
-    /// Where clients reach whom: the core knows the leader's name, and the leader told us the rest.
+    /// The client address of each server, from its handshake. The core knows only the leader's ID.
     client_addresses: BTreeMap<NodeId, String>,
-    /// Whether the last flush came with entries that were applied.
+    /// Whether the last flush applied any entries.
     has_applied: bool,
-    /// Answers to requests that the core does not know.
+    /// Responses to failpoint requests, which bypass the core.
     responses: Vec<(Token, Response)>,
 }
 
@@ -153,8 +152,8 @@ impl RaftServer {
         }
     }
 
-    /// Passes the failpoints within the core. It does no I/O: for the rest of the world, what it has
-    /// done happens when its outputs are carried out, and the moment before is this one.
+    /// Hits the failpoints that logically lie inside the core. The core does no I/O, so crashing just
+    /// before its outputs are executed is equivalent.
     fn hit_failpoints(&self, outputs: &Outputs) {
         let Some(failpoints) = self.failpoints.as_ref().filter(|failpoints| failpoints.any()) else { return };
         let won = |event: &_| matches!(event, Event::Role { role: RoleName::Leader, .. });

@@ -1,7 +1,6 @@
-//! The file operations on which all promises rest.
+//! The file operations that durability depends on.
 //!
-//! They are few, and behind a trait, so that the crash tests can have a directory that forgets
-//! whatever a power failure may take.
+//! They are behind traits so that crash tests can substitute a directory that simulates power failures.
 
 use std::fmt;
 use std::fs;
@@ -11,34 +10,33 @@ use std::path::{Path, PathBuf};
 
 use super::StorageError;
 
-/// A directory without folders. Its names outlast a power failure only when they are synced.
+/// A flat directory. Its entries are guaranteed to survive a power failure only after a sync.
 pub(super) trait Directory: fmt::Debug + Send {
-    /// A file's bytes, or `None` if there is no such file.
+    /// Returns the contents of a file, or `None` if it does not exist.
     fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>>;
 
-    /// Creates a file, or empties the one there is.
+    /// Creates or truncates a file.
     fn create(&self, name: &str) -> io::Result<Box<dyn File>>;
 
-    /// Gives a file another name, at once in the place of whatever had that.
+    /// Renames a file, atomically replacing any file named `to`.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
-    /// Makes all names durable.
+    /// Makes all directory entries durable.
     fn sync(&self) -> io::Result<()>;
 }
 
-/// An open file. Its bytes outlast a power failure only when they are synced.
+/// An open file. Its contents are guaranteed to survive a power failure only after a sync.
 pub(super) trait File: fmt::Debug + Send {
-    /// Writes at the end.
     fn append(&mut self, bytes: &[u8]) -> io::Result<()>;
 
-    /// Writes over what the file begins with.
+    /// Writes at offset 0.
     fn overwrite(&mut self, bytes: &[u8]) -> io::Result<()>;
 
     /// Makes the content durable.
     fn sync(&mut self) -> io::Result<()>;
 }
 
-/// The directory of a server, with the operations that it needs, and errors that say where.
+/// A server's data directory. Adds atomic replacement and errors that include the path.
 #[derive(Debug)]
 pub(super) struct Files {
     path: PathBuf,
@@ -62,23 +60,23 @@ impl Files {
         self.at("create", name, self.directory.create(name))
     }
 
-    /// Writes what `name` shall be, durably, and where nobody looks for it yet.
+    /// Writes the new contents of `name` to a temporary file and syncs it.
     pub(super) fn prepare(&self, name: &str, bytes: &[u8]) -> Result<Box<dyn File>, StorageError> {
         let temporary = temporary(name);
-        // Also empties what an earlier crash may have left there.
+        // This also truncates any file left by an earlier crash.
         let mut file = self.create(&temporary)?;
         self.at("write", &temporary, file.append(bytes))?;
         self.at("fsync", &temporary, file.sync())?;
         Ok(file)
     }
 
-    /// Puts what was prepared in the place of the former `name`, durably.
+    /// Durably replaces `name` with the prepared file.
     pub(super) fn publish(&self, name: &str) -> Result<(), StorageError> {
         self.at("rename to", name, self.directory.rename(&temporary(name), name))?;
         self.at("fsync the directory of", name, self.directory.sync())
     }
 
-    /// Says on which file something failed.
+    /// Adds the action and the path to an I/O error.
     pub(super) fn at<T>(
         &self,
         action: &'static str,
@@ -93,13 +91,12 @@ fn temporary(name: &str) -> String {
     format!("{name}.tmp")
 }
 
-/// A directory of the file system.
+/// A directory on the real file system.
 #[derive(Debug)]
 pub(super) struct DataDirectory(PathBuf);
 
 impl DataDirectory {
-    /// Opens the directory; it and those above it are made if need be, each durable before there
-    /// is anything in it.
+    /// Opens the directory. Creates it and any missing parents, making each durable before using it.
     pub(super) fn open(path: &Path) -> Result<Self, StorageError> {
         let failed = |source| StorageError::Io { action: "create", path: path.to_owned(), source };
         create_durably(path).map_err(failed)?;
@@ -116,12 +113,12 @@ fn create_durably(directory: &Path) -> io::Result<()> {
     if !directory.is_dir() {
         create_durably(parent)?;
         match fs::create_dir(directory) {
-            // Another server, whose directory is beside ours, was faster.
+            // Another server created the shared parent first.
             Err(e) if e.kind() == io::ErrorKind::AlreadyExists && directory.is_dir() => {}
             created => created?,
         }
     }
-    // Also if it was there: a process that made it may have been killed at this point.
+    // Sync even an existing directory: its creator may have been killed before this step.
     sync_names(parent)
 }
 
@@ -160,7 +157,7 @@ impl File for fs::File {
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        // With the length, without the times.
+        // `fdatasync` covers the file length but skips timestamps.
         self.sync_data()
     }
 }

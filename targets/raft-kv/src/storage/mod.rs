@@ -1,26 +1,26 @@
-//! What a server keeps on disk, so that a SIGKILL or a power failure at any point loses no promise.
+//! Crash-safe storage: no acknowledged write is lost by SIGKILL or a power failure at any point.
 //!
-//! `log` is a sequence of checksummed records (see `record`), `snapshot` replaces the log's
-//! beginning. Both are replaced as a whole by writing `<name>.tmp`, fsyncing it, renaming it and
-//! fsyncing the directory; only `log` is appended to.
+//! `log` is a sequence of checksummed records (see `record`), and `snapshot` replaces a prefix of it.
+//! Either file is replaced by writing and syncing `<name>.tmp`, renaming it and syncing the directory.
+//! Only `log` is appended to.
 //!
-//! **Order.** A new snapshot replaces first `snapshot`, then `log`. After a crash between the two,
-//! a log that does not reach the snapshot, or contradicts it, is worth nothing, and an empty one
-//! that begins after the snapshot takes its place.
+//! **Ordering.** A new snapshot replaces `snapshot` first and `log` second. After a crash between the
+//! two, the log may end before the snapshot or contradict it. Recovery then starts an empty log after
+//! the snapshot.
 //!
-//! **Torn or damaged.** A record holds everything that one group commit writes, under one checksum,
-//! and is fsynced before the next is begun. So an invalid record with nothing valid after it is a
-//! write that a crash interrupted, which nobody was promised: it is cut off. An invalid record with
-//! a valid one after it is damage to promised data: the server refuses to start. For the last
-//! record the file `synced` tells one from the other: it says how far the log was fsynced. It is
-//! itself written without an fsync, which makes it free and enough for a kill; after a power
-//! failure it may say less than is true, and damage to the last record is then taken for a torn one.
+//! **Torn writes and corruption.** Each group commit is one record with one checksum, and is synced
+//! before the next begins. An invalid record with no valid record after it is therefore an
+//! unacknowledged torn write, and is truncated. An invalid record before a valid one means that
+//! acknowledged data is corrupt, and the server refuses to start.
 //!
-//! **Errors.** A server stops at the first write or fsync that fails. After a failed fsync the
-//! kernel takes the pages for clean: the next fsync claims success, and whoever reads the file,
-//! also after a restart, is shown bytes that are on no disk (Rebello et al., "Can Applications
-//! Recover from fsync Failures?", ATC 2020). So opening writes all that it has read into new files
-//! before anybody relies on it.
+//! For the last record, the file `synced` distinguishes the two cases by storing how far the log was
+//! synced. That file is not synced itself, which is cheap and survives a kill. After a power failure it
+//! may lag, and a corrupt last record is then mistaken for a torn write.
+//!
+//! **Errors.** A server stops at the first failed write or fsync. After a failed fsync, the kernel marks
+//! the pages clean: the next fsync succeeds, and reads return data that is not on disk, even after the
+//! process restarts (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020). Opening
+//! therefore rewrites all recovered data before the server relies on it.
 
 mod files;
 mod record;
@@ -42,41 +42,42 @@ use recovery::Recovered;
 #[doc(hidden)]
 pub use crate::compat::storage::*;
 
-/// How a server's storage can be told to misbehave. The default is one that does not.
+/// The bugs and failpoints that apply to storage. The default has none.
 #[derive(Debug, Clone, Default)]
 pub struct StorageFaults {
-    /// The seeded bugs that are on.
+    /// The set of enabled bugs.
     pub bugs: Bugs,
-    /// Where the process may be told to die.
+    /// The failpoints at which the process can be made to crash.
     pub failpoints: Failpoints,
 }
 
-/// The files of one server.
+/// The log and snapshot files of one server.
 #[derive(Debug)]
 pub struct Storage {
     files: Files,
     log: LogFile,
     identity: Identity,
-    /// As last written, not as the core has it: a rewritten log must not know more than the old.
+    /// The last written state, which may lag behind the core. A rewritten log must not be ahead of the
+    /// old one.
     hard: HardState,
     faults: StorageFaults,
 }
 
-/// The log, open at its end.
+/// The log file, open for appending.
 #[derive(Debug)]
 struct LogFile {
     file: Box<dyn File>,
     end: RecordPosition,
-    /// Says how far `file` was fsynced.
+    /// Records how far `file` has been synced.
     synced: Box<dyn File>,
 }
 
 impl Storage {
-    /// Opens a data directory and reads what it holds. An empty one, or one that has to be made,
-    /// becomes that of `initial_identity`; any other keeps the identity that it has.
+    /// Opens a data directory and recovers its contents. A new or empty directory gets
+    /// `initial_identity`; an existing one keeps its identity.
     ///
     /// # Errors
-    /// A file cannot be read or written, or is corrupt.
+    /// Fails if a file is corrupt or cannot be read or written.
     pub fn open(
         path: &Path,
         initial_identity: Identity,
@@ -92,7 +93,7 @@ impl Storage {
         faults: StorageFaults,
     ) -> Result<(Self, Durable), StorageError> {
         let Recovered { identity, durable } = recovery::read(&files, initial_identity)?;
-        // What was read may be on no disk, hence all of it is written anew: see above.
+        // The recovered data may exist only in the page cache, so rewrite it. See the module docs.
         if let Some(snapshot) = &durable.snapshot {
             files.prepare("snapshot", &recovery::encode_snapshot(snapshot))?;
             files.publish("snapshot")?;
@@ -103,15 +104,15 @@ impl Storage {
         Ok((storage, durable))
     }
 
-    /// Whose directory this is.
+    /// Returns the identity of the server that owns the directory.
     pub fn identity(&self) -> &Identity {
         &self.identity
     }
 
-    /// Makes `ops` durable, in order; when this returns, they are.
+    /// Writes `ops` in order and returns once they are durable.
     ///
     /// # Errors
-    /// Something could not be written. The server must stop.
+    /// Fails if a write or fsync fails. The server must then stop.
     pub fn persist(&mut self, ops: impl IntoIterator<Item = Persist>) -> Result<(), StorageError> {
         let mut items = Vec::new();
         for op in ops {
@@ -122,8 +123,8 @@ impl Storage {
                 }
                 Persist::Entries(entries) => items.push(Item::Entries(entries)),
                 Persist::Snapshot { snapshot, base, tail } => {
-                    // Although `tail` has these entries too: a crash after the snapshot and
-                    // before the log must not find a snapshot of a later term than the stored one.
+                    // Append first, although `tail` repeats these entries. Otherwise a crash between the
+                    // two renames could leave a snapshot with a later term than the stored one.
                     self.append(&std::mem::take(&mut items))?;
                     self.replace(&snapshot, base, tail)?;
                 }
@@ -139,8 +140,8 @@ impl Storage {
         tail: Vec<Entry>,
     ) -> Result<(), StorageError> {
         let failpoints = &self.faults.failpoints;
-        // The snapshot first: a log that begins after entries that no snapshot has would be a
-        // loss, a log that begins before its snapshot is only too long.
+        // Replace the snapshot first. A log that overlaps its snapshot is harmless, but a gap between
+        // them loses entries.
         self.files.prepare("snapshot", &recovery::encode_snapshot(snapshot))?;
         failpoints.hit(Failpoint::BeforeSnapshotRename);
         self.files.publish("snapshot")?;
@@ -165,15 +166,15 @@ impl Storage {
 
     fn sync_log(&mut self, items: &[Item]) -> Result<(), StorageError> {
         let only_entries = items.iter().all(|item| matches!(item, Item::Entries(_)));
-        // BUG raft.reply-before-fsync: entries are left to the page cache, where a kill does not
-        // harm them, until something else is fsynced.
+        // BUG raft.reply-before-fsync: entries stay in the page cache until a later fsync. They still
+        // survive a kill.
         if only_entries && self.faults.bugs.has(Bug::ReplyBeforeFsync) {
             return Ok(());
         }
         match self.files.at("fsync", "log", self.log.file.sync()) {
-            // BUG raft.ignores-fsync-error: the entries are acknowledged all the same.
+            // BUG raft.ignores-fsync-error: the entries are acknowledged anyway.
             Err(error) if self.faults.bugs.has(Bug::IgnoresFsyncError) => {
-                warn!(%error, "the log is not on disk, and the server goes on");
+                warn!(%error, "ignoring a failed fsync; the log is not durable");
                 Ok(())
             }
             Err(error) => Err(error),
@@ -181,7 +182,7 @@ impl Storage {
         }
     }
 
-    /// Passes the failpoints for votes and entries, if `items` has some.
+    /// Hits `vote` if `items` contains a vote, and `append` if it contains entries.
     fn hit(&self, items: &[Item], vote: Failpoint, append: Failpoint) {
         for item in items {
             match item {

@@ -1,34 +1,33 @@
 //! Records: `length (u32 LE) | crc32 (u32 LE) | body`.
 //!
-//! A body is a sequence of items: who the server is, a hard state, some entries, or where the log
-//! begins. The checksum covers also the place of the record, so that bytes that look like one do
-//! not count elsewhere: those of a former log that a power failure left in new blocks, or those
-//! that a client stored in a value.
+//! A body is a sequence of items: an identity, a hard state, entries or a log base. The checksum also
+//! covers the record's position, so a copy elsewhere is invalid. Such copies can come from blocks of an
+//! old log after a power failure, or from a client's value.
 
 use crate::types::{Entry, HardState, Identity, Index, Term};
 use crate::wire::codec::{Reader, Wire, WireError};
 
 const HEADER: usize = 8;
 
-/// One thing that the log file says.
+/// One element of a record.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Item {
-    /// Term and vote from here on.
+    /// Sets the term and vote.
     HardState(HardState),
-    /// Entries; those already there from the first one's index on are replaced.
+    /// Appends entries, replacing any stored entries at or after the first index.
     Entries(Vec<Entry>),
-    /// The log begins after this entry of this term.
+    /// Starts the log after this index and term.
     Base(Index, Term),
-    /// Whose log this is.
+    /// The server that owns the log.
     Identity(Identity),
 }
 
-/// Where a record is.
+/// Identifies a log file and an offset in it.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(super) struct RecordPosition {
-    /// A random number that the file begins with, other for each file.
+    /// A random number at the start of each log file.
     pub(super) salt: u64,
-    /// Bytes from the file's beginning.
+    /// The offset in bytes.
     pub(super) offset: u64,
 }
 
@@ -38,25 +37,25 @@ impl RecordPosition {
     }
 }
 
-/// What a log file holds.
+/// The parsed contents of a log file.
 #[derive(Debug, PartialEq)]
 pub(super) struct Scan {
     /// The items, each with the offset of its record.
     pub(super) items: Vec<(u64, Item)>,
-    /// Where the last valid record ends.
+    /// The end of the last valid record.
     pub(super) end: RecordPosition,
-    /// Bytes after that.
+    /// The number of bytes after `end`.
     pub(super) torn: u64,
 }
 
-/// A record that is damaged although it was durable, or that makes no sense.
+/// A durable record that is corrupt or cannot be decoded.
 #[derive(Debug, PartialEq)]
 pub(super) struct BadRecord {
     pub(super) offset: u64,
     pub(super) reason: String,
 }
 
-/// A log file that begins with these items, and the place where it goes on.
+/// Returns a new log file that contains `items`, and the position of its end.
 pub(super) fn first(salt: u64, items: &[Item]) -> (Vec<u8>, RecordPosition) {
     let mut file = salt.to_le_bytes().to_vec();
     let position = RecordPosition { salt, offset: file.len() as u64 };
@@ -65,7 +64,7 @@ pub(super) fn first(salt: u64, items: &[Item]) -> (Vec<u8>, RecordPosition) {
     (file, next)
 }
 
-/// These items as a record for this place, and the place after it.
+/// Encodes `items` as a record at `position`. Also returns the position after it.
 pub(super) fn encode(position: RecordPosition, items: &[Item]) -> (Vec<u8>, RecordPosition) {
     let mut body = Vec::new();
     for item in items {
@@ -76,9 +75,9 @@ pub(super) fn encode(position: RecordPosition, items: &[Item]) -> (Vec<u8>, Reco
     (record, next)
 }
 
-/// This body as a record for this place.
+/// Prepends the length and checksum for a record at `position`.
 pub(super) fn seal(position: RecordPosition, body: &[u8]) -> Vec<u8> {
-    // One group commit is bounded by what clients may have waiting, far below 4 GiB.
+    // The limit on pending requests keeps a group commit far below 4 GiB.
     let length = (body.len() as u32).to_le_bytes();
     let mut record = Vec::with_capacity(HEADER + body.len());
     record.extend_from_slice(&length);
@@ -87,13 +86,13 @@ pub(super) fn seal(position: RecordPosition, body: &[u8]) -> Vec<u8> {
     record
 }
 
-/// The body of the record that `bytes` begins with, if it is whole, undamaged and of this place.
+/// Returns the body of the first record in `bytes`, if it is complete and valid for `position`.
 pub(super) fn unseal(position: RecordPosition, bytes: &[u8]) -> Option<&[u8]> {
     let length = *bytes.first_chunk::<4>()?;
     let crc = *bytes.get(4..)?.first_chunk::<4>()?;
     let size = u32::from_le_bytes(length) as usize;
     let body = bytes.get(HEADER..)?.get(..size)?;
-    // An empty body is never written: a run of zeros is not a record.
+    // Empty bodies are never written, so a run of zeros is never a valid record.
     let intact = size > 0 && checksum(position, length, body) == u32::from_le_bytes(crc);
     intact.then_some(body)
 }
@@ -102,7 +101,7 @@ pub(super) fn unseal(position: RecordPosition, bytes: &[u8]) -> Option<&[u8]> {
 pub(super) fn scan(file: &[u8]) -> Result<Scan, BadRecord> {
     let damaged = |offset, reason: &str| BadRecord { offset, reason: reason.to_owned() };
     let Some((salt, mut rest)) = file.split_first_chunk::<8>() else {
-        return Err(damaged(0, "the file is shorter than it ever was"));
+        return Err(damaged(0, "the file header is truncated"));
     };
     let mut position = RecordPosition { salt: u64::from_le_bytes(*salt), offset: 8 };
     let mut items = Vec::new();
@@ -110,15 +109,17 @@ pub(super) fn scan(file: &[u8]) -> Result<Scan, BadRecord> {
         let offset = position.offset;
         let mut reader = Reader::new(body);
         while reader.remaining() > 0 {
-            let item = Item::take(&mut reader)
-                .map_err(|e| BadRecord { offset, reason: format!("the checksum is right, but {e}") })?;
+            let item = Item::take(&mut reader).map_err(|e| BadRecord {
+                offset,
+                reason: format!("the checksum matches, but decoding failed: {e}"),
+            })?;
             items.push((offset, item));
         }
         rest = &rest[HEADER + body.len()..];
         position = position.after(HEADER + body.len());
     }
     if items.is_empty() {
-        // It was durable before the file got its name.
+        // The first record was synced before the rename, so it cannot be torn.
         return Err(damaged(position.offset, "the first record is damaged"));
     }
     if let Some(distance) = (1..rest.len()).find(|&d| unseal(position.after(d), &rest[d..]).is_some()) {

@@ -1,4 +1,4 @@
-//! What the files of a server say when it starts.
+//! Recovers a server's state from its files.
 
 use tracing::warn;
 
@@ -9,19 +9,19 @@ use crate::core::{Durable, Log};
 use crate::types::{HardState, Identity, Snapshot, SnapshotMeta};
 use crate::wire::codec::{self, Reader, Wire};
 
-/// What the files say together.
 pub(super) struct Recovered {
     pub(super) identity: Identity,
     pub(super) durable: Durable,
 }
 
-/// Reads everything, and changes nothing.
+/// Reads and validates all files without modifying them.
 pub(super) fn read(files: &Files, initial_identity: Identity) -> Result<Recovered, StorageError> {
     let snapshot = read_snapshot(files)?;
     let Some(bytes) = files.read("log")? else {
         if snapshot.is_some() {
-            // It was there before the first snapshot, and with it went term and vote.
-            return Err(corrupt(files, "log", 0, "it is missing, although there is a snapshot"));
+            // The log is always created before the first snapshot. Without it, the term and vote are
+            // lost.
+            return Err(corrupt(files, "log", 0, "the log is missing although a snapshot exists"));
         }
         return Ok(Recovered { identity: initial_identity, durable: Durable::default() });
     };
@@ -31,7 +31,8 @@ pub(super) fn read(files: &Files, initial_identity: Identity) -> Result<Recovere
         && synced.salt == end.salt
         && synced.offset > end.offset
     {
-        let reason = format!("the record is damaged, and the log was on disk up to {}", synced.offset);
+        let reason =
+            format!("the record is damaged although the log was synced up to offset {}", synced.offset);
         return Err(corrupt(files, "log", end.offset, reason));
     }
     if torn > 0 {
@@ -48,7 +49,7 @@ fn corrupt(files: &Files, name: &str, offset: u64, reason: impl Into<String>) ->
     StorageError::Corrupt { path: files.path_of(name), offset: Some(offset), reason: reason.into() }
 }
 
-/// A log file's records, replayed.
+/// The state built by replaying log records.
 #[derive(Default)]
 struct Replay {
     identity: Option<Identity>,
@@ -67,7 +68,7 @@ impl Replay {
                     let next = self.log.last_index() + 1;
                     if entry.index > next || entry.index <= self.log.base().0 {
                         let index = entry.index;
-                        return Err(format!("entry {index} where {next} was expected"));
+                        return Err(format!("expected entry {next}, found entry {index}"));
                     }
                     self.log.truncate_from(entry.index);
                     self.log.push(entry);
@@ -79,7 +80,7 @@ impl Replay {
 
     fn finish(self, files: &Files, snapshot: Option<Snapshot>) -> Result<Recovered, StorageError> {
         let Replay { identity, hard, mut log } = self;
-        let identity = identity.ok_or_else(|| corrupt(files, "log", 0, "it does not say whose it is"))?;
+        let identity = identity.ok_or_else(|| corrupt(files, "log", 0, "the server identity is missing"))?;
         let meta = snapshot.as_ref().map(|s| (s.meta.index, s.meta.term));
         let (index, term) = meta.unwrap_or((0, 0));
         let base = log.base().0;
@@ -87,17 +88,17 @@ impl Replay {
             let reason = format!("the log begins after entry {base}, but the snapshot ends at {index}");
             return Err(corrupt(files, "log", 0, reason));
         }
-        // A crash between the two renames leaves an old log beside a new snapshot. Entries after
-        // the snapshot are worth something only if the log is the one that the snapshot is about.
+        // A crash between the two renames leaves an old log with a new snapshot. Later entries are valid
+        // only if the log contains the snapshot's last entry.
         if log.term(index) != Some(term) {
-            warn!(file = %files.path_of("log").display(), index, "log does not fit the snapshot: begins anew");
+            warn!(file = %files.path_of("log").display(), index, "discarding a log that does not match the snapshot");
             log.reset(index, term);
         }
         Ok(Recovered { identity, durable: Durable { hard, snapshot, log } })
     }
 }
 
-/// The snapshot file is one record, so that it has a checksum too.
+/// Encodes a snapshot as a single checksummed record.
 pub(super) fn encode_snapshot(snapshot: &Snapshot) -> Vec<u8> {
     let mut body = codec::encode(&snapshot.meta);
     snapshot.data.put(&mut body);
@@ -108,7 +109,7 @@ fn read_snapshot(files: &Files) -> Result<Option<Snapshot>, StorageError> {
     let Some(bytes) = files.read("snapshot")? else {
         return Ok(None);
     };
-    // The file was durable before it got its name: nothing about it can be torn.
+    // The file was synced before the rename, so it cannot be torn.
     let body = record::unseal(RecordPosition::default(), &bytes)
         .ok_or_else(|| corrupt(files, "snapshot", 0, "the checksum is wrong"))?;
     let mut reader = Reader::new(body);
@@ -119,14 +120,13 @@ fn read_snapshot(files: &Files) -> Result<Option<Snapshot>, StorageError> {
     parts.map(Some).map_err(|e| corrupt(files, "snapshot", 0, e.to_string()))
 }
 
-/// That the log of this salt is on disk up to this offset. Always of the same length, so that one
-/// note replaces another.
+/// Encodes the synced position. The length is fixed, so each write fully overwrites the previous one.
 pub(super) fn encode_synced(end: RecordPosition) -> Vec<u8> {
     let body = [end.salt.to_le_bytes(), end.offset.to_le_bytes()].concat();
     record::seal(RecordPosition::default(), &body)
 }
 
-/// What `synced` says. It may be missing, old or torn, and then says nothing.
+/// Reads the synced position, which may be outdated. Returns `None` if the file is missing or torn.
 fn read_synced(files: &Files) -> Result<Option<RecordPosition>, StorageError> {
     let bytes = files.read("synced")?.unwrap_or_default();
     let note = record::unseal(RecordPosition::default(), &bytes).and_then(|body| {

@@ -1,4 +1,4 @@
-//! Recovery: what a crash can leave behind, and what only damage can.
+//! Tests that recovery tolerates crashes and detects corruption.
 
 mod crashes;
 mod sim_directory;
@@ -51,7 +51,7 @@ fn written(dir: &Path, batches: Vec<Vec<Persist>>) {
     }
 }
 
-/// A log file, and how long it was before each batch and after the last.
+/// Returns the log file and its length before each batch and after the last.
 fn log_of(dir: &Path, batches: Vec<Vec<Persist>>) -> (Vec<u8>, Vec<usize>) {
     let (mut storage, _) = open(dir).expect("open");
     let read = || fs::read(dir.join("log")).expect("log");
@@ -96,13 +96,13 @@ fn truncates_torn_tail_of_any_length() {
     let batches = vec![vec![hard(1), entries(1..=2, 1)], vec![entries(3..=5, 1)]];
     let (whole, lengths) = log_of(dir.path(), batches);
     let mut torn: Vec<Vec<u8>> = (lengths[1]..lengths[2]).map(|length| whole[..length].to_owned()).collect();
-    // A tail of the right length whose pages never arrived is torn too.
+    // A full-length tail whose pages never reached the disk is also torn.
     let mut zeros = whole[..lengths[1]].to_owned();
     zeros.resize(whole.len(), 0);
     torn.push(zeros);
     for log in torn {
         fs::write(dir.path().join("log"), log).expect("tear");
-        // It was not on disk when the power failed.
+        // The power failure also lost the synced position.
         fs::write(dir.path().join("synced"), b"").expect("forget");
         let (_, found) = open(dir.path()).expect("recover");
         assert_eq!(terms(&found), [(1, 1), (2, 1)]);
@@ -121,7 +121,7 @@ fn reports_corruption_with_its_offset() {
             other => panic!("{what}: {other:?}"),
         }
     };
-    // The second record has one after it, the third has only the note that it was fsynced.
+    // Damage in the second record is detected by its successor, and in the third only by `synced`.
     for record in [1, 2] {
         for position in lengths[record]..lengths[record + 1] {
             let mut damaged = whole.clone();
@@ -132,7 +132,7 @@ fn reports_corruption_with_its_offset() {
     for length in lengths[2]..whole.len() {
         check(&whole[..length], lengths[2], &format!("cut to {length}"));
     }
-    // What the log began with was durable before it had its name.
+    // The first record is known to be durable even without `synced`.
     fs::write(dir.path().join("synced"), b"").expect("forget");
     check(&whole[..lengths[0] - 1], 8, "the first record cut");
     check(&whole[..4], 0, "no record at all");
@@ -147,8 +147,8 @@ fn record_is_invalid_at_another_position() {
     let (dir, other) = (tempfile::tempdir().expect("temp dir"), tempfile::tempdir().expect("temp dir"));
     let (former, lengths) = log_of(other.path(), vec![vec![hard(7)]]);
     let (log, _) = log_of(dir.path(), vec![]);
-    // A power failure left blocks of the former log where the new one was growing, at the same
-    // offset and at another.
+    // A power failure exposed blocks of an old log at the end of the new one, at the same or a different
+    // offset.
     let stale = &former[lengths[0]..];
     for gap in [0, 3] {
         let torn = [&log[..], &vec![0; gap], stale].concat();
@@ -181,7 +181,7 @@ fn a_crash_between_snapshot_and_log_keeps_the_snapshot() {
         assert_eq!(terms(&found), kept);
         let last = found.log.last_index();
         assert_eq!(last, if kept.is_empty() { 2 } else { 3 });
-        // What is appended now must not end up behind the old log.
+        // New entries must not be appended to the old log.
         written(dir.path(), vec![vec![entries(last + 1..=last + 2, 4)]]);
         let (_, found) = open(dir.path()).expect("open once more");
         assert_eq!(terms(&found), [kept, vec![(last + 1, 4), (last + 2, 4)]].concat());
@@ -200,7 +200,7 @@ fn a_damaged_snapshot_is_an_error() {
     assert!(matches!(opened, Err(StorageError::Corrupt { .. })), "{opened:?}");
 }
 
-/// The proof that a directory that forgets can tell: what each seeded bug acknowledges is lost.
+/// Proves that the simulated directory loses unsynced writes.
 #[test]
 fn power_failure_loses_writes_that_bugs_did_not_sync() {
     for bug in [None, Some(Bug::ReplyBeforeFsync), Some(Bug::IgnoresFsyncError)] {

@@ -1,4 +1,4 @@
-//! What clients say to servers, and what they are answered.
+//! Encodes client requests and responses.
 
 use super::codec::{Reader, Wire, WireError};
 use crate::api::{Failure, Request, Response, RoleName, Status};

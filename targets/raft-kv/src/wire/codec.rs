@@ -1,7 +1,7 @@
 //! The byte encoding that the network and the disk share.
 //!
-//! Integers are LEB128 varints (signed ones zigzagged), strings and lists carry a length. A
-//! decoder never trusts a length: it allocates no more than the bytes that are really there.
+//! Integers are LEB128 varints, zigzag-encoded if signed. Strings and lists have a length prefix.
+//! Decoders do not trust lengths, and allocate only for bytes that are actually present.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,22 +10,22 @@ use bytes::Bytes;
 
 use crate::types::NodeId;
 
-/// Deepest nesting of values that a decoder follows; a hostile frame must not overflow the stack.
+/// The maximum nesting depth of values. It prevents a malicious frame from overflowing the stack.
 pub const MAX_DEPTH: u32 = 8;
 
-/// Bytes that are not what they should be.
+/// A decoding error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WireError {
-    /// The bytes end inside a value.
-    #[error("the bytes end inside a {0}")]
+    /// The input ended inside a value.
+    #[error("unexpected end of input in a {0}")]
     Short(&'static str),
     /// A tag that this version does not know.
     #[error("unknown {what} tag {tag}")]
     Tag {
-        /// What was being decoded.
+        /// The type that was being decoded.
         what: &'static str,
-        /// The byte found.
+        /// The unknown tag.
         tag: u8,
     },
     /// A value out of its range, such as a varint of more than 64 bits or text that is not UTF-8.
@@ -36,7 +36,7 @@ pub enum WireError {
     Trailing(usize),
 }
 
-/// A cursor over bytes that are not trusted.
+/// A cursor over untrusted input.
 #[derive(Debug)]
 pub struct Reader<'a> {
     rest: &'a [u8],
@@ -44,31 +44,32 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// A cursor at the first of `bytes`.
+    /// Creates a reader at the start of `bytes`.
     pub fn new(bytes: &'a [u8]) -> Self {
         Reader { rest: bytes, depth: 0 }
     }
 
-    /// How many bytes have not been read.
+    /// Returns the number of unread bytes.
     pub fn remaining(&self) -> usize {
         self.rest.len()
     }
 
-    /// The next byte.
+    /// Reads one byte. `what` names the value in errors.
     pub fn byte(&mut self, what: &'static str) -> Result<u8, WireError> {
         let (first, rest) = self.rest.split_first().ok_or(WireError::Short(what))?;
         self.rest = rest;
         Ok(*first)
     }
 
-    /// The next `n` bytes.
+    /// Reads `n` bytes. `what` names the value in errors.
     pub fn bytes(&mut self, n: usize, what: &'static str) -> Result<&'a [u8], WireError> {
         let (taken, rest) = self.rest.split_at_checked(n).ok_or(WireError::Short(what))?;
         self.rest = rest;
         Ok(taken)
     }
 
-    /// A length that cannot exceed the bytes that are left (every element has at least one).
+    /// Reads a length. Fails if it exceeds the remaining input, since every element takes at least one
+    /// byte.
     pub fn len(&mut self, what: &'static str) -> Result<usize, WireError> {
         let n = u64::take(self)?;
         match usize::try_from(n) {
@@ -100,7 +101,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// A value with a byte encoding. `put` then `take` gives the value back.
+/// A type with a binary encoding. `take` is the inverse of `put`.
 pub trait Wire: Sized {
     /// Appends the encoding to `out`.
     fn put(&self, out: &mut Vec<u8>);
@@ -246,7 +247,7 @@ impl<T: Wire> Wire for Vec<T> {
 
     fn take(reader: &mut Reader<'_>) -> Result<Self, WireError> {
         let len = reader.len("list")?;
-        // A decoded item can be far larger than its one byte: grow as items really arrive.
+        // A one-byte item can be much larger in memory, so limit the preallocation.
         let mut items = Vec::with_capacity(len.min(64));
         for _ in 0..len {
             items.push(T::take(reader)?);

@@ -1,7 +1,7 @@
-//! How everything looks as bytes. The prose is in `PROTOCOL.md`.
+//! The binary encoding, specified in `PROTOCOL.md`.
 //!
-//! `codec` encodes values, `peer` what servers say to each other, `client` what clients say to servers
-//! and what they are answered. Frames are those of [`serving::wire`].
+//! `codec` encodes basic values, `peer` the messages between servers, and `client` requests and
+//! responses. [`serving::wire`] provides the framing.
 
 mod client;
 pub mod codec;
@@ -12,7 +12,7 @@ use serving::wire::{Encodable, Malformed};
 use crate::api::{Request, Response};
 use crate::core::Message;
 
-/// What travels is encoded by our own codec, which lets nobody nest values without end.
+/// Implements [`Encodable`] with this crate's codec, which limits the nesting depth.
 macro_rules! impl_encodable {
     ($($type:ty),+) => {$(
         impl Encodable for $type {

@@ -1,4 +1,4 @@
-//! What servers say to each other. Entries, members and snapshots look the same on disk.
+//! Encodes messages between servers. Entries, members and snapshots use the same encoding on disk.
 
 use std::sync::Arc;
 

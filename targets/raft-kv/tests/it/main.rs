@@ -1,4 +1,4 @@
-//! Tests of the whole: simulated clusters in virtual time, real servers on loopback, hostile bytes.
+//! Integration tests: simulated clusters, real servers on loopback, and malformed input.
 
 mod processes;
 mod servers;

@@ -1,4 +1,4 @@
-//! Servers as processes of their own: how they end when they are told to, and when their disk fails.
+//! Tests how server processes exit at failpoints and after disk errors.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::servers::free_address;
 
-/// Longest time that anything here may take.
+/// The time limit for any wait in these tests.
 const LIMIT: Duration = Duration::from_secs(30);
 
 /// Entries between snapshots.
@@ -65,7 +65,7 @@ impl Server {
         }
     }
 
-    /// How it ended, if it has.
+    /// Returns the exit status if the process has exited.
     fn end(&mut self) -> Option<ExitStatus> {
         let end = self.child.as_mut()?.try_wait().expect("a state")?;
         self.child = None;
@@ -119,7 +119,7 @@ impl Drop for Server {
 struct Cluster {
     servers: BTreeMap<String, Server>,
     session: u64,
-    /// How many numbers were appended, 0 and up.
+    /// The number of values appended. The values count up from 0.
     appended: i64,
 }
 
@@ -137,7 +137,7 @@ impl Cluster {
         Cluster { servers, session: 0, appended: 0 }
     }
 
-    /// Asks until somebody does it.
+    /// Retries a request on all servers until one executes it.
     async fn execute(&self, request: Request) -> Response {
         let attempts = async {
             loop {
@@ -189,7 +189,7 @@ impl Cluster {
         self.servers.get_mut(name).expect("a server")
     }
 
-    /// Arms `failpoint` where it will be passed, and lets that happen. Says who must die.
+    /// Arms and triggers `failpoint`. Returns the servers of which one must crash.
     async fn trigger(&mut self, failpoint: Failpoint) -> Vec<String> {
         let leader = self.leader().await;
         let followers: Vec<String> = self.servers.keys().filter(|name| **name != leader).cloned().collect();
@@ -247,12 +247,12 @@ async fn crash_at_each_failpoint_loses_no_acknowledged_write() {
             }
         })
         .await
-        .unwrap_or_else(|_| panic!("nobody died at {}", info.name));
+        .unwrap_or_else(|_| panic!("no server crashed at {}", info.name));
         assert_eq!(end.signal(), Some(9), "{}", info.name);
         let last = cluster.server(dead).last_line();
         assert!(last.contains(&format!("failpoint={}", info.name)), "{last}");
         for server in cluster.servers.values_mut() {
-            // Also those that are still armed.
+            // Restart all servers to clear failpoints that are still armed.
             server.kill();
             server.start();
         }
@@ -277,7 +277,7 @@ async fn failpoints_require_the_flag_and_can_be_disarmed() {
         let write = || server.ask(Request::plain(Write::Incr { key: "n".to_owned(), delta: 1 }));
         while !matches!(write().await, Some(Response::Value(_))) {}
     };
-    timeout(LIMIT, written).await.expect("it lives");
+    timeout(LIMIT, written).await.expect("the disarmed server keeps running");
     server.kill();
     server.args.retain(|arg| arg != "--failpoints");
     server.start();
@@ -301,11 +301,11 @@ async fn write_forever(address: &str) {
     }
 }
 
-/// Every one of these files answers as a bad disk does, without there being one.
+/// Symlinks to special files produce real I/O errors without a faulty disk.
 #[tokio::test]
 async fn server_exits_and_logs_the_cause_when_its_disk_fails() {
     let cases = [
-        // What, stands where, is really, and what is said of it.
+        // Description, file name, symlink target, and two parts of the expected message.
         ("a read that fails", "log", "/proc/self/mem", "cannot read", "Input/output error"),
         ("no space at the start", "log.tmp", "/dev/full", "cannot write", "No space left on device"),
         ("an fsync that fails", "log.tmp", "/dev/null", "cannot fsync", "Invalid argument"),
@@ -320,7 +320,7 @@ async fn server_exits_and_logs_the_cause_when_its_disk_fails() {
         let address = server.client_address.clone();
         let end = tokio::select! {
             end = server.wait_for_exit() => end,
-            () = write_forever(&address) => unreachable!("it does not end"),
+            () = write_forever(&address) => unreachable!("the write loop never returns"),
         };
         assert_eq!(end.code(), Some(EXIT_DISK_FAILED), "{what}");
         let last = server.last_line();
@@ -340,7 +340,7 @@ async fn server_rejects_corrupt_or_foreign_data() {
     server.args[0] = "--id=n2".to_owned();
     server.start();
     assert_eq!(server.wait_for_exit().await.code(), Some(EXIT_DATA_CORRUPT));
-    assert!(server.last_line().contains("that of n1, not of n2"), "{}", server.last_line());
+    assert!(server.last_line().contains("belongs to n1, not to n2"), "{}", server.last_line());
     server.args[0] = "--id=n1".to_owned();
     let log = server.dir.join("data/log");
     let mut bytes = fs::read(&log).expect("a log");

@@ -1,4 +1,4 @@
-//! Real servers in this process: real sockets on loopback, real files, real fsync.
+//! Tests in-process servers with loopback sockets and real files.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-/// Longest time that anything here may take.
+/// The time limit for any wait in these tests.
 const LIMIT: Duration = Duration::from_secs(20);
 
 struct Running {
@@ -28,12 +28,12 @@ struct Cluster {
     dir: tempfile::TempDir,
     args: BTreeMap<&'static str, Args>,
     running: BTreeMap<&'static str, Running>,
-    /// The session of all appends, so that they can be retried, and the last number in it.
+    /// The session ID and last sequence number, which make appends safe to retry.
     session: Cell<(u64, u64)>,
 }
 
-/// An address that nobody else has: connections leave from 127.0.0.1, so none of them can take the
-/// port while a server is down.
+/// Returns a unique loopback address. Outgoing connections use 127.0.0.1, so they cannot take the port
+/// while a server is down.
 pub fn free_address() -> String {
     static NEXT_PORT: AtomicU16 = AtomicU16::new(7000);
     let [.., a, b] = std::process::id().to_be_bytes();
@@ -81,8 +81,8 @@ impl Cluster {
         answer.ok()?.ok()
     }
 
-    /// Asks whoever runs until somebody does it. On a busy machine elections come at any time, so
-    /// the request must bear to be repeated.
+    /// Retries a request on the running servers until one executes it. The request must be idempotent,
+    /// because a busy machine can cause elections at any time.
     async fn execute(&self, request: Request) -> Response {
         let attempts = async {
             loop {
@@ -212,7 +212,7 @@ async fn a_lagging_server_gets_a_snapshot() {
     cluster.start("n3");
     let caught_up = cluster.status_when("n3", |s| s.applied >= ahead.commit).await;
     assert!(caught_up.snapshot.index > 100, "{caught_up:?}");
-    // It serves what it was sent, also after a restart.
+    // The installed snapshot survives a restart.
     cluster.stop("n3").await;
     cluster.start("n3");
     cluster.stop("n1").await;
@@ -228,7 +228,7 @@ async fn a_server_joins_and_another_leaves() {
     let address = joining.place.listen_peer.clone();
     cluster.args.insert("n4", joining);
     cluster.start("n4");
-    // It has a mark that tells it from any former server of its name.
+    // The ID has a suffix that distinguishes it from earlier servers with this name.
     let id = cluster.status_when("n4", |s| s.leader.is_none()).await.id;
     assert!(id.name() == "n4" && id.as_str() != "n4", "{id}");
     let added = cluster.execute(Request::AddServer { id, address }).await;
@@ -237,7 +237,7 @@ async fn a_server_joins_and_another_leaves() {
     let id = "n1".parse().expect("a name");
     let removed = cluster.execute(Request::RemoveServer { id }).await;
     assert!(matches!(&removed, Response::Members(m) if m.len() == 3), "{removed:?}");
-    // Two of the three members left: the new one is needed.
+    // Only two of the three members run, so the majority needs the new one.
     cluster.stop("n1").await;
     cluster.stop("n2").await;
     assert_eq!(cluster.append("list", 1).await, Response::Value(Value::Int(2)));
@@ -257,7 +257,7 @@ async fn wiped_server_rejoins_with_a_new_identity() {
     let replacement = cluster.status_when("n3", |s| s.members.is_empty()).await.id;
     let former = "n3".parse().expect("a name");
     assert!(replacement != former && replacement.name() == "n3");
-    // What the others say to the former one does not reach it.
+    // Messages for the old identity do not reach the new server.
     cluster.append("list", 120).await;
     assert_eq!(cluster.status_when("n3", |_| true).await.last_index, 0);
 
@@ -268,7 +268,7 @@ async fn wiped_server_rejoins_with_a_new_identity() {
     assert!(matches!(&members, Response::Members(m) if m.len() == 3 && m.contains_key(&replacement)));
     let ahead = cluster.status_when("n1", |s| s.leader.is_some()).await;
     cluster.status_when("n3", |s| s.applied >= ahead.commit).await;
-    // It is needed now, also after a restart that tells it nothing of how it came.
+    // The majority now needs the new server, which keeps its identity without `--join`.
     cluster.args.get_mut("n3").expect("its arguments").place.join = false;
     cluster.stop("n3").await;
     cluster.stop("n1").await;

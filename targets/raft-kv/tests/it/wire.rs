@@ -1,4 +1,4 @@
-//! The encoding: everything comes back as it was, and hostile bytes do no harm.
+//! Tests round trips of the encoding and the handling of malformed input.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 fn assert_round_trip<T: Wire + PartialEq + std::fmt::Debug>(value: &T) {
     let bytes = encode(value);
     assert_eq!(decode::<T>(&bytes).as_ref(), Ok(value));
-    // No beginning of an encoding is an encoding.
+    // No proper prefix of an encoding is valid.
     for length in 0..bytes.len() {
         assert!(decode::<T>(&bytes[..length]).is_err(), "{value:?} cut at {length}");
     }
@@ -155,7 +155,7 @@ fn corrupt_input_does_not_panic() {
 
 #[test]
 fn rejects_huge_lengths_and_deep_nesting() {
-    // A list of 2^60 values in four bytes, and lists in lists without end.
+    // A few bytes that claim a list of 2^60 values, and then very deeply nested lists.
     let huge = [1, 3, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f];
     assert!(decode::<Response>(&huge).is_err());
     let deep = [[3u8, 1]; 100_000].concat();

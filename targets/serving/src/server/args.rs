@@ -1,4 +1,4 @@
-//! Where a server is: the part of the command line that all of them share.
+//! The command-line options that all servers share.
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::identity::{BadNodeName, Identity, Members, NodeId};
 
-/// Where a server is and who the others are.
+/// The name, addresses, peers and data directory of the server.
 #[derive(Debug, Clone, clap::Args)]
 pub struct NodeArgs {
     /// Name of this server
@@ -21,15 +21,15 @@ pub struct NodeArgs {
     #[arg(long, value_name = "HOST:PORT")]
     pub listen_client: String,
 
-    /// An initial member and where its peers reach it; once for each, may include this server
+    /// An initial member and its peer address (repeatable; may include this server)
     #[arg(long = "peer", value_name = "NAME=HOST:PORT")]
     pub peer: Vec<PeerAddress>,
 
-    /// Directory for the server's files, created if need be
+    /// Data directory, created if missing
     #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
 
-    /// Fixes the random choices; without it they differ from run to run
+    /// Seed for random choices (default: random)
     #[arg(long, value_name = "N")]
     pub seed: Option<u64>,
 
@@ -37,17 +37,17 @@ pub struct NodeArgs {
     #[arg(long)]
     pub failpoints: bool,
 
-    /// With an empty data directory: start as no member, and wait to be added to a running cluster
+    /// If the data directory is empty, wait to be added to a running cluster
     #[arg(long)]
     pub join: bool,
 }
 
-/// A member and where its peers reach it: `n2=10.0.0.2:7000`.
+/// A member and its peer address, written as `n2=10.0.0.2:7000`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerAddress {
-    /// Its name.
+    /// The member's ID.
     pub id: NodeId,
-    /// `host:port`.
+    /// The peer address as `host:port`.
     pub address: String,
 }
 
@@ -62,19 +62,19 @@ impl FromStr for PeerAddress {
 }
 
 impl NodeArgs {
-    /// Everybody we know an address of.
+    /// Returns the members given with `--peer`.
     pub fn peers(&self) -> Members {
         let pairs = self.peer.iter().map(|p| (p.id, p.address.clone()));
         pairs.collect()
     }
 
-    /// Who this server becomes if its data directory is empty.
+    /// Returns the identity to use if the data directory is empty.
     ///
     /// # Errors
-    /// Its name is too long to join with.
+    /// Fails if the name is too long to add a suffix.
     pub fn initial_identity(&self) -> Result<Identity, BadNodeName> {
         if self.join {
-            // Not from the seed: a server that joins again must be another one.
+            // Ignore `--seed`: a server that rejoins must get a different ID.
             return Ok(Identity { id: self.id.with_suffix(rand::random())?, founders: Members::new() });
         }
         let mut founders = self.peers();
@@ -82,13 +82,13 @@ impl NodeArgs {
         Ok(Identity { id: self.id, founders })
     }
 
-    /// Where peers reach us: as they were told, or where we listen.
+    /// Returns this server's address from `--peer`, or else its listen address.
     pub(super) fn own_peer_address(&self, listening: &str) -> String {
         let configured = self.peers().remove(&self.id);
         configured.unwrap_or_else(|| listening.to_owned())
     }
 
-    /// A seed that differs from node to node, or all would choose the same at the same time.
+    /// Returns a per-node seed. With a shared seed, all nodes would pick the same timeouts.
     pub fn seed_of_node(&self) -> u64 {
         let salt = u64::from(crc32fast::hash(self.id.as_str().as_bytes()));
         self.seed.unwrap_or_else(rand::random) ^ salt.rotate_left(32)
@@ -98,17 +98,15 @@ impl NodeArgs {
 fn parse_name(text: &str) -> Result<NodeId, String> {
     let id: NodeId = text.parse().map_err(|e: BadNodeName| e.to_string())?;
     if id.name() != text {
-        return Err(format!(
-            "{text:?} has a `#`, which parts a name from the mark that joining servers give themselves"
-        ));
+        return Err(format!("{text:?} contains `#`, which is reserved for the ID suffix of joining servers"));
     }
     Ok(id)
 }
 
-/// A time such as `300ms` or `2s`, from 10 ms to an hour.
+/// Parses a duration such as `300ms` or `2s`, between 10 ms and one hour.
 ///
 /// # Errors
-/// It is none, in words.
+/// Returns a message if the text is malformed or out of range.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let (digits, unit) = match text.strip_suffix("ms") {
         Some(digits) => (digits, 1),

@@ -1,4 +1,4 @@
-//! Client connections: requests come in pipelined, answers go out in whatever order they are ready.
+//! Client connections. Requests are pipelined, and responses are sent in completion order.
 
 use std::io;
 use std::sync::Arc;
@@ -17,10 +17,10 @@ use crate::connection::put_numbered;
 use crate::core::Core;
 use crate::wire::{self, Encodable, MAX_CLIENT_FRAME, next_frame};
 
-/// Requests that one connection may have unanswered; then it is not read until answers are out.
+/// The maximum number of pending requests per connection. Reading pauses at this limit.
 const MAX_OPEN_REQUESTS: usize = 1024;
 
-/// Where the answer to one request goes.
+/// The response channel for one request.
 #[derive(Debug)]
 pub(super) struct ReplyTo<R> {
     number: u64,
@@ -29,14 +29,14 @@ pub(super) struct ReplyTo<R> {
 }
 
 impl<R> ReplyTo<R> {
-    /// Answers. A client that has gone away is not missed.
+    /// Sends the response, or drops it if the client has disconnected.
     pub(super) fn send(self, response: R) {
         let answer = Answer { number: self.number, response, _permit: self.permit };
         let _ = self.answers.send(answer);
     }
 }
 
-/// An answer on its way out, which counts as an open request until it is written.
+/// A queued response. It counts as a pending request until it is written.
 #[derive(Debug)]
 struct Answer<R> {
     number: u64,
@@ -44,7 +44,7 @@ struct Answer<R> {
     _permit: OwnedSemaphorePermit,
 }
 
-/// Serves clients until it is dropped.
+/// Serves clients until the future is dropped.
 pub(super) async fn accept<C: Core>(listener: TcpListener, events: mpsc::Sender<Event<C>>) {
     let mut connections = JoinSet::new();
     loop {
@@ -59,7 +59,7 @@ pub(super) async fn accept<C: Core>(listener: TcpListener, events: mpsc::Sender<
                 });
             }
             Err(e) => {
-                // Out of file descriptors, for example; it passes.
+                // Errors such as running out of file descriptors are temporary.
                 warn!(error = %e, "cannot accept a client");
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
@@ -71,8 +71,8 @@ async fn serve<C: Core>(stream: TcpStream, events: mpsc::Sender<Event<C>>) -> io
     no_delay(&stream)?;
     let (read, write) = stream.into_split();
     let (answers, outbox) = mpsc::unbounded_channel();
-    // The writer ends when the reader and all open requests have let go of `answers`, or when the
-    // client cannot be written to; the reader ends when the client closes.
+    // The writer ends when a write fails, or when the reader and all pending requests have dropped
+    // `answers`. The reader ends when the client disconnects.
     let writer = tokio::spawn(write_answers(write, outbox));
     let result = read_requests(read, events, answers).await;
     if result.is_err() {

@@ -1,4 +1,4 @@
-//! The storage thread: whatever waits is written and fsynced at once (group commit).
+//! The storage thread. It persists all queued writes with one fsync (group commit).
 
 use std::io;
 use std::sync::mpsc::Receiver;
@@ -11,24 +11,23 @@ use crate::core::Core;
 use crate::failpoints::{Failpoint, Failpoints};
 use crate::store::StorageError;
 
-/// Where a server's writes go.
+/// Stable storage for a core's writes.
 pub trait Disk<W>: Send + 'static {
-    /// Makes `writes` durable, in order; when this returns, they are.
+    /// Applies `writes` in order and returns once they are durable.
     ///
     /// # Errors
-    /// Something could not be written. The server must stop.
+    /// Fails if a write or fsync fails. The server must then stop.
     fn persist(&mut self, writes: Vec<W>) -> Result<(), StorageError>;
 }
 
-/// What one flush of the core wants to be durable.
+/// The writes from one flush of the core.
 #[derive(Debug)]
 pub(super) struct Job<W> {
     pub(super) batch: u64,
     pub(super) writes: Vec<W>,
 }
 
-/// Starts the thread for what comes through `inbox`. It ends when the sender of that and the driver are
-/// gone, or the disk fails.
+/// Starts the storage thread. It exits when a channel closes or the disk fails.
 pub(super) fn spawn<C: Core>(
     disk: impl Disk<C::Write>,
     inbox: Receiver<Job<C::Write>>,

@@ -1,7 +1,7 @@
-//! The loop that owns the core.
+//! The event loop that owns the core.
 //!
-//! It takes all events that wait, steps the core with each, and then does once what the core wants:
-//! under load, one write, one fsync and one message per peer serve many requests.
+//! Each iteration steps the core with all queued events and then flushes once. Under load, many requests
+//! share one write, one fsync and one message per peer.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::future::Future;
@@ -20,13 +20,12 @@ use crate::core::{Core, Envelope, Input, Now, Outputs, Token};
 use crate::failpoints::{Failpoint, FailpointCommand, Failpoints};
 use crate::identity::NodeId;
 
-/// Events taken at once; more wait for the next turn.
+/// The maximum number of events per iteration.
 const MAX_BATCH: usize = 2048;
 
-/// How a server can be told to die.
 pub(super) struct FailpointControl {
     pub(super) failpoints: Failpoints<Failpoint>,
-    /// Whether clients may tell it so.
+    /// Whether clients may arm failpoints.
     pub(super) may_be_armed: bool,
 }
 
@@ -48,19 +47,20 @@ pub(super) struct Driver<C: Core> {
     control: FailpointControl,
     started: Instant,
     disk: Sender<Job<C::Write>>,
-    /// The last batch that was handed to the disk, and the last that is durable.
+    /// The last batch sent to the storage thread; `persisted` is the last durable one.
     batch: u64,
     persisted: u64,
     /// Messages that wait until the batch they depend on is durable; oldest first.
     held: VecDeque<(u64, Envelope<C::Message>)>,
-    /// How this server introduces itself; each link puts in whom it means.
+    /// The handshake template. Each link fills in its recipient.
     hello: Hello,
-    /// Where to dial peers, as the command line, the core or the peers themselves said.
+    /// Peer addresses from the command line, the core and handshakes.
     addresses: Addresses,
     links: BTreeMap<NodeId, Link<C::Message>>,
     open: HashMap<Token, ReplyTo<C::Response>>,
     last_token: u64,
-    /// The last request of an earlier turn: what is answered of those took more than the core's own word.
+    /// The last token before the current iteration. Requests up to it have waited for the disk or for
+    /// peers.
     last_earlier_token: u64,
 }
 
@@ -115,7 +115,7 @@ impl<C: Core> Driver<C> {
     }
 
     fn step(&mut self, input: Input<C>) {
-        // Before 1970 it is 1970: a clock that is set there has a larger problem.
+        // Clamp times before 1970 to the epoch.
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         self.core.step(Now { monotonic: self.started.elapsed(), wall }, input);
     }
@@ -135,7 +135,7 @@ impl<C: Core> Driver<C> {
             }
             Event::Hello(hello) => {
                 self.core.meet(hello.id, &hello.client_address);
-                // Members know each other's address; this is how a joining server learns one.
+                // A joining server learns the members' addresses from their handshakes.
                 self.addresses.entry(hello.id).or_insert(hello.peer_address);
                 self.connect();
             }
@@ -149,7 +149,7 @@ impl<C: Core> Driver<C> {
         Ok(())
     }
 
-    /// Does what the core wants, and again as long as it sends messages to itself.
+    /// Flushes the core repeatedly until it sends no more messages to itself.
     fn flush(&mut self) -> Result<(), ServerError> {
         loop {
             let outputs = self.core.flush();
@@ -169,7 +169,7 @@ impl<C: Core> Driver<C> {
         }
     }
 
-    /// Does what the core wants, and returns what it says to itself at once.
+    /// Executes the outputs. Returns the immediate messages that the core sent to itself.
     fn dispatch(&mut self, outputs: Outputs<C>) -> Result<Vec<C::Message>, ServerError> {
         let Outputs { writes, send, send_when_durable, responses, peers_changed } = outputs;
         if peers_changed {
@@ -196,7 +196,7 @@ impl<C: Core> Driver<C> {
         Ok(own)
     }
 
-    /// Sends a message, or gives it back if it is to this server itself.
+    /// Sends a message, or returns it if it is addressed to this server.
     fn send(&self, envelope: Envelope<C::Message>) -> Option<C::Message> {
         if envelope.to == self.hello.id {
             return Some(envelope.message);
@@ -207,8 +207,8 @@ impl<C: Core> Driver<C> {
         None
     }
 
-    /// Dials everybody we know of and have no link to. A removed member keeps its link: it may be
-    /// added again, and nobody but it needs to know. One that is gone has ended its link by itself.
+    /// Dials each known peer that has no link. A removed member keeps its link because it may be added
+    /// again. The link to a replaced server closes itself.
     fn connect(&mut self) {
         for (id, address) in self.core.peers() {
             self.addresses.insert(*id, address.clone());

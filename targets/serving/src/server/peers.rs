@@ -1,14 +1,12 @@
 //! Connections between servers.
 //!
-//! Every server dials every other and speaks only on the connection it dialled. The other side
-//! only acknowledges how many bytes it has read. These acknowledgements are there because a
-//! partition makes TCP back off: seconds after the network has healed it may still be silent. So a
-//! connection on which data stays unacknowledged is dropped and dialled anew at once. Whatever is
-//! lost on the way, the cores send again.
+//! Each server dials every peer and sends only on that outgoing connection. The receiver acknowledges
+//! the number of bytes read. TCP backs off during a partition and may stay silent for seconds after the
+//! heal, so the sender reconnects as soon as acknowledgements stop. The cores resend lost messages.
 //!
-//! An address may change hands: a server that has lost its disk comes back as another one. What is
-//! said to the former must not reach it, so a dialler says whom it means, and is told if that one
-//! is gone.
+//! A server that loses its disk returns at the same address with a new ID, and must not receive messages
+//! for the old one. The handshake therefore names the intended recipient, and the receiver rejects a
+//! mismatch.
 
 use std::io;
 use std::time::Duration;
@@ -27,33 +25,32 @@ use crate::core::Core;
 use crate::identity::NodeId;
 use crate::wire::{self, Encodable, MAX_PEER_FRAME, Malformed, next_frame, put_frame};
 
-/// Messages that wait for a peer; when there are more, the new ones are dropped.
+/// The capacity of each peer's send queue. New messages are dropped when it is full.
 const QUEUE: usize = 1024;
 
-/// Longest attempt to connect.
+/// The timeout for one connection attempt.
 const CONNECT_LIMIT: Duration = Duration::from_millis(300);
 
 /// Pause between two attempts to connect.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// How long a reader waits for more before it acknowledges.
+/// The delay before the receiver acknowledges data.
 const ACK_PAUSE: Duration = Duration::from_millis(50);
 
-/// How long sent data may stay unacknowledged before the connection is given up.
+/// The sender reconnects if data stays unacknowledged for this long.
 const ACK_TIMEOUT: Duration = Duration::from_millis(600);
 
-/// How long a dialler may take to say who it is.
+/// The timeout for receiving the handshake.
 const HELLO_LIMIT: Duration = Duration::from_secs(5);
 
-/// In the place of an acknowledgement: the server that the dialler means does not live here.
+/// A special acknowledgement: the receiver is not the server named in the handshake.
 const WRONG_RECIPIENT: u64 = u64::MAX;
 
-/// A frame from the dialler to the server it dialled.
+/// A frame from the connecting server.
 #[derive(Debug)]
 enum PeerFrame<M> {
-    /// Who speaks; the first frame, and only that.
+    /// The handshake, which must be the first frame and appear only once.
     Hello(Hello),
-    /// A message of the cores.
     Message(M),
 }
 
@@ -75,12 +72,12 @@ impl<M: Encodable> PeerFrame<M> {
         match body.split_first() {
             Some((0, hello)) => wire::decode(hello).map(PeerFrame::Hello),
             Some((1, message)) => M::take(message).map(PeerFrame::Message),
-            _ => Err(Malformed("neither an introduction nor a message".to_owned())),
+            _ => Err(Malformed("expected a handshake or a message".to_owned())),
         }
     }
 }
 
-/// The way to one peer. Dropping it ends the connection.
+/// The outgoing link to one peer. Dropping it closes the connection.
 #[derive(Debug)]
 pub(super) struct Link<M> {
     address: String,
@@ -88,19 +85,19 @@ pub(super) struct Link<M> {
 }
 
 impl<M: Encodable> Link<M> {
-    /// Starts to dial.
+    /// Starts connecting in the background.
     pub(super) fn dial(address: String, hello: Hello) -> Self {
         let (queue, messages) = mpsc::channel(QUEUE);
         tokio::spawn(keep_connected(address.clone(), hello, messages));
         Link { address, queue }
     }
 
-    /// Whether it leads to this address, and somebody may still answer there.
+    /// Returns whether the link is still active and points to `address`.
     pub(super) fn leads_to(&self, address: &str) -> bool {
         self.address == address && !self.queue.is_closed()
     }
 
-    /// Sends if there is room; cores tolerate loss.
+    /// Queues a message, or drops it if the queue is full. Cores tolerate loss.
     pub(super) fn send(&self, message: M) {
         let _ = self.queue.try_send(message);
     }
@@ -113,25 +110,25 @@ async fn keep_connected<M: Encodable>(address: String, hello: Hello, mut message
             Ok(Ok(stream)) => {
                 info!(%peer, %address, "peer connected");
                 match send_messages(stream, &hello, &mut messages).await {
-                    Ok(()) => return info!(%peer, %address, "peer given up"),
+                    Ok(()) => return info!(%peer, %address, "peer link closed"),
                     Err(reason) => info!(%peer, %reason, "peer disconnected"),
                 }
             }
             Ok(Err(error)) => debug!(%peer, %error, "cannot connect"),
-            Err(_) => debug!(%peer, "connecting takes too long"),
+            Err(_) => debug!(%peer, "connection attempt timed out"),
         }
         sleep(RETRY_PAUSE).await;
     }
 }
 
-/// Sends messages until the connection breaks, or until there is nobody to send them to any more.
+/// Sends messages until the connection breaks, the link is dropped or the peer has been replaced.
 async fn send_messages<M: Encodable>(
     mut stream: TcpStream,
     hello: &Hello,
     messages: &mut mpsc::Receiver<M>,
 ) -> io::Result<()> {
     prepare(&stream)?;
-    // What waited for the connection is out of date.
+    // Messages queued while disconnected are out of date.
     while messages.try_recv().is_ok() {}
     let (mut read, mut write) = stream.split();
     let mut bytes = Vec::new();
@@ -150,7 +147,8 @@ async fn send_messages<M: Encodable>(
         }
         let ack_deadline = unacked_since.map_or_else(Instant::now, |at| at + ACK_TIMEOUT);
         tokio::select! {
-            // Acknowledgements first: after a pause of this process they may be waiting already.
+            // Read acknowledgements first. If this process was paused, they may be waiting while the
+            // timeout has expired.
             biased;
             read = read.read_buf(&mut acks) => {
                 if read? == 0 {
@@ -174,13 +172,13 @@ async fn send_messages<M: Encodable>(
                 }
             }
             () = sleep_until(ack_deadline), if unacked_since.is_some() => {
-                return Err(io::Error::other("the peer is silent"));
+                return Err(io::Error::other("timed out waiting for an acknowledgement"));
             }
         }
     }
 }
 
-/// Listens to peers that mean `me` until it is dropped.
+/// Accepts peer connections addressed to `me` until the future is dropped.
 pub(super) async fn accept<C: Core>(listener: TcpListener, me: NodeId, events: mpsc::Sender<Event<C>>) {
     let mut connections = JoinSet::new();
     loop {
@@ -195,7 +193,7 @@ pub(super) async fn accept<C: Core>(listener: TcpListener, me: NodeId, events: m
                 });
             }
             Err(e) => {
-                // Out of file descriptors, for example; it passes.
+                // Errors such as running out of file descriptors are temporary.
                 warn!(error = %e, "cannot accept a peer");
                 sleep(RETRY_PAUSE).await;
             }
@@ -230,17 +228,17 @@ async fn listen<C: Core>(
                 ack_due = None;
             }
             () = sleep_until(hello_deadline), if peer.is_none() => {
-                return Err(io::Error::other("no introduction"));
+                return Err(io::Error::other("timed out waiting for the handshake"));
             }
         }
         while let Some(body) = next_frame(&mut received, MAX_PEER_FRAME).map_err(io::Error::other)? {
             let frame = PeerFrame::<C::Message>::take(&body).map_err(io::Error::other)?;
             let event = match (frame, peer) {
                 (PeerFrame::Hello(hello), None) if hello.to != me => {
-                    info!(from = %hello.id, to = %hello.to, "refused what is meant for another");
+                    info!(from = %hello.id, to = %hello.to, "rejected a connection meant for another server");
                     write.write_all(&WRONG_RECIPIENT.to_le_bytes()).await?;
-                    // The dialler hangs up. If we did, what it goes on sending would make the
-                    // kernel reset the connection, and our answer could be lost.
+                    // Let the sender close the connection. If this side closed it, further data would
+                    // cause a reset that could discard the reply.
                     let mut sink = tokio::io::sink();
                     let _ = timeout(HELLO_LIMIT, tokio::io::copy(&mut read, &mut sink)).await;
                     return Ok(());
@@ -250,7 +248,7 @@ async fn listen<C: Core>(
                     Event::Hello(hello)
                 }
                 (PeerFrame::Message(message), Some(from)) => Event::Message { from, message },
-                _ => return Err(io::Error::other("introduction out of place")),
+                _ => return Err(io::Error::other("missing or repeated handshake")),
             };
             if events.send(event).await.is_err() {
                 return Ok(());

@@ -1,4 +1,4 @@
-//! A disk in memory that forgets at a crash what was not fsynced.
+//! An in-memory disk that can lose unsynced writes in a crash.
 
 use std::collections::VecDeque;
 
@@ -8,18 +8,18 @@ use rand_chacha::ChaCha8Rng;
 use super::CrashKind;
 use crate::store::{Stored, Syncing, Write};
 
-/// What was written, and what of it is on the platter. A batch is written as a whole or not at all.
+/// Tracks synced and unsynced writes. Each batch is atomic.
 #[derive(Default)]
 pub(super) struct Disk {
     fsynced: Stored,
     waiting: VecDeque<(u64, Vec<Write>)>,
     last_batch: u64,
-    /// The last batch that the server takes for durable. It is in the page cache at least.
+    /// The last batch reported as durable. It has at least reached the page cache.
     reported: u64,
 }
 
 impl Disk {
-    /// Takes a batch, and gives its number.
+    /// Queues a batch and returns its number.
     pub(super) fn write(&mut self, writes: Vec<Write>) -> u64 {
         self.last_batch += 1;
         self.waiting.push_back((self.last_batch, writes));
@@ -37,7 +37,7 @@ impl Disk {
         }
     }
 
-    /// What a server finds that starts. It writes that anew before it relies on it.
+    /// Returns the state at startup and makes it durable, as the real storage does.
     pub(super) fn open(&mut self) -> &Stored {
         self.settle(u64::MAX);
         self.last_batch = 0;
@@ -45,7 +45,8 @@ impl Disk {
         &self.fsynced
     }
 
-    /// A killed process leaves what it had written, and perhaps what it was about to write.
+    /// A kill keeps all reported batches and a random prefix of the rest. A power failure keeps only
+    /// synced ones.
     pub(super) fn crash(&mut self, crash: CrashKind, rng: &mut ChaCha8Rng) {
         if crash == CrashKind::Kill {
             let last = rng.random_range(self.reported..=self.last_batch);

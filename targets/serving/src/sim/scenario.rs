@@ -1,7 +1,7 @@
-//! A cluster with clients and faults, of which a history comes.
+//! Runs clients and faults against a simulated cluster and records the history.
 //!
-//! Clients use registers whose values are numbers, none of which is written twice. What they saw is
-//! written down as lines of a `history.jsonl`, so that nobody here needs to know who judges it.
+//! Clients write unique numbers to registers. The history is returned as `history.jsonl` text, so this
+//! crate does not depend on the checkers.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -18,107 +18,106 @@ use crate::store::{Syncing, Write};
 #[doc(hidden)]
 pub use crate::compat::scenario::*;
 
-/// How long a client waits for what it wants.
 const OP_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// How long a client waits that has asked everybody in vain.
+/// The pause after a client has tried every server without success.
 const ROUND_PAUSE: Duration = Duration::from_millis(20);
 
-/// How many values a register is given; then clients go on to the next, so that checking stays fast.
+/// The number of values per register. Clients then move to a new register to keep checking fast.
 const VALUES_PER_KEY: i64 = 60;
 
-/// What happens to a world, now and then.
+/// A fault that the simulation injects at random times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// Two halves that do not hear each other.
+    /// Splits the cluster into two halves.
     Partition,
-    /// Two halves that meet in one server.
+    /// Splits the cluster into two halves that can both reach one server.
     Bridge,
-    /// Two halves, and then two others, without a moment of peace.
+    /// Replaces the current partition with a new one, without healing in between.
     Rolling,
-    /// One server dies.
+    /// Kills one server.
     Kill,
-    /// All servers die, and lose what was not fsynced.
+    /// Crashes all servers and discards their unsynced writes.
     PowerFailure,
-    /// One server stands still.
+    /// Pauses one server.
     Pause,
-    /// The wall clock of one server is wrong.
+    /// Skews the wall clock of one server.
     Clock,
-    /// A member leaves, or another comes.
+    /// Adds or removes a member.
     Membership,
 }
 
-/// What a world is like.
+/// The parameters of a simulation.
 #[derive(Clone, Debug)]
 pub struct Scenario {
-    /// How many servers found the cluster: `n1`, `n2`, …
+    /// The number of initial members, named `n1`, `n2`, …
     pub servers: usize,
-    /// How many clients there are; each is at home at one server.
+    /// The number of clients. Each tries its home server first.
     pub clients: usize,
-    /// What happens.
+    /// The faults to choose from.
     pub faults: &'static [Fault],
-    /// For how long.
+    /// The duration of the fault phase.
     pub time: Duration,
-    /// One in so many changes is a compare-and-set. 0: none.
+    /// On average, one in this many changes is a compare-and-set. 0 disables them.
     pub cas_one_in: u32,
-    /// When servers take for durable what they have written.
+    /// Whether writes are fsynced before they are reported as durable.
     pub syncing: Syncing,
 }
 
-/// What a client does to a register.
+/// An operation on a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Asks what is there.
+    /// Reads the current value.
     Read,
-    /// Puts this there.
+    /// Writes the given value.
     Write(i64),
-    /// Puts the second there if the first is.
+    /// Writes the second value if the register holds the first.
     CompareAndSet(i64, i64),
 }
 
-/// A change of members.
+/// A membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// This one leaves.
+    /// Removes this member.
     Remove(NodeId),
-    /// This one, who runs already, comes.
+    /// Adds this server, which is already running.
     Add(NodeId),
 }
 
-/// What an answer says of the request.
+/// The meaning of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is done.
+    /// The request succeeded.
     Done,
-    /// The register has this value, or none.
+    /// A read returned this value.
     Found(Option<i64>),
-    /// It did not happen and never will.
+    /// The request definitely had no effect.
     Failed,
-    /// So it is, but another server may do it: the client asks the next.
+    /// The request had no effect, and the client should try the next server.
     Elsewhere,
-    /// It may have happened, or may yet.
+    /// The request may have taken effect or may still do so.
     Unknown,
 }
 
-/// How clients speak to a kind of server.
+/// Translates between simulated clients and the API of a server.
 pub struct ClientAdapter<C: Core> {
-    /// What is asked for to act on the register of this name.
+    /// Builds the request for an operation on the named register.
     pub request: fn(String, Action) -> C::Request,
-    /// What is asked for to change members, where they can change.
+    /// Builds the request for a membership change, if the server supports them.
     pub change: Option<fn(Change) -> C::Request>,
-    /// What an answer means.
+    /// Classifies a response.
     pub outcome: fn(C::Response) -> Outcome,
-    /// What it means that a server does not run.
+    /// The outcome of a request to a server that is down.
     pub refused: Outcome,
 }
 
-/// A cluster, its clients, and what they have seen.
+/// A simulated cluster with its clients and their history.
 pub struct Simulation<C: Core> {
-    /// The cluster.
+    /// The servers and the network.
     pub cluster: Cluster<C>,
-    /// Changes of members that are done.
+    /// The number of completed membership changes.
     pub changes: usize,
-    /// Operations that are done.
+    /// The number of successful client operations.
     pub done: usize,
     scenario: Scenario,
     adapter: ClientAdapter<C>,
@@ -128,7 +127,7 @@ pub struct Simulation<C: Core> {
     events: usize,
     last_value: i64,
     last_operation: u64,
-    /// Whom a number of the cluster concerns, and why.
+    /// The callback for each pending request or timer number.
     callbacks: BTreeMap<u64, Callback>,
     is_changing: bool,
     added_servers: u32,
@@ -145,12 +144,12 @@ struct Operation {
     number: u64,
     key: String,
     action: Action,
-    /// How many servers were asked before the one that is asked now.
+    /// The number of servers tried before the current one.
     tried: usize,
     is_in_flight: bool,
 }
 
-/// Why a client is called, or whoever changes the members.
+/// The action to take when a request completes or a timer fires.
 #[derive(Clone, Copy, Debug)]
 enum Callback {
     Begin { client: usize },
@@ -165,15 +164,15 @@ fn ms(n: u64) -> Duration {
 }
 
 impl<C: Core<Write = Write>> Simulation<C> {
-    /// A world at its beginning. `make` makes servers, each from what it is born with and from the
-    /// founders of its cluster: none, if it joins.
+    /// Creates a simulation. `make` creates each core from its startup data and the initial members,
+    /// which are empty for a joining server.
     pub fn new(
         scenario: Scenario,
         adapter: ClientAdapter<C>,
         seed: u64,
         make: impl Fn(Startup<'_>, Members) -> C + 'static,
     ) -> Self {
-        // Any name of this form is one.
+        // These names always parse.
         let ids: Vec<NodeId> = (1..=scenario.servers).filter_map(|n| format!("n{n}").parse().ok()).collect();
         let founders: Members = ids.iter().map(|id| (*id, id.to_string())).collect();
         let mut cluster = Cluster::new(seed, move |startup: Startup<'_>| {
@@ -203,7 +202,8 @@ impl<C: Core<Write = Write>> Simulation<C> {
         sim
     }
 
-    /// Lets it live: faults, then healing, then silence. Returns what clients saw, as a `history.jsonl`.
+    /// Injects faults, heals them and lets the servers converge. Returns the history as `history.jsonl`
+    /// text.
     pub fn run(&mut self) -> &str {
         self.advance(ms(500));
         while self.cluster.now < self.scenario.time {
@@ -213,13 +213,13 @@ impl<C: Core<Write = Write>> Simulation<C> {
         }
         self.heal();
         self.advance(ms(4000));
-        // Servers can only agree when nobody writes.
+        // Stop the clients so that the servers can converge.
         self.is_over = true;
         self.advance(ms(20_000));
         &self.history
     }
 
-    /// The names of all registers that were used.
+    /// Returns the names of all registers that were used.
     pub fn keys(&self) -> impl Iterator<Item = String> {
         (0..=self.last_value / VALUES_PER_KEY).map(key)
     }
@@ -308,7 +308,7 @@ impl<C: Core<Write = Write>> Simulation<C> {
         self.callbacks.insert(number, Callback::Answer { client, operation });
     }
 
-    /// Asks the next server.
+    /// Retries the operation on the next server.
     fn try_next_server(&mut self, client: usize) {
         let servers = self.cluster.ids().len();
         let Some(pending) = &mut self.clients[client].pending else { return };
@@ -345,7 +345,7 @@ impl<C: Core<Write = Write>> Simulation<C> {
             Action::CompareAndSet(from, to) => ("cas", format!("[{from},{to}]")),
         };
         let (index, time, key) = (self.events, self.cluster.now.as_nanos(), &pending.key);
-        // Nothing can go wrong with a string.
+        // Writing to a `String` cannot fail.
         let _ = writeln!(
             self.history,
             r#"{{"index":{index},"time":{time},"process":{process},"type":"{event}","f":"{f}","value":["{key}",{value}]}}"#,
@@ -378,7 +378,7 @@ impl<C: Core<Write = Write>> Simulation<C> {
         }
     }
 
-    /// Parts the servers in two; with a bridge, one of them hears both sides.
+    /// Splits the servers into two halves. A bridge server stays connected to both.
     fn partition(&mut self, has_bridge: bool) {
         let mut ids = self.cluster.ids();
         ids.shuffle(&mut self.cluster.rng);
@@ -388,7 +388,7 @@ impl<C: Core<Write = Write>> Simulation<C> {
         self.cluster.cut.retain(|(from, to)| Some(*from) != bridge && Some(*to) != bridge);
     }
 
-    /// One change after the other: a member leaves, and another comes in its place.
+    /// Alternately adds and removes a member, one change at a time.
     fn change_members(&mut self) {
         let ids = self.cluster.ids();
         if self.is_changing || self.adapter.change.is_none() {
@@ -415,7 +415,7 @@ impl<C: Core<Write = Write>> Simulation<C> {
 
     fn changed(&mut self, change: Change, answer: Outcome) {
         if answer != Outcome::Done {
-            // Until it is done, whoever is asked.
+            // Retry on random servers until the change succeeds.
             return self.request_change(change);
         }
         self.is_changing = false;

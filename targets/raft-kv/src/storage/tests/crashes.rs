@@ -1,5 +1,5 @@
-//! A kill, a power failure or a disk error at each single step, another one while recovering from
-//! it, and then a life in which nothing may turn out to be missing.
+//! Injects a kill, power failure or disk error at every I/O step, and a second one during recovery. Then
+//! checks that no acknowledged data is missing.
 
 use super::sim_directory::{IoFault, SimDirectory, Surviving};
 use super::*;
@@ -7,7 +7,7 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// What counts of what is stored: term and vote, the snapshot's last entry, what follows it.
+/// The logical stored state: the term and vote, the snapshot's last entry, and later entries.
 #[derive(Debug, Clone, PartialEq)]
 struct View {
     hard: HardState,
@@ -52,22 +52,21 @@ fn snapshot(at: (Index, Term), base: (Index, Term), tail: &[(Index, Term)]) -> P
     Persist::Snapshot { snapshot, base, tail }
 }
 
-/// How a life ends, before a certain step.
 #[derive(Debug, Clone, Copy)]
 struct Crash {
     fault: IoFault,
-    /// What a power failure leaves that follows at once, if one does.
+    /// The effect of a power failure right after the fault, if there is one.
     power: Option<Surviving>,
 }
 
-/// The numbers that Linux gives them.
+/// Linux error numbers.
 const EIO: i32 = 5;
 const ENOSPC: i32 = 28;
 
-/// Recoveries that are cut short after each end of a life.
+/// The number of interrupted recoveries to test after each crash.
 const RECOVERIES: usize = 8;
 
-/// All kinds of end; what power failures leave differs from call to call.
+/// Returns every kind of crash. Partial power failures use new seeds on each call.
 fn crashes(rng: &mut ChaCha8Rng) -> Vec<Crash> {
     let some = [Surviving::Some(rng.random()), Surviving::Some(rng.random())];
     let power = [None, Some(Surviving::Nothing), Some(Surviving::Everything), Some(some[0]), Some(some[1])];
@@ -76,7 +75,7 @@ fn crashes(rng: &mut ChaCha8Rng) -> Vec<Crash> {
 }
 
 impl Crash {
-    /// What comes after the process has ended.
+    /// Applies the power failure, if any, and prepares the disk for a restart.
     fn complete(self, disk: &SimDirectory) {
         disk.restart();
         if let Some(surviving) = self.power {
@@ -90,7 +89,7 @@ fn open(disk: &SimDirectory, name: &str) -> Result<(Storage, Durable), StorageEr
     Storage::recover(files, initial_identity(name), StorageFaults::default())
 }
 
-/// Ends a life before each step of `batches`, in every way, and then some of its recoveries.
+/// Crashes in every way before each I/O step of `batches`, and then interrupts some recoveries.
 fn check(batches: &[Vec<Persist>]) {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let undisturbed = SimDirectory::default();
@@ -100,7 +99,7 @@ fn check(batches: &[Vec<Persist>]) {
             let disk = SimDirectory::default();
             disk.inject_after(first, crash.fault);
             let expected = persist_all(&disk, batches);
-            assert!(expected.crashed, "{crash:?} after {first}: nobody noticed");
+            assert!(expected.crashed, "{crash:?} after {first}: the fault was not reported");
             crash.complete(&disk);
             check_recoveries(&disk, &expected, &format!("{crash:?} after {first}"), &mut rng);
         }
@@ -116,23 +115,22 @@ fn check_recoveries(disk: &SimDirectory, expected: &Expected, first: &str, rng: 
         let context = format!("{first}, {crash:?} after {second}");
         let disk = disk.fork();
         disk.inject_after(second, crash.fault);
-        assert!(open(&disk, "n2").is_err(), "{context}: nobody noticed");
+        assert!(open(&disk, "n2").is_err(), "{context}: the fault was not reported");
         crash.complete(&disk);
         check_recovered(&disk, expected, &context);
     }
 }
 
-/// What may be found after a life: all that was acknowledged, and any number of the operations
-/// after it.
+/// The states that recovery may return: all acknowledged operations plus any prefix of the rest.
 struct Expected {
     allowed: Vec<View>,
-    /// Whether it was cut short.
+    /// Whether a fault interrupted the run.
     crashed: bool,
-    /// Whether the server ever had an identity that others could know.
+    /// Whether the storage was opened, so that peers could have seen its identity.
     was_opened: bool,
 }
 
-/// Persists `batches` until the end.
+/// Persists `batches` until they are done or a fault occurs.
 fn persist_all(disk: &SimDirectory, batches: &[Vec<Persist>]) -> Expected {
     let mut durable = Durable::default();
     let mut expected = Expected { allowed: vec![View::of(&durable)], was_opened: false, crashed: true };
@@ -157,7 +155,7 @@ fn persist_all(disk: &SimDirectory, batches: &[Vec<Persist>]) -> Expected {
 fn check_recovered(disk: &SimDirectory, expected: &Expected, context: &str) {
     let reopen = || {
         let (storage, durable) = open(disk, "n3").unwrap_or_else(|e| panic!("{context}: {e}"));
-        // Whatever an opened storage says is durable.
+        // Everything that `open` returns must already be durable.
         disk.fail_power(Surviving::Nothing);
         (storage, durable)
     };

@@ -1,9 +1,8 @@
-//! A directory in memory that fails and forgets all that a file system may.
+//! An in-memory directory that simulates I/O errors and power failures.
 //!
-//! What a process wrote and did not sync is in the page cache: a kill leaves it there, a power
-//! failure takes any part of it, sector by sector and name by name, whatever the order in which it
-//! was written (Pillai et al., "All File Systems Are Not Created Equal", OSDI 2014). A sync that
-//! fails takes the pages for clean all the same (Rebello et al., ATC 2020).
+//! Unsynced writes are in the page cache and survive a kill. A power failure loses any subset of their
+//! sectors and directory entries, regardless of write order (Pillai et al., "All File Systems Are Not
+//! Created Equal", OSDI 2014). A failed sync still marks the pages clean (Rebello et al., ATC 2020).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -14,29 +13,28 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::storage::files::{Directory, File};
 
-/// What reaches the disk as a whole or not at all. Smaller than a real one, so that each record
-/// has several.
+/// The unit of atomic writes. It is small so that each record spans several sectors.
 const SECTOR: usize = 16;
 
-/// What happens at a step that was chosen for it.
+/// A fault at one I/O step.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum IoFault {
-    /// The process is killed before it.
+    /// The process is killed before the step.
     Kill,
-    /// It fails, once, with this error number.
+    /// The step fails once with this error number.
     Errno(i32),
 }
 
-/// What a power failure leaves of what was not synced.
+/// Which unsynced writes survive a power failure.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Surviving {
     Nothing,
     Everything,
-    /// Any part, drawn from this seed.
+    /// A random subset, chosen by this seed.
     Some(u64),
 }
 
-/// Clones are the same directory; [`SimDirectory::fork`] makes another one.
+/// Clones share one directory. [`SimDirectory::fork`] creates an independent copy.
 #[derive(Debug, Clone, Default)]
 pub struct SimDirectory(Arc<Mutex<State>>);
 
@@ -45,20 +43,20 @@ struct State {
     inodes: Vec<Inode>,
     names: BTreeMap<String, usize>,
     names_on_disk: BTreeMap<String, usize>,
-    /// Changes of names that are not synced, in order.
+    /// Unsynced directory changes, in order.
     renamed: Vec<Renamed>,
-    /// Steps done or tried.
+    /// The number of I/O steps attempted.
     steps: usize,
-    /// What is to happen, and after how many steps.
+    /// The scheduled fault and the number of steps before it.
     fault: Option<(usize, IoFault)>,
-    /// What has happened.
+    /// The fault that has occurred.
     triggered: Option<IoFault>,
     next_sync_fails: bool,
 }
 
 #[derive(Debug, Clone)]
 struct Renamed {
-    /// The former name; none for a new file.
+    /// The old name, or `None` for a new file.
     from: Option<String>,
     to: String,
     inode: usize,
@@ -68,20 +66,20 @@ struct Renamed {
 struct Inode {
     cached: Vec<u8>,
     on_disk: Vec<u8>,
-    /// Sectors of `cached` that the kernel knows it has yet to write.
+    /// The sectors of `cached` that await write-back.
     dirty: BTreeSet<usize>,
-    /// Whether that is so of the length.
+    /// Whether the length awaits write-back.
     resized: bool,
 }
 
 impl SimDirectory {
-    /// Another directory that is now as this one, and in which nothing is to happen.
+    /// Returns an independent copy without a scheduled fault.
     pub fn fork(&self) -> Self {
         let state = State { steps: 0, fault: None, triggered: None, ..self.state().clone() };
         SimDirectory(Arc::new(Mutex::new(state)))
     }
 
-    /// After the next `steps`, `fault` strikes.
+    /// Schedules `fault` after the next `steps` I/O steps.
     pub fn inject_after(&self, steps: usize, fault: IoFault) {
         self.state().fault = Some((steps, fault));
     }
@@ -90,12 +88,11 @@ impl SimDirectory {
         self.state().next_sync_fails = true;
     }
 
-    /// How many steps were done.
     pub fn steps(&self) -> usize {
         self.state().steps
     }
 
-    /// Another process comes, to which nothing is to happen.
+    /// Clears all faults for a new process.
     pub fn restart(&self) {
         let mut state = self.state();
         (state.fault, state.triggered) = (None, None);
@@ -106,12 +103,12 @@ impl SimDirectory {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().expect("no test panics while it holds this")
+        self.0.lock().expect("the lock is not poisoned")
     }
 }
 
 impl State {
-    /// To be asked before each step.
+    /// Counts an I/O step and fails it if a fault is due.
     fn step(&mut self) -> io::Result<()> {
         self.steps += 1;
         match &mut self.fault {
@@ -167,8 +164,8 @@ impl Inode {
         self.dirty.extend(offset / SECTOR..end.div_ceil(SECTOR));
     }
 
-    /// Takes everything for clean. On the disk are then those dirty sectors for which `survives`
-    /// says so, and the length if it does.
+    /// Marks everything clean. `survives` decides whether the length and each dirty sector reach the
+    /// disk.
     fn write_back(&mut self, mut survives: impl FnMut() -> bool) {
         let resized = std::mem::take(&mut self.resized) && survives();
         let length = if resized { self.cached.len() } else { self.on_disk.len() };
@@ -245,7 +242,7 @@ struct Open {
 
 impl Open {
     fn write(&self, mut offset: usize, bytes: &[u8]) -> io::Result<()> {
-        // A kill, or a disk that is full, may come in the middle.
+        // A kill or a full disk can interrupt a write.
         for part in bytes.chunks(SECTOR) {
             let mut state = self.directory.state();
             state.step()?;
@@ -270,7 +267,7 @@ impl File for Open {
         let mut state = self.directory.state();
         let mut done = state.step();
         if std::mem::take(&mut state.next_sync_fails) {
-            done = Err(io::Error::other("the disk is bad"));
+            done = Err(io::Error::other("simulated disk error"));
         }
         if !state.is_dead() {
             state.inodes[self.inode].write_back(|| done.is_ok());

@@ -1,4 +1,4 @@
-//! What must always hold: Raft's properties (figure 3) and what clients may expect.
+//! Checks Raft's safety properties (figure 3) and the guarantees visible to clients.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -7,7 +7,6 @@ use raft_kv::core::{Durable, Persist, Raft};
 use raft_kv::machine::Value;
 use raft_kv::types::{Entry, Index, NodeId, Term};
 
-/// Which promise was broken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Invariant {
     ElectionSafety,
@@ -21,7 +20,7 @@ pub enum Invariant {
 }
 
 impl Invariant {
-    /// Whether a client could have noticed.
+    /// Returns whether clients can observe a violation of this invariant.
     pub fn is_visible(self) -> bool {
         matches!(self, Invariant::StaleRead | Invariant::LostWrite | Invariant::Duplicate)
     }
@@ -37,20 +36,20 @@ pub fn violation<T>(invariant: Invariant, message: String) -> Result<T, Violatio
     Err(Violation { invariant, message })
 }
 
-/// Watches the servers from inside.
+/// Checks the internal state of the servers.
 #[derive(Default)]
 pub struct ServerChecker {
     leaders: BTreeMap<Term, NodeId>,
-    /// Every entry ever in a log, with the term of the entry before it: by induction, two logs
-    /// that share an entry share everything before it.
+    /// Every entry ever written, with the term of its predecessor. By induction, two logs that share an
+    /// entry share all earlier entries.
     entries: HashMap<(Index, Term), (Entry, Option<Term>)>,
-    /// What was applied, with the highest term anybody was in at that time.
+    /// Each applied entry, with the highest term in the cluster at that time.
     applied: BTreeMap<Index, (Entry, Term)>,
     highest_term: Term,
 }
 
 impl ServerChecker {
-    /// Election safety and leader completeness.
+    /// Checks election safety and leader completeness.
     pub fn leads(&mut self, id: NodeId, raft: &Raft) -> Result<(), Violation> {
         let term = raft.term();
         self.highest_term = self.highest_term.max(term);
@@ -78,9 +77,9 @@ impl ServerChecker {
         Ok(())
     }
 
-    /// Log matching, as `ops` are about to be written to `disk`.
+    /// Checks log matching before `ops` are written to `disk`.
     pub fn writes(&mut self, id: NodeId, disk: &Durable, ops: &[Persist]) -> Result<(), Violation> {
-        // The terms of what `ops` have put in place so far; below is what `disk` has.
+        // The terms that `ops` have written so far. Other indexes come from `disk`.
         let mut placed: BTreeMap<Index, Term> = BTreeMap::new();
         for op in ops {
             let entries = match op {
@@ -107,7 +106,7 @@ impl ServerChecker {
         Ok(())
     }
 
-    /// State-machine safety.
+    /// Checks state machine safety.
     pub fn applies(&mut self, id: NodeId, entries: &[Entry]) -> Result<(), Violation> {
         for entry in entries {
             let highest = self.highest_term;
@@ -121,7 +120,7 @@ impl ServerChecker {
     }
 }
 
-/// Watches from outside: lists that clients append unique numbers to.
+/// Checks client results on lists of unique numbers.
 #[derive(Default)]
 pub struct ClientChecker {
     /// The longest list of each key that a finished read has returned.
@@ -130,7 +129,7 @@ pub struct ClientChecker {
     acked: BTreeMap<String, BTreeSet<i64>>,
 }
 
-/// What a read must at least return, given what had finished when it began.
+/// The minimum that a read must return, given the operations that finished before it began.
 pub struct ReadBound {
     key: String,
     length: usize,
@@ -150,7 +149,7 @@ impl ClientChecker {
         }
     }
 
-    /// Judges a finished read.
+    /// Checks a completed read.
     pub fn read(&mut self, read_bound: &ReadBound, value: &Value) -> Result<(), Violation> {
         let list = numbers(value);
         let key = &read_bound.key;
@@ -165,7 +164,7 @@ impl ClientChecker {
             return violation(Invariant::LostWrite, message);
         }
         if let Some(lost) = read_bound.acked.iter().find(|v| !distinct.contains(v)) {
-            // Seen by nobody since, or only not by this read: both wrong.
+            // The write may be lost or merely invisible to this read. Both are violations.
             let message = format!("{key}: acknowledged {lost} is not in {list:?}");
             return violation(Invariant::StaleRead, message);
         }

@@ -1,4 +1,4 @@
-//! The clients of a world: each does one operation after the other, and wanders between servers.
+//! Simulated clients. Each runs one operation at a time and sometimes switches servers.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// One that asks `server` first.
+    /// Creates a client that contacts `server` first.
     pub fn new(server: NodeId) -> Self {
         Client { server, session: 0, seq: 0, pending: None, attempt: 0 }
     }
@@ -57,7 +57,7 @@ impl Simulation {
     }
 
     pub fn begin(&mut self, n: usize) {
-        // Keys are given up when they have grown long, but still read now and then.
+        // Appends move to new keys as lists grow. Old keys are still read occasionally.
         let newest = 3 + self.last_value / 100;
         let oldest = if self.rng.random_bool(0.2) { 0 } else { newest - 3 };
         let reads = self.rng.random_bool(0.4);

@@ -1,4 +1,4 @@
-//! A disk in memory that forgets at a crash what was not fsynced.
+//! An in-memory disk that can lose unsynced writes in a crash.
 
 use std::collections::VecDeque;
 
@@ -9,16 +9,14 @@ use raft_kv::bugs::{Bug, Bugs};
 use raft_kv::core::{Durable, Log, Persist};
 use raft_kv::types::{Entry, Snapshot};
 
-/// What is written, and what of it is on the platter.
 #[derive(Default)]
 pub struct Disk {
-    /// Everything that a running server has handed to the disk, and what another process would
-    /// find if there is none.
+    /// All submitted writes or, while the server is down, the state that a restart would find.
     pub written: Durable,
-    /// Everything fsynced: what is left after a power cut.
+    /// The state that survives a power failure.
     pub fsynced: Durable,
     waiting: VecDeque<(u64, Vec<Persist>)>,
-    /// The last batch that the server takes for fsynced. It is in the page cache at least.
+    /// The last batch reported as durable. It has at least reached the page cache.
     reported: u64,
     /// Whether every fsync fails until the next crash.
     pub is_bad: bool,
@@ -36,7 +34,7 @@ impl Disk {
         self.waiting.push_back((batch, ops));
     }
 
-    /// Does what the server's storage does, with the same bugs.
+    /// Syncs up to `batch`, with the same seeded bugs as the real storage.
     pub fn fsync(&mut self, batch: u64, bugs: Bugs) -> Result<(), BadDisk> {
         let ops = self.waiting.iter().take_while(|(number, _)| *number <= batch).flat_map(|(_, ops)| ops);
         let only_entries = ops.into_iter().all(|op| matches!(op, Persist::Entries(_)));
@@ -51,7 +49,7 @@ impl Disk {
         while let Some((number, _)) = self.waiting.front()
             && *number <= batch
         {
-            let (_, ops) = self.waiting.pop_front().expect("looked at");
+            let (_, ops) = self.waiting.pop_front().expect("the queue is not empty");
             for op in &ops {
                 replay(&mut self.fsynced, op);
             }
@@ -59,15 +57,14 @@ impl Disk {
         Ok(())
     }
 
-    /// What a server finds that starts. It writes that anew before it relies on it.
+    /// Returns the state at startup and makes it durable, as the real storage does.
     pub fn open(&mut self) -> Durable {
         self.fsynced = self.written.clone();
         self.written.clone()
     }
 
-    /// After a power cut only what was fsynced is left. A killed process also leaves what it had
-    /// written of the rest: some of the operations, and of the next one, if it is a snapshot,
-    /// perhaps the snapshot's file without the log's.
+    /// Simulates a crash. A power failure keeps only synced writes. A kill also keeps a prefix of the
+    /// other operations, and may interrupt a snapshot between its two renames.
     pub fn crash(&mut self, power_cut: bool, rng: &mut ChaCha8Rng) {
         self.is_bad = false;
         let reported = std::mem::take(&mut self.reported);
@@ -90,7 +87,7 @@ impl Disk {
     }
 }
 
-/// What recovery makes of a crash between the snapshot's rename and the log's.
+/// Mirrors recovery after a crash between the snapshot rename and the log rename.
 fn replace_snapshot_only(disk: &mut Durable, snapshot: &Snapshot) {
     let (index, term) = (snapshot.meta.index, snapshot.meta.term);
     if disk.log.term(index) != Some(term) {

@@ -1,4 +1,4 @@
-//! What happens to a world: named patterns that a nemesis can repeat on real processes.
+//! Fault patterns for the simulation. The nemesis can reproduce them on real processes.
 
 use std::time::Duration;
 
@@ -9,30 +9,26 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use super::check::Violation;
 use super::simulation::Simulation;
 
-/// A pattern of faults.
 #[derive(Debug, Clone, Copy)]
 pub enum Pattern {
     /// Partitions, kills and power cuts at random.
     Chaos,
-    /// As soon as there is a new leader, it is cut off (with its clients) for `hold`; then the
-    /// network is healed for `pause`.
+    /// Isolates each new leader with its clients for `hold`, then heals the network for `pause`.
     IsolateLeaders { hold: Duration, pause: Duration },
-    /// The leader is cut off with one follower.
+    /// Isolates the leader together with one follower.
     IsolatePairs { hold: Duration, pause: Duration },
-    /// As soon as there is a new leader it is cut off, while former ones come back: the last
-    /// `keep` leaders stay cut off.
+    /// Isolates each new leader. Only the last `keep` leaders stay isolated.
     RollLeaders { keep: usize, hold: Duration },
-    /// As `RollLeaders`, but the leader is cut off with one follower, and alone with it: when the
-    /// others have elected, the cut moves there at once.
+    /// Isolates the leader with one follower, and moves the partition as soon as the others elect a
+    /// leader.
     RollPairs { hold: Duration },
-    /// The leader is cut off; the others are killed and started again `down` later; healed after
-    /// `hold`.
+    /// Isolates the leader, kills the others, restarts them after `down`, and heals after `hold`.
     IsolateAndKillRest { down: Duration, hold: Duration, pause: Duration },
-    /// All are killed and started again.
+    /// Kills and restarts all servers.
     KillAll { down: Duration, pause: Duration },
-    /// The power fails for all, after no fsync has worked for `bad`.
+    /// Fails every fsync for `bad`, then cuts the power to all servers.
     PowerFailure { bad: Duration, down: Duration, pause: Duration },
-    /// A random half is cut from the other.
+    /// Partitions the servers into random halves.
     Halves { hold: Duration, pause: Duration },
 }
 
@@ -40,7 +36,7 @@ pub fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
 }
 
-/// Lets `pattern` rage for `time`.
+/// Runs the simulation under `pattern` for `time`.
 pub fn inject_faults(sim: &mut Simulation, pattern: Pattern, time: Duration) -> Result<(), Violation> {
     let end = sim.now + time;
     sim.run(ms(700))?;
@@ -129,7 +125,7 @@ pub fn inject_faults(sim: &mut Simulation, pattern: Pattern, time: Duration) -> 
     Ok(())
 }
 
-/// Waits until somebody leads who is not among `except`.
+/// Waits for a leader that is not in `except`.
 fn await_leader(sim: &mut Simulation, end: Duration, except: &[NodeId]) -> Result<Vec<NodeId>, Violation> {
     while sim.now < end {
         let leader = sim.leaders().into_iter().find(|(_, id)| !except.contains(id));

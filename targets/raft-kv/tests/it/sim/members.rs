@@ -1,4 +1,4 @@
-//! Members that come and go, and disks that are lost.
+//! Simulates membership changes and lost disks.
 
 use std::time::Duration;
 
@@ -12,21 +12,21 @@ use raft_kv::types::{Members, NodeId};
 use super::check::{Invariant, Violation, violation};
 use super::simulation::{Server, Simulation};
 
-/// A cluster that would have fewer members is left alone.
+/// The cluster never shrinks below this size.
 const MIN_MEMBERS: usize = 2;
 
-/// Changes that may be needed until everybody who is there is a member, and nobody else.
+/// The maximum number of changes that restoring the membership may take.
 const MAX_REPAIRS: usize = 40;
 
 impl Simulation {
-    /// Asks the leader for a change: one that mends something, or the removal of anybody.
+    /// Asks the leader to repair the membership or to remove a random member.
     pub fn change_members(&mut self) -> Result<(), Violation> {
         let Some((leader, members)) = self.view_of_leader() else {
             return Ok(());
         };
         let random_server = *self.ids().choose(&mut self.rng).expect("a server");
         let request = match self.repair(&members) {
-            // Whoever is gone goes first: to remove others instead may leave too few for a majority.
+            // Remove lost servers first. Removing live ones instead could leave no majority.
             Some(repair @ Request::RemoveServer { .. }) => repair,
             Some(repair) if self.rng.random_bool(0.7) => repair,
             _ if members.len() > MIN_MEMBERS && members.contains_key(&random_server) => {
@@ -37,7 +37,7 @@ impl Simulation {
         self.request_change(leader, request)
     }
 
-    /// Makes everybody who is there a member, and nobody else.
+    /// Changes the membership until it consists of exactly the existing servers.
     pub fn repair_members(&mut self) -> Result<(), Violation> {
         for _ in 0..MAX_REPAIRS {
             if let Some((leader, members)) = self.view_of_leader() {
@@ -51,12 +51,12 @@ impl Simulation {
         let rafts = self.present().filter_map(|(_, server)| Some(server.raft.as_ref()?.status()));
         violation(
             Invariant::Liveness,
-            format!("nobody could mend the members: {:#?}", rafts.collect::<Vec<_>>()),
+            format!("the membership could not be repaired: {:#?}", rafts.collect::<Vec<_>>()),
         )
     }
 
-    /// Takes a server's disk, unless that would be one too many. Whoever comes in its place is
-    /// another server, which waits to be added.
+    /// Destroys a server's disk if the cluster can tolerate it. The replacement has a new identity and
+    /// waits to be added.
     pub fn lose_disk(&mut self, id: NodeId) {
         if !self.can_lose_disk(id) {
             return;
@@ -76,8 +76,8 @@ impl Simulation {
         self.start(successor);
     }
 
-    /// Raft bears the loss of a minority. So everybody must know that the last one who lost a disk
-    /// is no member any more.
+    /// Raft tolerates losing only a minority, so all servers must have seen the removal of the
+    /// previously lost server.
     fn can_lose_disk(&self, id: NodeId) -> bool {
         let mut views = self.present().map(|(_, server)| server.raft.as_ref().map(Raft::members));
         views.all(|members| {

@@ -1,6 +1,7 @@
-//! Whole clusters in virtual time over the core: a seed decides everything, so a failure is
-//! replayed by its seed. `sim` is the cluster, `clients` who uses it, `disk` its disks, `members`
-//! who belongs to it, `faults` what happens to it, `check` what must hold.
+//! Deterministic simulation of Raft cores in virtual time. A seed reproduces any failure.
+//!
+//! Start at `simulation`. `clients`, `disk`, `members` and `faults` model the environment, and `check`
+//! holds the invariants.
 
 mod check;
 mod clients;
@@ -19,7 +20,7 @@ use raft_kv::bugs::{Bug, Bugs};
 use serving::bugs::Bug as _;
 use simulation::{Scenario, Simulation};
 
-/// Seeds per test; `RAFT_KV_SIM_SEEDS` in the environment asks for more or fewer.
+/// The number of seeds per test. `RAFT_KV_SIM_SEEDS` overrides it.
 const SEEDS: u64 = 1000;
 
 fn seeds() -> u64 {
@@ -27,7 +28,7 @@ fn seeds() -> u64 {
     configured.and_then(|n| n.parse().ok()).unwrap_or(SEEDS)
 }
 
-/// One life of a world: faults, then healing.
+/// Runs one simulation: injects faults, then heals them.
 fn simulate(
     scenario: Scenario,
     pattern: Pattern,
@@ -54,11 +55,11 @@ fn assert_correct(scenario: Scenario, pattern: Pattern, time: Duration, seeds: u
             }
         }
     }
-    // A world in which nothing gets done proves nothing.
+    // A simulation without progress proves nothing.
     println!("{pattern:?}: {finished} operations, {installs} snapshots, {changes} changes");
     assert!(installs > 0 || !matches!(pattern, Pattern::Chaos));
     assert_eq!(changes > 0, scenario.changing_members);
-    assert!(finished > 20 * seeds, "only {finished} operations in {seeds} worlds");
+    assert!(finished > 20 * seeds, "only {finished} operations in {seeds} simulations");
 }
 
 #[test]
@@ -78,14 +79,14 @@ fn membership_changes_are_correct_under_random_faults() {
     assert_correct(scenario, Pattern::Chaos, ms(6000), seeds() / 2);
 }
 
-/// Why a server that has lost its disk must not come back as who it was.
+/// Shows why a server that has lost its disk needs a new identity.
 #[test]
 fn reusing_an_identity_after_disk_loss_is_unsafe() {
     let mut scenario = Scenario::new(3);
     scenario.changing_members = true;
     scenario.reuses_identity = true;
     let invariant = (0..300).find_map(|seed| simulate(scenario, Pattern::Chaos, ms(6000), seed).err());
-    let Violation { invariant, message } = invariant.expect("a broken promise");
+    let Violation { invariant, message } = invariant.expect("a violation");
     println!("{invariant:?}: {message}");
     assert!(invariant != Invariant::Liveness);
 }
@@ -104,7 +105,7 @@ fn removed_server_does_not_disrupt_the_cluster() {
         sim.request_change(leader, Request::RemoveServer { id }).unwrap_or_else(|v| panic!("{}", v.message));
         run(&mut sim, 20_000);
         assert_eq!(sim.leaders(), before, "seed {seed}: another leader or term");
-        // Nor when there is no leader to keep the others from listening to it.
+        // The removed server must not win even when there is no leader.
         sim.kill(leader, false);
         run(&mut sim, 2000);
         let after = sim.leaders();
@@ -132,7 +133,7 @@ fn cluster_is_correct_under_each_fault_pattern() {
     }
 }
 
-/// The proof that these tests can fail: each seeded bug is found, in worlds that are fine without.
+/// Proves that the simulation can fail: it detects each bug in a scenario that passes without the bug.
 #[test]
 fn every_seeded_bug_is_caught() {
     let (hold, pause, down) = (ms(800), ms(400), ms(100));
@@ -143,9 +144,9 @@ fn every_seeded_bug_is_caught() {
         let pattern = match info.bug {
             Bug::VoteNotPersisted => kill,
             Bug::CommitOldTermByCounting | Bug::MinorityCommits => pairs,
-            // Somebody must have written elsewhere while the deposed leader is still asked.
             Bug::ReplyBeforeFsync => Pattern::PowerFailure { bad: ms(0), down, pause: ms(1500) },
             Bug::IgnoresFsyncError => Pattern::PowerFailure { bad: ms(500), down, pause: ms(1500) },
+            // A write must succeed on the new leader while the old one still serves reads.
             Bug::LeaderReadsLocally => Pattern::IsolateLeaders { hold: ms(2500), pause },
             _ => isolate,
         };
@@ -154,11 +155,11 @@ fn every_seeded_bug_is_caught() {
         scenario.clients = 8;
         let first = (0..100).find_map(|seed| {
             let violation = simulate(scenario, pattern, ms(8000), seed).err()?;
-            // A bug may also make the cluster stand still, but that is not what it is there for.
+            // A bug may also stall the cluster, but only safety violations count here.
             (violation.invariant != Invariant::Liveness).then_some((seed, violation))
         });
         let Some((seed, Violation { invariant, message })) = first else {
-            panic!("{} was not noticed", info.name);
+            panic!("{} was not detected", info.name);
         };
         println!("{}: seed {seed}: {invariant:?}: {message}", info.name);
     }
@@ -196,7 +197,7 @@ fn explore() {
         for &pattern in &patterns {
             let mut scenario = Scenario::new(5);
             scenario.bugs = Bugs::from_iter([info.bug]);
-            scenario.outside_only = true;
+            scenario.client_visible_only = true;
             scenario.clients = 10;
             scenario.snapshot_threshold = 10_000;
             scenario.loss = 0.0;

@@ -1,4 +1,4 @@
-//! A cluster, its network and its clients in virtual time, all decided by one seed.
+//! Simulates a cluster, its network and its clients in virtual time from one seed.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
@@ -16,30 +16,28 @@ use super::check::{ClientChecker, Invariant, ServerChecker, Violation, violation
 use super::clients::Client;
 use super::disk::{BadDisk, Disk};
 
-/// The size and the rules of a world.
+/// The parameters of a simulation.
 #[derive(Debug, Clone, Copy)]
 pub struct Scenario {
     pub servers: usize,
     pub clients: usize,
     pub bugs: Bugs,
-    /// Chance that a message is lost, and that it comes twice.
+    /// The probability that a message is lost.
     pub loss: f64,
     pub duplication: f64,
-    /// Longest delay of a message.
+    /// The maximum delay of a message.
     pub delay: Duration,
     pub snapshot_threshold: u64,
-    /// A client's pause between two operations is drawn from up to this.
+    /// The maximum pause between a client's operations.
     pub think_time: Duration,
-    /// A client waits this long for an answer.
     pub op_timeout: Duration,
     /// Whether a client repeats a command that was not answered, in its session.
     pub retry: bool,
     /// Whether only what clients can see counts as a violation.
-    pub outside_only: bool,
+    pub client_visible_only: bool,
     /// Whether chaos includes membership changes and lost disks.
     pub changing_members: bool,
-    /// Whether a server that has lost its disk comes back as if it were still the former one: the
-    /// mistake that identities prevent.
+    /// Whether a server keeps its ID after losing its disk, which is unsafe.
     pub reuses_identity: bool,
 }
 
@@ -56,7 +54,7 @@ impl Scenario {
             think_time: Duration::from_millis(40),
             op_timeout: Duration::from_millis(700),
             retry: true,
-            outside_only: false,
+            client_visible_only: false,
             changing_members: false,
             reuses_identity: false,
         }
@@ -66,11 +64,11 @@ impl Scenario {
 pub struct Server {
     pub disk: Disk,
     pub raft: Option<Raft>,
-    /// The members that it began with.
+    /// The initial membership.
     pub founders: Members,
-    /// Whether its disk is lost: it will never run again.
+    /// Whether the disk is lost, so that the server never runs again.
     pub gone: bool,
-    /// Counts lives: events for an earlier life are void.
+    /// Incremented by each crash. Events for earlier incarnations are ignored.
     incarnation: u64,
     persisted: u64,
     held: VecDeque<(u64, Envelope)>,
@@ -79,7 +77,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// One with an empty disk.
+    /// Creates a server with an empty disk.
     pub fn new(founders: Members) -> Self {
         Server {
             disk: Disk::default(),
@@ -139,20 +137,19 @@ pub struct Simulation {
     pub clients: Vec<Client>,
     queue: BinaryHeap<Reverse<Event>>,
     numbers: u64,
-    /// Directed pairs that cannot talk.
+    /// The cut links, as `(from, to)` pairs.
     pub cut: BTreeSet<(NodeId, NodeId)>,
     pub tokens: BTreeMap<(NodeId, Token), (usize, u64)>,
     pub last_token: u64,
     pub last_value: i64,
     server_checker: ServerChecker,
     pub client_checker: ClientChecker,
-    /// Client operations that were answered.
+    /// The number of successful client operations.
     pub finished: u64,
     /// Membership changes applied, counted at every server.
     pub changes: usize,
-    /// Disks that were lost for good.
     pub lost_disks: u32,
-    /// Snapshots that a server was sent and took over.
+    /// The number of snapshots installed on followers.
     pub installs: usize,
 }
 
@@ -189,7 +186,7 @@ impl Simulation {
         sim
     }
 
-    /// The servers that have a disk.
+    /// Returns the servers that still have a disk.
     pub fn present(&self) -> impl Iterator<Item = (&NodeId, &Server)> {
         self.servers.iter().filter(|(_, server)| !server.gone)
     }
@@ -202,7 +199,7 @@ impl Simulation {
         self.servers[&id].raft.is_some()
     }
 
-    /// Who believes to lead, with the term, the highest first.
+    /// Returns the servers that consider themselves leader, highest term first.
     pub fn leaders(&self) -> Vec<(u64, NodeId)> {
         let rafts = self.servers.iter().filter_map(|(id, s)| Some((id, s.raft.as_ref()?)));
         let leading = rafts.filter(|(_, raft)| raft.role_name() == RoleName::Leader);
@@ -225,7 +222,7 @@ impl Simulation {
         self.schedule_tick(id);
     }
 
-    /// Kills a server; after a `power_cut` it has lost what was not fsynced.
+    /// Kills a server. With `power_cut`, it also loses unsynced writes.
     pub fn kill(&mut self, id: NodeId, power_cut: bool) {
         let now = self.now;
         let server = self.servers.get_mut(&id).expect("a server");
@@ -248,7 +245,7 @@ impl Simulation {
         }
     }
 
-    /// No fsync of this server works any more, until it is started again.
+    /// Makes every fsync of this server fail until it restarts.
     pub fn fail_fsyncs(&mut self, id: NodeId) {
         self.servers.get_mut(&id).expect("a server").disk.is_bad = true;
     }
@@ -264,7 +261,7 @@ impl Simulation {
         }
     }
 
-    /// Lets time pass.
+    /// Advances virtual time.
     pub fn run(&mut self, time: Duration) -> Result<(), Violation> {
         let end = self.now + time;
         while let Some(Reverse(next)) = self.queue.peek()
@@ -280,7 +277,7 @@ impl Simulation {
         Ok(())
     }
 
-    /// After all faults are gone: everybody must be served, and see all that was acknowledged.
+    /// Heals all faults, then checks that clients make progress and see all acknowledged writes.
     pub fn settle(&mut self) -> Result<(), Violation> {
         self.cut.clear();
         self.scenario.loss = 0.0;
@@ -290,7 +287,7 @@ impl Simulation {
                 self.start(id);
             }
         }
-        // The recovery time, then a time in which every client must get something done.
+        // Allow time for recovery, then measure progress.
         self.run(Duration::from_secs(3))?;
         if self.scenario.changing_members {
             self.repair_members()?;
@@ -299,29 +296,29 @@ impl Simulation {
         self.run(Duration::from_secs(2))?;
         let done = self.finished - before;
         if done < 4 * self.clients.len() as u64 {
-            return self.inside_violation(Invariant::Liveness, format!("only {done} done"));
+            return self.internal_violation(Invariant::Liveness, format!("only {done} operations completed"));
         }
         self.compare_machines()
     }
 
-    /// Servers that have applied equally much hold the same, however they came by it.
+    /// Checks that servers with the same applied index have the same state.
     fn compare_machines(&self) -> Result<(), Violation> {
         let mut by_index = BTreeMap::new();
         for (id, raft) in self.servers.iter().filter_map(|(id, s)| Some((id, s.raft.as_ref()?))) {
             let (first, machine) = by_index.entry(raft.applied()).or_insert((id, raft.machine()));
             if *machine != raft.machine() {
-                let kind = format!("{first} and {id} differ at {}", raft.applied());
-                return self.inside_violation(Invariant::StateMachineSafety, kind);
+                let message = format!("{first} and {id} differ at {}", raft.applied());
+                return self.internal_violation(Invariant::StateMachineSafety, message);
             }
         }
         Ok(())
     }
 
-    fn inside_violation(&self, invariant: Invariant, kind: String) -> Result<(), Violation> {
-        if self.scenario.outside_only && !invariant.is_visible() {
+    fn internal_violation(&self, invariant: Invariant, message: String) -> Result<(), Violation> {
+        if self.scenario.client_visible_only && !invariant.is_visible() {
             return Ok(());
         }
-        violation(invariant, kind)
+        violation(invariant, message)
     }
 
     pub fn at(&mut self, delay: Duration, kind: EventKind) {
@@ -345,7 +342,7 @@ impl Simulation {
                             server.persisted = batch;
                             self.input(id, Input::Persisted { batch })?;
                         }
-                        // What the server does then, it does itself.
+                        // A real server exits after a failed fsync.
                         Err(BadDisk) => self.kill(id, false),
                     }
                 }
@@ -386,20 +383,20 @@ impl Simulation {
     }
 
     fn flush(&mut self, id: NodeId) -> Result<(), Violation> {
-        let outside_only = self.scenario.outside_only;
+        let client_visible_only = self.scenario.client_visible_only;
         loop {
             let server = self.servers.get_mut(&id).expect("a server");
             let Some(raft) = &mut server.raft else {
                 return Ok(());
             };
             let out = raft.flush();
-            if !outside_only {
+            if !client_visible_only {
                 let server_checker = &mut self.server_checker;
                 server_checker.writes(id, &server.disk.written, &out.persist)?;
                 server_checker.leads(id, raft)?;
                 server_checker.applies(id, &out.applied)?;
             }
-            // The first entry only says who the founders are.
+            // The first entry only records the initial members.
             let is_change = |e: &&Entry| matches!(e.payload, Payload::Members(_)) && e.index > 1;
             self.changes += out.applied.iter().filter(is_change).count();
             let is_install =
