@@ -10,8 +10,7 @@ mod faults;
 mod members;
 mod simulation;
 
-use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use check::{Invariant, Violation};
 use faults::{Pattern, inject_faults, ms};
@@ -163,74 +162,4 @@ fn every_seeded_bug_is_caught() {
         };
         println!("{}: seed {seed}: {invariant:?}: {message}", info.name);
     }
-}
-
-/// Which pattern lets clients notice which bug, how often and how soon: a table for people.
-#[test]
-#[ignore = "explores; run with --ignored --nocapture"]
-fn explore() {
-    let all = |hold, pause| {
-        [
-            Pattern::IsolateLeaders { hold, pause },
-            Pattern::IsolatePairs { hold, pause },
-            Pattern::Halves { hold, pause },
-            Pattern::IsolateAndKillRest { down: ms(100), hold, pause },
-        ]
-    };
-    let mut patterns = vec![
-        Pattern::RollLeaders { keep: 1, hold: ms(0) },
-        Pattern::RollLeaders { keep: 2, hold: ms(0) },
-        Pattern::RollPairs { hold: ms(0) },
-        Pattern::RollPairs { hold: ms(100) },
-        Pattern::RollPairs { hold: ms(400) },
-        Pattern::KillAll { down: ms(100), pause: ms(1500) },
-        Pattern::PowerFailure { bad: ms(0), down: ms(100), pause: ms(1500) },
-        Pattern::PowerFailure { bad: ms(500), down: ms(100), pause: ms(1500) },
-        Pattern::Chaos,
-    ];
-    for (hold, pause) in [(400, 150), (700, 300), (1000, 500), (1000, 100), (3000, 1500)] {
-        patterns.extend(all(ms(hold), ms(pause)));
-    }
-    let only = std::env::var("RAFT_KV_SIM_BUG").unwrap_or_default();
-    let bugs = Bug::CATALOGUE.iter();
-    for info in bugs.filter(|info| info.name.contains(&only)) {
-        for &pattern in &patterns {
-            let mut scenario = Scenario::new(5);
-            scenario.bugs = Bugs::from_iter([info.bug]);
-            scenario.client_visible_only = true;
-            scenario.clients = 10;
-            scenario.snapshot_threshold = 10_000;
-            scenario.loss = 0.0;
-            scenario.duplication = 0.0;
-            scenario.delay = ms(1);
-            scenario.think_time = ms(think_time());
-            scenario.retry = info.bug == Bug::RetryExecutesTwice;
-            println!("{:34} {}", info.name, visible(scenario, pattern, 10));
-        }
-    }
-}
-
-/// Milliseconds; `RAFT_KV_SIM_THINK` in the environment asks for others.
-fn think_time() -> u64 {
-    let configured = std::env::var("RAFT_KV_SIM_THINK").ok();
-    configured.and_then(|n| n.parse().ok()).unwrap_or(20)
-}
-
-fn visible(scenario: Scenario, pattern: Pattern, runs: u64) -> String {
-    let mut caught: BTreeMap<Invariant, u64> = BTreeMap::new();
-    let mut times = Vec::new();
-    let start = Instant::now();
-    for seed in 0..runs {
-        let mut sim = Simulation::new(scenario, seed);
-        let raged = inject_faults(&mut sim, pattern, Duration::from_secs(60));
-        let verdict = raged.and_then(|()| sim.settle());
-        if let Err(v) = verdict {
-            *caught.entry(v.invariant).or_default() += 1;
-            times.push(sim.now.as_secs());
-        }
-    }
-    times.sort_unstable();
-    let count = times.len();
-    let took = start.elapsed().as_millis();
-    format!("{pattern:?}: {count}/{runs} at {times:?} s, {caught:?} ({took} ms)")
 }
