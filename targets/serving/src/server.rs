@@ -15,18 +15,20 @@ mod peers;
 
 use std::future::Future;
 use std::io;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
-use tracing::{error, info};
+use tokio::task::JoinSet;
+use tracing::{debug, error, info, warn};
 
 pub use args::{NodeArgs, PeerAddress, parse_duration};
-pub use disk::Disk;
 
 use crate::core::Core;
 use crate::failpoints::{Failpoint, Failpoints};
 use crate::identity::{BadNodeName, Members, NodeId};
+pub use crate::store::Disk;
 use crate::store::StorageError;
 use driver::{Driver, FailpointControl};
 
@@ -169,7 +171,7 @@ where
     let (jobs, writes) = std::sync::mpsc::channel();
     let disk_thread = disk::spawn(disk, writes, events.clone(), failpoints.clone())?;
     // Aborted when this function returns, together with every connection they own.
-    let mut tasks = tokio::task::JoinSet::new();
+    let mut tasks = JoinSet::new();
     tasks.spawn(peers::accept(peer_listener, id, events.clone()));
     tasks.spawn(clients::accept(client_listener, events.clone()));
     let mut addresses = args.peers();
@@ -186,6 +188,32 @@ where
 async fn listen(address: &str) -> Result<TcpListener, ServerError> {
     let listener = TcpListener::bind(address).await;
     listener.map_err(|source| ServerError::Listen { address: address.to_owned(), source })
+}
+
+/// Handles each incoming connection in a task. Dropping the future aborts all of them.
+async fn accept_connections<F>(listener: TcpListener, kind: &'static str, handle: impl Fn(TcpStream) -> F)
+where
+    F: Future<Output = io::Result<()>> + Send + 'static,
+{
+    let mut connections = JoinSet::new();
+    loop {
+        while connections.try_join_next().is_some() {}
+        match listener.accept().await {
+            Ok((stream, from)) => {
+                let connection = handle(stream);
+                connections.spawn(async move {
+                    if let Err(error) = connection.await {
+                        debug!(%from, %error, "{kind} connection ended");
+                    }
+                });
+            }
+            Err(error) => {
+                // Errors such as running out of file descriptors are temporary.
+                warn!(%error, "cannot accept a {kind}");
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        }
+    }
 }
 
 fn address(listener: &TcpListener) -> io::Result<String> {

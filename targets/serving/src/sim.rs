@@ -4,10 +4,10 @@
 //! [`scenario`] provides register clients and faults.
 
 mod disk;
+mod queue;
 pub mod scenario;
 
-use std::cmp::{Ordering, Reverse};
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::time::Duration;
 
 use rand::{Rng, SeedableRng};
@@ -17,6 +17,7 @@ use crate::core::{Core, Envelope, Input, Now, Outputs, Token};
 use crate::identity::NodeId;
 use crate::store::{Stored, Syncing, Write};
 use disk::Disk;
+pub use queue::EventQueue;
 
 #[doc(hidden)]
 pub use crate::compat::sim::*;
@@ -104,8 +105,7 @@ pub struct Cluster<C: Core> {
     pub syncing: Syncing,
     make: CoreFactory<C>,
     servers: BTreeMap<NodeId, Server<C>>,
-    queue: BinaryHeap<Reverse<Event<C>>>,
-    numbers: u64,
+    queue: EventQueue<Event<C>>,
     /// The pending requests by server and token.
     open: HashMap<(NodeId, Token), u64>,
 }
@@ -122,43 +122,17 @@ struct Server<C: Core> {
     disk_free_at: Duration,
     tick_at: Duration,
     /// `Some` while the server is paused, with the events deferred so far.
-    paused: Option<Vec<EventKind<C>>>,
+    paused: Option<Vec<Event<C>>>,
     /// The wall-clock offset in microseconds.
     ahead_us: i64,
 }
 
-enum EventKind<C: Core> {
+enum Event<C: Core> {
     Deliver { from: NodeId, to: NodeId, message: C::Message },
     Fsynced { id: NodeId, incarnation: u64, batch: u64 },
     Tick { id: NodeId, incarnation: u64 },
     Request { id: NodeId, ask: u64, request: C::Request },
     Notify(ClientEvent<C::Response>),
-}
-
-struct Event<C: Core> {
-    at: Duration,
-    number: u64,
-    kind: EventKind<C>,
-}
-
-impl<C: Core> PartialEq for Event<C> {
-    fn eq(&self, other: &Self) -> bool {
-        self.number == other.number
-    }
-}
-
-impl<C: Core> Eq for Event<C> {}
-
-impl<C: Core> PartialOrd for Event<C> {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl<C: Core> Ord for Event<C> {
-    fn cmp(&self, other: &Self) -> Ordering {
-        (self.at, self.number).cmp(&(other.at, other.number))
-    }
 }
 
 impl<C: Core<Write = Write>> Cluster<C> {
@@ -172,8 +146,7 @@ impl<C: Core<Write = Write>> Cluster<C> {
             syncing: Syncing::Always,
             make: Box::new(make),
             servers: BTreeMap::new(),
-            queue: BinaryHeap::new(),
-            numbers: 0,
+            queue: EventQueue::default(),
             open: HashMap::new(),
         }
     }
@@ -246,7 +219,7 @@ impl<C: Core<Write = Write>> Cluster<C> {
         for ask in open {
             self.at(
                 Duration::from_micros(300),
-                EventKind::Notify(ClientEvent::Answered { ask, answer: Answer::Closed }),
+                Event::Notify(ClientEvent::Answered { ask, answer: Answer::Closed }),
             );
         }
     }
@@ -261,8 +234,8 @@ impl<C: Core<Write = Write>> Cluster<C> {
     /// Resumes a paused server.
     pub fn resume(&mut self, id: NodeId) {
         let missed = self.servers.get_mut(&id).and_then(|server| server.paused.take());
-        for kind in missed.into_iter().flatten() {
-            self.at(Duration::ZERO, kind);
+        for event in missed.into_iter().flatten() {
+            self.at(Duration::ZERO, event);
         }
     }
 
@@ -287,26 +260,23 @@ impl<C: Core<Write = Write>> Cluster<C> {
     /// Sends a client request and returns the number that identifies its result.
     pub fn ask(&mut self, id: NodeId, request: C::Request) -> u64 {
         let delay = Duration::from_micros(self.rng.random_range(50..1000));
-        let ask = self.numbers + 1;
-        self.at(delay, EventKind::Request { id, ask, request });
+        let ask = self.queue.next_number();
+        self.at(delay, Event::Request { id, ask, request });
         ask
     }
 
     /// Starts a client timer and returns its number.
     pub fn wake(&mut self, after: Duration) -> u64 {
-        let number = self.numbers + 1;
-        self.at(after, EventKind::Notify(ClientEvent::Woke(number)));
+        let number = self.queue.next_number();
+        self.at(after, Event::Notify(ClientEvent::Woke(number)));
         number
     }
 
     /// Advances virtual time to the next client event, but not beyond `until`.
     pub fn next(&mut self, until: Duration) -> Option<ClientEvent<C::Response>> {
-        while let Some(Reverse(next)) = self.queue.peek()
-            && next.at <= until
-            && let Some(Reverse(event)) = self.queue.pop()
-        {
-            self.now = event.at;
-            if let Some(client_event) = self.handle(event.kind) {
+        while let Some((at, event)) = self.queue.pop_due(until) {
+            self.now = at;
+            if let Some(client_event) = self.handle(event) {
                 return Some(client_event);
             }
         }
@@ -314,33 +284,32 @@ impl<C: Core<Write = Write>> Cluster<C> {
         None
     }
 
-    fn at(&mut self, delay: Duration, kind: EventKind<C>) {
-        self.numbers += 1;
-        self.queue.push(Reverse(Event { at: self.now + delay, number: self.numbers, kind }));
+    fn at(&mut self, delay: Duration, event: Event<C>) {
+        self.queue.push(self.now + delay, event);
     }
 
-    fn handle(&mut self, kind: EventKind<C>) -> Option<ClientEvent<C::Response>> {
-        let id = match &kind {
-            EventKind::Deliver { to: id, .. }
-            | EventKind::Fsynced { id, .. }
-            | EventKind::Tick { id, .. }
-            | EventKind::Request { id, .. } => *id,
-            EventKind::Notify(_) => match kind {
-                EventKind::Notify(client_event) => return Some(client_event),
+    fn handle(&mut self, event: Event<C>) -> Option<ClientEvent<C::Response>> {
+        let id = match &event {
+            Event::Deliver { to: id, .. }
+            | Event::Fsynced { id, .. }
+            | Event::Tick { id, .. }
+            | Event::Request { id, .. } => *id,
+            Event::Notify(_) => match event {
+                Event::Notify(client_event) => return Some(client_event),
                 _ => return None,
             },
         };
         if let Some(paused) = self.servers.get_mut(&id).and_then(|server| server.paused.as_mut()) {
-            paused.push(kind);
+            paused.push(event);
             return None;
         }
-        match kind {
-            EventKind::Deliver { from, to, message } => {
+        match event {
+            Event::Deliver { from, to, message } => {
                 if !self.cut.contains(&(from, to)) {
                     self.input(to, Input::Message { from, message });
                 }
             }
-            EventKind::Fsynced { id, incarnation, batch } => {
+            Event::Fsynced { id, incarnation, batch } => {
                 let syncing = self.syncing;
                 if let Some(server) =
                     self.servers.get_mut(&id).filter(|server| server.incarnation == incarnation)
@@ -350,7 +319,7 @@ impl<C: Core<Write = Write>> Cluster<C> {
                     self.input(id, Input::Persisted { batch });
                 }
             }
-            EventKind::Tick { id, incarnation } => {
+            Event::Tick { id, incarnation } => {
                 let now = self.now;
                 let due =
                     |server: &&mut Server<C>| server.incarnation == incarnation && server.tick_at <= now;
@@ -359,7 +328,7 @@ impl<C: Core<Write = Write>> Cluster<C> {
                     self.input(id, Input::Tick);
                 }
             }
-            EventKind::Request { id, ask, request } => {
+            Event::Request { id, ask, request } => {
                 if self.core(id).is_none() {
                     return Some(ClientEvent::Answered { ask, answer: Answer::Refused });
                 }
@@ -367,7 +336,7 @@ impl<C: Core<Write = Write>> Cluster<C> {
                 self.open.insert((id, token), ask);
                 self.input(id, Input::Request { token, request });
             }
-            EventKind::Notify(_) => {}
+            Event::Notify(_) => {}
         }
         None
     }
@@ -396,7 +365,7 @@ impl<C: Core<Write = Write>> Cluster<C> {
                 let latency = Duration::from_micros(self.rng.random_range(100..4000));
                 server.disk_free_at = server.disk_free_at.max(self.now) + latency;
                 let (delay, incarnation) = (server.disk_free_at - self.now, server.incarnation);
-                self.at(delay, EventKind::Fsynced { id, incarnation, batch });
+                self.at(delay, Event::Fsynced { id, incarnation, batch });
             }
             let Some(server) = self.servers.get_mut(&id) else { return };
             let last = server.disk.last_batch();
@@ -414,7 +383,7 @@ impl<C: Core<Write = Write>> Cluster<C> {
                 if let Some(ask) = self.open.remove(&(id, token)) {
                     let delay = Duration::from_micros(self.rng.random_range(50..1000));
                     let answer = Answer::Response(response);
-                    self.at(delay, EventKind::Notify(ClientEvent::Answered { ask, answer }));
+                    self.at(delay, Event::Notify(ClientEvent::Answered { ask, answer }));
                 }
             }
             if own.is_empty() {
@@ -438,7 +407,7 @@ impl<C: Core<Write = Write>> Cluster<C> {
         if due < server.tick_at {
             server.tick_at = due;
             let incarnation = server.incarnation;
-            self.at(due - now, EventKind::Tick { id, incarnation });
+            self.at(due - now, Event::Tick { id, incarnation });
         }
     }
 
@@ -450,11 +419,11 @@ impl<C: Core<Write = Write>> Cluster<C> {
         }
         if self.rng.random_bool(duplication) {
             let late = self.rng.random_range(Duration::ZERO..20 * delay);
-            self.at(late, EventKind::Deliver { from, to, message: message.clone() });
+            self.at(late, Event::Deliver { from, to, message: message.clone() });
         }
         let least = Duration::from_micros(100);
         let delay = self.rng.random_range(least..delay.max(2 * least));
-        self.at(delay, EventKind::Deliver { from, to, message });
+        self.at(delay, Event::Deliver { from, to, message });
     }
 }
 

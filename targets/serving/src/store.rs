@@ -16,8 +16,16 @@ use redb::{BackendError, Database, ReadableDatabase, ReadableTable, StorageBacke
 
 use crate::failpoints::{Failpoint, Failpoints};
 use crate::identity::Identity;
-use crate::server::Disk;
 use crate::wire;
+
+/// Stable storage for a core's writes.
+pub trait Disk<W>: Send + 'static {
+    /// Applies `writes` in order and returns once they are durable.
+    ///
+    /// # Errors
+    /// Fails if a write or fsync fails. The server must then stop.
+    fn persist(&mut self, writes: Vec<W>) -> Result<(), StorageError>;
+}
 
 /// The stored keys and values of a server.
 pub type Stored = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -40,6 +48,11 @@ pub enum Write {
 }
 
 impl Write {
+    /// Creates a write that stores the [encoding](wire::encode) of `value` under `key`.
+    pub fn put(key: Vec<u8>, value: &impl serde::Serialize) -> Self {
+        Write::Put { key, value: wire::encode(value) }
+    }
+
     /// Applies the write to an in-memory copy of the data.
     pub fn apply(&self, stored: &mut Stored) {
         match self {

@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::Rng;
-use serving::NodeId;
+use serving::{NodeId, Write};
 use tracing::info;
 
 use super::primary::PrimaryState;
-use super::{Message, Node, on_disk, write};
+use super::{Message, Node, on_disk};
 use crate::bugs::Bug;
 use crate::config::Failover;
 use crate::log::{Change, Epoch, Position};
@@ -68,7 +68,7 @@ impl Node {
     fn accept_epoch(&mut self, epoch: Epoch) {
         self.epoch = epoch;
         self.election.newest = self.election.newest.max(epoch);
-        self.out.writes.push(write(vec![on_disk::EPOCH], &epoch));
+        self.out.writes.push(Write::put(vec![on_disk::EPOCH], &epoch));
         self.step_down();
     }
 

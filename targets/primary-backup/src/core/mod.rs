@@ -322,7 +322,3 @@ impl Core for Node {
 fn read<T: serde::de::DeserializeOwned>(key: &[u8], value: &[u8]) -> Result<T, InitError> {
     wire::decode(value).map_err(|_| InitError::Stored { key: key.to_owned() })
 }
-
-fn write<T: Serialize>(key: Vec<u8>, value: &T) -> Write {
-    Write::Put { key, value: wire::encode(value) }
-}

@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use serving::{NodeId, Outputs, Stored, Write};
 
-use super::{Data, InitError, Message, Node, on_disk, read, write};
+use super::{Data, InitError, Message, Node, on_disk, read};
 use crate::log::{Change, Entry, Epoch, Log, Position};
 
 /// The local data. Writes reach the disk asynchronously, so acknowledgements must wait for them.
@@ -82,7 +82,7 @@ impl Replica {
         match &entry.change {
             Change::Nothing => {}
             Change::Put { key, value } => {
-                out.writes.push(write(disk_key(key), value));
+                out.writes.push(Write::put(disk_key(key), value));
                 self.data.insert(key.clone(), value.clone());
             }
             Change::Delete { key } => {
@@ -99,7 +99,7 @@ impl Replica {
         let gone = self.data.keys().filter(|key| !data.contains_key(*key));
         out.writes.extend(gone.map(|key| Write::Delete { key: disk_key(key) }));
         let new = data.iter().filter(|(key, value)| self.data.get(*key) != Some(value));
-        out.writes.extend(new.map(|(key, value)| write(disk_key(key), value)));
+        out.writes.extend(new.map(|(key, value)| Write::put(disk_key(key), value)));
         self.data = data;
         self.reset_log(place, backlog, out);
     }
@@ -111,7 +111,7 @@ impl Replica {
     }
 
     fn persist_position(&self, out: &mut Outputs<Node>) {
-        out.writes.push(write(vec![on_disk::POSITION], &self.position()));
+        out.writes.push(Write::put(vec![on_disk::POSITION], &self.position()));
     }
 }
 

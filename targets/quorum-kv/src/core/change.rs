@@ -9,19 +9,17 @@ use std::time::Duration;
 
 use rand::Rng;
 use serde::{Deserialize, Serialize};
-use serving::{Envelope, NodeId, Token};
+use serving::{Envelope, NodeId, Token, Write};
 use tracing::info;
 
 use super::layout::{View, Views};
-use super::transfer::Transfer;
-use super::{Message, Node, on_disk, write};
+use super::transfer::{RETRY_INTERVAL, Transfer};
+use super::{Message, Node, on_disk};
 use crate::api::{Failure, Response};
 use crate::bugs::Bug;
 
 /// The time limit for a membership request.
 const CHANGE_LIMIT: Duration = Duration::from_secs(5);
-/// Membership messages are resent after this time without progress.
-pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A proposal number. Higher ballots win, and the node ID makes each unique.
 type Ballot = (u64, NodeId);
@@ -195,7 +193,7 @@ impl Node {
             return false;
         }
         promised.ballot = Some(ballot);
-        self.out.writes.push(write(vec![on_disk::PAXOS], promised));
+        self.out.writes.push(Write::put(vec![on_disk::PAXOS], promised));
         true
     }
 
@@ -219,7 +217,7 @@ impl Node {
         let step = match step {
             Step::Accept(view) => {
                 promised.accepted = Some((ballot, view));
-                self.out.writes.push(write(vec![on_disk::PAXOS], promised));
+                self.out.writes.push(Write::put(vec![on_disk::PAXOS], promised));
                 Step::Accepted
             }
             _ => Step::Promise(promised.accepted.clone()),
@@ -286,7 +284,7 @@ impl Node {
             members = members.join(","),
             "membership changed"
         );
-        self.out.writes.push(write(vec![on_disk::VIEWS], &views));
+        self.out.writes.push(Write::put(vec![on_disk::VIEWS], &views));
         self.layout.adopt(views);
         self.out.peers_changed = true;
         if is_new_epoch {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serving::{NodeId, Outputs, Stored, Write, wire};
 
-use super::{BadStored, Call, Data, Node, OpId, on_disk, read, write};
+use super::{BadStored, Call, Data, Node, OpId, on_disk, read};
 use crate::config::Stamps;
 use crate::version::Versions;
 
@@ -124,7 +124,7 @@ impl Replica {
             let disk_key = [&[on_disk::DATA], key.as_bytes()].concat();
             let kept = self.data.entry(key).or_default();
             if kept.merge(&versions) {
-                out.writes.push(write(disk_key, kept));
+                out.writes.push(Write::put(disk_key, kept));
             }
         }
     }
@@ -135,7 +135,7 @@ impl Replica {
             let disk_key = hint_key(owner, &key);
             let kept = self.hints.entry(owner).or_default().entry(key).or_default();
             if kept.merge(&versions) {
-                out.writes.push(write(disk_key, kept));
+                out.writes.push(Write::put(disk_key, kept));
             }
         }
     }

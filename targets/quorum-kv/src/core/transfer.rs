@@ -10,10 +10,12 @@ use std::time::Duration;
 
 use serving::NodeId;
 
-use super::change::RETRY_INTERVAL;
 use super::layout::{Views, is_quorum};
 use super::replica::next_batch;
 use super::{Call, Data, Node};
+
+/// Membership messages are resent after this time without progress.
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The progress of a key transfer.
 #[derive(Debug, Default)]

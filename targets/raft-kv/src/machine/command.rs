@@ -1,12 +1,11 @@
 //! State machine commands and their results.
 
 use crate::machine::Value;
-use crate::types::Index;
 use crate::wire::codec::{Reader, Wire, WireError};
 
 /// The ID of a client session. It is the log index of the entry that opened the session, which makes it
 /// unique.
-pub type SessionId = Index;
+pub type SessionId = u64;
 
 /// The session ID for commands without deduplication. Each retry executes such a command again.
 pub const NO_SESSION: SessionId = 0;

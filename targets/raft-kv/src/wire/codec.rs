@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-
-use crate::types::NodeId;
+use serving::NodeId;
 
 /// The maximum nesting depth of values. It prevents a malicious frame from overflowing the stack.
 pub const MAX_DEPTH: u32 = 8;

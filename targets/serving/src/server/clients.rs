@@ -2,17 +2,14 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::BytesMut;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::task::JoinSet;
-use tracing::{debug, warn};
 
-use super::{Event, no_delay};
+use super::{Event, accept_connections, no_delay};
 use crate::connection::put_numbered;
 use crate::core::Core;
 use crate::wire::{self, Encodable, MAX_CLIENT_FRAME, next_frame};
@@ -46,25 +43,7 @@ struct Answer<R> {
 
 /// Serves clients until the future is dropped.
 pub(super) async fn accept<C: Core>(listener: TcpListener, events: mpsc::Sender<Event<C>>) {
-    let mut connections = JoinSet::new();
-    loop {
-        while connections.try_join_next().is_some() {}
-        match listener.accept().await {
-            Ok((stream, _)) => {
-                let events = events.clone();
-                connections.spawn(async move {
-                    if let Err(e) = serve(stream, events).await {
-                        debug!(error = %e, "client connection ended");
-                    }
-                });
-            }
-            Err(e) => {
-                // Errors such as running out of file descriptors are temporary.
-                warn!(error = %e, "cannot accept a client");
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        }
-    }
+    accept_connections(listener, "client", move |stream| serve(stream, events.clone())).await;
 }
 
 async fn serve<C: Core>(stream: TcpStream, events: mpsc::Sender<Event<C>>) -> io::Result<()> {

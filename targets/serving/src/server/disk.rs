@@ -9,16 +9,7 @@ use tokio::sync::mpsc;
 use super::Event;
 use crate::core::Core;
 use crate::failpoints::{Failpoint, Failpoints};
-use crate::store::StorageError;
-
-/// Stable storage for a core's writes.
-pub trait Disk<W>: Send + 'static {
-    /// Applies `writes` in order and returns once they are durable.
-    ///
-    /// # Errors
-    /// Fails if a write or fsync fails. The server must then stop.
-    fn persist(&mut self, writes: Vec<W>) -> Result<(), StorageError>;
-}
+use crate::store::Disk;
 
 /// The writes from one flush of the core.
 #[derive(Debug)]

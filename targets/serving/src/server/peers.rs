@@ -16,11 +16,10 @@ use nix::sys::socket::{setsockopt, sockopt};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-use tracing::{debug, info, warn};
+use tracing::{debug, info};
 
-use super::{Event, Hello, no_delay};
+use super::{Event, Hello, accept_connections, no_delay};
 use crate::core::Core;
 use crate::identity::NodeId;
 use crate::wire::{self, Encodable, MAX_PEER_FRAME, Malformed, next_frame, put_frame};
@@ -180,25 +179,7 @@ async fn send_messages<M: Encodable>(
 
 /// Accepts peer connections addressed to `me` until the future is dropped.
 pub(super) async fn accept<C: Core>(listener: TcpListener, me: NodeId, events: mpsc::Sender<Event<C>>) {
-    let mut connections = JoinSet::new();
-    loop {
-        while connections.try_join_next().is_some() {}
-        match listener.accept().await {
-            Ok((stream, from)) => {
-                let events = events.clone();
-                connections.spawn(async move {
-                    if let Err(e) = listen(stream, me, events).await {
-                        debug!(%from, error = %e, "connection from a peer ended");
-                    }
-                });
-            }
-            Err(e) => {
-                // Errors such as running out of file descriptors are temporary.
-                warn!(error = %e, "cannot accept a peer");
-                sleep(RETRY_PAUSE).await;
-            }
-        }
-    }
+    accept_connections(listener, "peer", move |stream| listen(stream, me, events.clone())).await;
 }
 
 async fn listen<C: Core>(

@@ -11,7 +11,7 @@ use raft_kv::machine::{Command, SessionCommand, Value};
 use raft_kv::types::NodeId;
 
 use super::check::{ReadBound, Violation};
-use super::simulation::{EventKind, Simulation};
+use super::simulation::{Event, Simulation};
 
 pub struct Client {
     server: NodeId,
@@ -44,10 +44,7 @@ impl Simulation {
     ) -> Result<(), Violation> {
         if !self.is_up(to) {
             let failure = Failure::Unavailable("connection refused".to_owned());
-            self.at(
-                Duration::from_micros(200),
-                EventKind::Response(client, attempt, Response::Failed(failure)),
-            );
+            self.at(Duration::from_micros(200), Event::Response(client, attempt, Response::Failed(failure)));
             return Ok(());
         }
         self.last_token += 1;
@@ -98,8 +95,8 @@ impl Simulation {
         };
         let (attempt, server, op_timeout) = (client.attempt, client.server, self.scenario.op_timeout);
         let delay = pause + Duration::from_micros(self.rng.random_range(50..1000));
-        self.at(delay, EventKind::Request(n, attempt, server, request));
-        self.at(delay + op_timeout, EventKind::Timeout(n, attempt));
+        self.at(delay, Event::Request(n, attempt, server, request));
+        self.at(delay + op_timeout, Event::Timeout(n, attempt));
     }
 
     pub fn answered(&mut self, n: usize, attempt: u64, response: Response) -> Result<(), Violation> {
@@ -129,7 +126,7 @@ impl Simulation {
         self.clients[n].pending = None;
         self.clients[n].attempt += 1;
         let pause = self.rng.random_range(Duration::ZERO..self.scenario.think_time);
-        self.at(pause, EventKind::Begin(n));
+        self.at(pause, Event::Begin(n));
     }
 
     fn failed(&mut self, n: usize, failure: &Failure) {

@@ -1,7 +1,6 @@
 //! Simulates a cluster, its network and its clients in virtual time from one seed.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use rand::{Rng, SeedableRng};
@@ -11,6 +10,7 @@ use raft_kv::api::{Failure, Request, Response, RoleName};
 use raft_kv::bugs::Bugs;
 use raft_kv::core::{Config, Envelope, Input, Message, Raft, Token};
 use raft_kv::types::{Entry, Members, NodeId, Payload};
+use serving::sim::EventQueue;
 
 use super::check::{ClientChecker, Invariant, ServerChecker, Violation, violation};
 use super::clients::Client;
@@ -93,7 +93,7 @@ impl Server {
     }
 }
 
-pub enum EventKind {
+pub enum Event {
     Deliver(NodeId, NodeId, Message),
     Fsynced(NodeId, u64, u64),
     Tick(NodeId, u64),
@@ -103,40 +103,13 @@ pub enum EventKind {
     Begin(usize),
 }
 
-struct Event {
-    at: Duration,
-    number: u64,
-    kind: EventKind,
-}
-
-impl PartialEq for Event {
-    fn eq(&self, other: &Self) -> bool {
-        self.number == other.number
-    }
-}
-
-impl Eq for Event {}
-
-impl PartialOrd for Event {
-    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for Event {
-    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
-        (self.at, self.number).cmp(&(other.at, other.number))
-    }
-}
-
 pub struct Simulation {
     pub scenario: Scenario,
     pub rng: ChaCha8Rng,
     pub now: Duration,
     pub servers: BTreeMap<NodeId, Server>,
     pub clients: Vec<Client>,
-    queue: BinaryHeap<Reverse<Event>>,
-    numbers: u64,
+    queue: EventQueue<Event>,
     /// The cut links, as `(from, to)` pairs.
     pub cut: BTreeSet<(NodeId, NodeId)>,
     pub tokens: BTreeMap<(NodeId, Token), (usize, u64)>,
@@ -164,8 +137,7 @@ impl Simulation {
             now: Duration::ZERO,
             servers: ids.iter().map(|id| (*id, Server::new(founders.clone()))).collect(),
             clients: (0..scenario.clients).map(|n| Client::new(ids[n % ids.len()])).collect(),
-            queue: BinaryHeap::new(),
-            numbers: 0,
+            queue: EventQueue::default(),
             cut: BTreeSet::new(),
             tokens: BTreeMap::new(),
             last_token: 0,
@@ -181,7 +153,7 @@ impl Simulation {
             sim.start(id);
         }
         for n in 0..scenario.clients {
-            sim.at(Duration::from_millis(1), EventKind::Begin(n));
+            sim.at(Duration::from_millis(1), Event::Begin(n));
         }
         sim
     }
@@ -239,7 +211,7 @@ impl Simulation {
         for key in open {
             if let Some((client, attempt)) = self.tokens.remove(&key) {
                 let failure = Failure::Indefinite("connection closed".to_owned());
-                let answer = EventKind::Response(client, attempt, Response::Failed(failure));
+                let answer = Event::Response(client, attempt, Response::Failed(failure));
                 self.at(Duration::from_micros(300), answer);
             }
         }
@@ -264,14 +236,9 @@ impl Simulation {
     /// Advances virtual time.
     pub fn run(&mut self, time: Duration) -> Result<(), Violation> {
         let end = self.now + time;
-        while let Some(Reverse(next)) = self.queue.peek()
-            && next.at <= end
-        {
-            let Some(Reverse(event)) = self.queue.pop() else {
-                break;
-            };
-            self.now = event.at;
-            self.handle(event.kind)?;
+        while let Some((at, event)) = self.queue.pop_due(end) {
+            self.now = at;
+            self.handle(event)?;
         }
         self.now = end;
         Ok(())
@@ -321,20 +288,18 @@ impl Simulation {
         violation(invariant, message)
     }
 
-    pub fn at(&mut self, delay: Duration, kind: EventKind) {
-        self.numbers += 1;
-        let event = Event { at: self.now + delay, number: self.numbers, kind };
-        self.queue.push(Reverse(event));
+    pub fn at(&mut self, delay: Duration, event: Event) {
+        self.queue.push(self.now + delay, event);
     }
 
-    fn handle(&mut self, kind: EventKind) -> Result<(), Violation> {
-        match kind {
-            EventKind::Deliver(from, to, message) => {
+    fn handle(&mut self, event: Event) -> Result<(), Violation> {
+        match event {
+            Event::Deliver(from, to, message) => {
                 if !self.cut.contains(&(from, to)) {
                     self.input(to, Input::Message { from, message })?;
                 }
             }
-            EventKind::Fsynced(id, incarnation, batch) => {
+            Event::Fsynced(id, incarnation, batch) => {
                 let server = self.servers.get_mut(&id).expect("a server");
                 if server.incarnation == incarnation {
                     match server.disk.fsync(batch, self.scenario.bugs) {
@@ -347,22 +312,22 @@ impl Simulation {
                     }
                 }
             }
-            EventKind::Tick(id, incarnation) => {
+            Event::Tick(id, incarnation) => {
                 let server = self.servers.get_mut(&id).expect("a server");
                 if server.incarnation == incarnation && server.tick_at <= self.now {
                     server.tick_at = Duration::MAX;
                     self.input(id, Input::Tick)?;
                 }
             }
-            EventKind::Request(client, attempt, to, request) => self.ask(client, attempt, to, request)?,
-            EventKind::Response(client, attempt, response) => self.answered(client, attempt, response)?,
-            EventKind::Timeout(client, attempt) => {
+            Event::Request(client, attempt, to, request) => self.ask(client, attempt, to, request)?,
+            Event::Response(client, attempt, response) => self.answered(client, attempt, response)?,
+            Event::Timeout(client, attempt) => {
                 if self.clients[client].attempt == attempt {
                     let failure = Failure::Indefinite("no answer".to_owned());
                     self.answered(client, attempt, Response::Failed(failure))?;
                 }
             }
-            EventKind::Begin(client) => self.begin(client),
+            Event::Begin(client) => self.begin(client),
         }
         Ok(())
     }
@@ -407,7 +372,7 @@ impl Simulation {
                 let latency = Duration::from_micros(self.rng.random_range(100..4000));
                 server.disk_free_at = server.disk_free_at.max(self.now) + latency;
                 let delay = server.disk_free_at - self.now;
-                let fsynced = EventKind::Fsynced(id, server.incarnation, out.batch);
+                let fsynced = Event::Fsynced(id, server.incarnation, out.batch);
                 self.at(delay, fsynced);
             }
             for envelope in out.send {
@@ -416,7 +381,7 @@ impl Simulation {
             for (token, response) in out.responses {
                 if let Some((client, attempt)) = self.tokens.remove(&(id, token)) {
                     let delay = Duration::from_micros(self.rng.random_range(50..1000));
-                    self.at(delay, EventKind::Response(client, attempt, response));
+                    self.at(delay, Event::Response(client, attempt, response));
                 }
             }
             let server = self.servers.get_mut(&id).expect("a server");
@@ -456,7 +421,7 @@ impl Simulation {
         let due = raft.next_deadline().max(now);
         if due < server.tick_at {
             server.tick_at = due;
-            let tick = EventKind::Tick(id, server.incarnation);
+            let tick = Event::Tick(id, server.incarnation);
             self.at(due - now, tick);
         }
     }
@@ -468,10 +433,10 @@ impl Simulation {
         }
         if self.rng.random_bool(self.scenario.duplication) {
             let late = self.rng.random_range(Duration::ZERO..20 * self.scenario.delay);
-            self.at(late, EventKind::Deliver(from, to, message.clone()));
+            self.at(late, Event::Deliver(from, to, message.clone()));
         }
         let least = Duration::from_micros(100);
         let delay = self.rng.random_range(least..self.scenario.delay.max(2 * least));
-        self.at(delay, EventKind::Deliver(from, to, message));
+        self.at(delay, Event::Deliver(from, to, message));
     }
 }
