@@ -10,13 +10,30 @@ use serde_json::Value as Json;
 const FLOORS: &[(&str, &[&str])] = &[
     ("checkers", &[]),
     ("serving", &[]),
+    ("network", &[]),
+    ("disk", &[]),
+    ("clock", &[]),
     ("raft-kv", &["serving"]),
     ("quorum-kv", &["serving"]),
     ("primary-backup", &["serving"]),
     ("workloads", &["checkers"]),
     ("results", &["checkers"]),
     ("targets", &["checkers", "workloads", "serving", "raft-kv", "quorum-kv", "primary-backup"]),
-    ("harness", &["checkers", "workloads", "results", "targets", "raft-kv", "quorum-kv", "primary-backup"]),
+    (
+        "harness",
+        &[
+            "checkers",
+            "workloads",
+            "results",
+            "targets",
+            "raft-kv",
+            "quorum-kv",
+            "primary-backup",
+            "network",
+            "disk",
+            "clock",
+        ],
+    ),
     ("ci", &[]),
 ];
 
@@ -173,9 +190,9 @@ fn whatever_checkers_report_is_listed_with_its_meaning() {
 #[test]
 fn every_crate_takes_the_lints_of_the_workspace() {
     for (name, _) in FLOORS {
-        let below_targets = root().join("targets").join(name);
-        let folder = if below_targets.is_dir() { below_targets } else { root().join(name) };
-        let text = std::fs::read_to_string(root().join(folder).join("Cargo.toml")).expect("a manifest");
+        let manifests =
+            ["", "targets", "harness"].map(|parent| root().join(parent).join(name).join("Cargo.toml"));
+        let text = manifests.iter().find_map(|path| std::fs::read_to_string(path).ok()).expect("a manifest");
         assert!(text.contains("[lints]\nworkspace = true"), "{name} has lints of its own");
     }
 }

@@ -28,19 +28,18 @@
 //! | [`exit`] | exit codes |
 //! | [`say`] | words for people |
 
+pub use {clock, disk, network as net};
+
 pub mod agent;
 pub mod backend;
 pub mod cli;
-pub mod clock;
 pub mod commands;
 mod compat;
-pub mod disk;
 pub mod doctor;
 pub mod exit;
 pub mod judge;
 pub mod memory;
 pub mod nemesis;
-pub mod net;
 pub mod nodes;
 pub mod plan;
 pub mod recorder;

@@ -8,7 +8,6 @@ use nix::sched::CloneFlags;
 use nix::unistd::{getegid, geteuid};
 
 use super::{Privilege, SandboxError};
-use crate::net::Netlink;
 
 const WORLD: CloneFlags = CloneFlags::CLONE_NEWNS
     .union(CloneFlags::CLONE_NEWNET)
@@ -84,7 +83,7 @@ pub(super) fn furnish(fresh_run: bool) -> Result<(), SandboxError> {
         mount(Some("tmpfs"), "/run", Some("tmpfs"), inert, Some("mode=755"))
             .map_err(mount_error("an empty /run"))?;
     }
-    Netlink::open()?.set_up("lo")?;
+    network::bring_up_loopback()?;
     Ok(())
 }
 

@@ -1,0 +1,516 @@
+//! The layer itself: files are read, written and fsynced through it, as the conditions allow.
+//!
+//! Everything is done to the files below at once, so that nothing is lost to a person who looks at them
+//! after a crash of ours. What is durable is known here only.
+
+use std::collections::HashMap;
+use std::ffi::OsString;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+
+use nix::fcntl::{FallocateFlags, OFlag, openat};
+use nix::sys::stat::Mode;
+use nix::unistd::{Whence, lseek};
+use rand::Rng;
+
+use super::below::{Below, Name, permissions};
+use super::content::Ledger;
+use super::fault::DiskConditions;
+use super::inode::{Inode, Inodes, ROOT};
+use super::mount;
+use super::names::Names;
+use super::outside::Outside;
+use super::waiting::{Release, WaitingRoom};
+use super::weather::{Ends, Event, FsyncFate, Weather};
+
+/// What outlives a power failure: the disk itself, not what the kernel knew of it.
+#[derive(Debug)]
+pub(super) struct Device {
+    pub weather: Weather,
+    pub ledger: Arc<Ledger>,
+    /// Whether any fsync commits all names, as a journal does, or only those that POSIX promises.
+    pub is_journaled: AtomicBool,
+    /// The name in the root under which a program of ours gets a directory with files that no node sees.
+    pub scratch: OsString,
+    /// That directory, as `outside` and programs of ours have it open. Only they may close it.
+    pub scratch_directory: Mutex<Option<Arc<File>>>,
+    /// Where the kernel may let us wait for ourselves.
+    pub outside: Outside,
+    /// How many fsyncs of such files wait.
+    pub waiting_observers: AtomicUsize,
+}
+
+impl Device {
+    /// A disk in good order. The calling thread must not have the kernel's device.
+    pub(super) fn new(seed: u64) -> io::Result<Self> {
+        let weather = Weather::new(seed);
+        let scratch =
+            weather.with_chance(|chance| format!(".stormglass-scratch-{:016x}", chance.random::<u64>()));
+        Ok(Device {
+            weather,
+            ledger: Arc::default(),
+            is_journaled: AtomicBool::new(true),
+            scratch: OsString::from(scratch),
+            scratch_directory: Mutex::default(),
+            outside: Outside::start()?,
+            waiting_observers: AtomicUsize::new(0),
+        })
+    }
+
+    /// The directory with files that no node sees, unless the power is off.
+    pub(super) fn shared_scratch(&self) -> Option<Arc<File>> {
+        self.scratch_directory.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+/// One mount of the disk, from when the power came to when it fails.
+#[derive(Debug)]
+pub(super) struct Layer {
+    pub device: Arc<Device>,
+    inodes: Mutex<Inodes>,
+    names: Mutex<Names>,
+    open: RwLock<HashMap<u64, Arc<Open>>>,
+    handles: AtomicU64,
+    /// Without power every request fails.
+    off: AtomicBool,
+    /// Where slow requests wait.
+    room: Arc<WaitingRoom>,
+    /// Held by whoever changes something, so that a copy can be made of one moment, and nothing is changed
+    /// after the power has failed.
+    pub still: RwLock<()>,
+}
+
+/// What a program asked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SyncCall {
+    Fsync,
+    /// Without what is not needed to read the data back, such as times.
+    Fdatasync,
+}
+
+/// What a program has opened.
+#[derive(Debug)]
+pub(super) struct Open {
+    pub inode: Arc<Inode>,
+    file: Option<File>,
+    /// A directory as it was when it was read from the start.
+    pub listing: Mutex<Vec<Name>>,
+}
+
+/// An error as programs know it.
+pub(super) fn errno(code: i32) -> io::Error {
+    io::Error::from_raw_os_error(code)
+}
+
+impl Layer {
+    /// Lays itself over `root`.
+    pub(super) fn new(device: Arc<Device>, root: Below) -> io::Result<Self> {
+        let stat = root.stat()?;
+        let root = Arc::new(Inode::new(ROOT, root, &stat, &device.ledger));
+        let room = WaitingRoom::open()?;
+        // The conditions outlive a power failure.
+        if device.weather.conditions().fsync_hangs {
+            room.begin_of_fault();
+        }
+        Ok(Layer {
+            inodes: Mutex::new(Inodes::new(root, Arc::clone(&device.ledger))),
+            names: Mutex::new(Names::new(&device.ledger)),
+            device,
+            open: RwLock::default(),
+            handles: AtomicU64::new(0),
+            off: AtomicBool::new(false),
+            room,
+            still: RwLock::new(()),
+        })
+    }
+
+    pub(super) fn inodes(&self) -> MutexGuard<'_, Inodes> {
+        self.inodes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The changes of names; whoever holds this is the only one who changes any.
+    pub(super) fn names(&self) -> MutexGuard<'_, Names> {
+        self.names.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn inode(&self, number: u64) -> io::Result<Arc<Inode>> {
+        self.need_power()?;
+        self.inodes().get(number)
+    }
+
+    /// From now on every request fails. Whatever was being changed is changed when this returns.
+    pub(super) fn turn_off(&self) {
+        let nobody_changes = self.still.write().unwrap_or_else(PoisonError::into_inner);
+        self.off.store(true, Relaxed);
+        drop(nobody_changes);
+        self.room.close();
+    }
+
+    fn need_power(&self) -> io::Result<()> {
+        if self.off.load(Relaxed) { Err(errno(libc::EIO)) } else { Ok(()) }
+    }
+
+    /// Held while something is changed. Without power nothing may be: a program that is still dying would
+    /// write to what the power failure has left.
+    pub(super) fn changing(&self) -> io::Result<RwLockReadGuard<'_, ()>> {
+        let changing = self.still.read().unwrap_or_else(PoisonError::into_inner);
+        self.need_power()?;
+        Ok(changing)
+    }
+
+    /// Fails if there is to be no room.
+    pub(super) fn need_room(&self, inode: &Inode) -> io::Result<()> {
+        if self.device.weather.conditions().full {
+            self.device.weather.count(inode, Event::NoRoom);
+            return Err(errno(libc::ENOSPC));
+        }
+        Ok(())
+    }
+
+    pub(super) fn opened(&self, inode: Arc<Inode>, file: Option<File>) -> u64 {
+        let handle = self.handles.fetch_add(1, Relaxed) + 1;
+        let open = Arc::new(Open { inode, file, listing: Mutex::default() });
+        self.open.write().unwrap_or_else(PoisonError::into_inner).insert(handle, open);
+        handle
+    }
+
+    pub(super) fn handle(&self, handle: u64) -> io::Result<Arc<Open>> {
+        self.need_power()?;
+        let open = self.open.read().unwrap_or_else(PoisonError::into_inner);
+        open.get(&handle).cloned().ok_or_else(|| errno(libc::EBADF))
+    }
+
+    pub(super) fn release(&self, handle: u64) {
+        let closed = self.open.write().unwrap_or_else(PoisonError::into_inner).remove(&handle);
+        drop(closed);
+    }
+
+    pub(super) fn read(&self, handle: u64, at: u64, length: usize) -> io::Result<Vec<u8>> {
+        let open = self.handle(handle)?;
+        let weather = &self.device.weather;
+        let conditions = weather.conditions();
+        weather.count(&open.inode, Event::Read);
+        if weather.strikes(conditions.read_error) {
+            weather.count(&open.inode, Event::ReadFailed);
+            return Err(errno(libc::EIO));
+        }
+        let mut data = vec![0; length];
+        let length = read_fully(open.file()?, &mut data, at)?;
+        data.truncate(length);
+        if !data.is_empty() && weather.strikes(conditions.flip_on_read) {
+            weather.count(&open.inode, Event::ReadFlipped);
+            let bit = weather.with_chance(|chance| chance.random_range(0..data.len() * 8));
+            data[bit / 8] ^= 1 << (bit % 8);
+        }
+        Ok(data)
+    }
+
+    /// Writes, and makes it durable at once if the file was opened so.
+    pub(super) fn write(
+        &self,
+        handle: u64,
+        at: u64,
+        data: &[u8],
+        synchronous: Option<SyncCall>,
+    ) -> io::Result<()> {
+        let open = self.handle(handle)?;
+        let _changing = self.changing()?;
+        let weather = &self.device.weather;
+        let conditions = weather.conditions();
+        weather.count(&open.inode, Event::Write);
+        if weather.strikes(conditions.write_error) {
+            weather.count(&open.inode, Event::WriteFailed);
+            return Err(errno(libc::EIO));
+        }
+        let file = open.file()?;
+        let mut content = open.inode.content();
+        if conditions.full && !content.has_room(file, &(at..at + data.len() as u64))? {
+            self.need_room(&open.inode)?;
+        }
+        content.write(file, at, data)?;
+        drop(content);
+        self.relieve();
+        // A recent kernel asks for an fsync as well. That one may fail, and an older kernel has none.
+        if let Some(call) = synchronous.filter(|_| !conditions.fsync_suffers()) {
+            self.make_durable(&open.inode, call);
+        }
+        Ok(())
+    }
+
+    pub(super) fn resize(&self, inode: &Inode, handle: Option<u64>, size: u64) -> io::Result<()> {
+        let _changing = self.changing()?;
+        // The program may have a right to write that the file's permissions no longer give.
+        let resized = match handle {
+            Some(handle) => inode.content().resize(self.handle(handle)?.file()?, size),
+            None => inode.content().resize(&inode.below.open(true)?, size),
+        };
+        self.relieve();
+        resized
+    }
+
+    pub(super) fn allocate(&self, handle: u64, at: u64, length: u64, mode: i32) -> io::Result<()> {
+        let open = self.handle(handle)?;
+        let _changing = self.changing()?;
+        let how = FallocateFlags::from_bits(mode).ok_or_else(|| errno(libc::EOPNOTSUPP))?;
+        if !how.contains(FallocateFlags::FALLOC_FL_PUNCH_HOLE) {
+            self.need_room(&open.inode)?;
+        }
+        let allocated = open.inode.content().allocate(open.file()?, at..at + length, how);
+        self.relieve();
+        allocated
+    }
+
+    /// Takes files for written back while too much is remembered of them, those first that have waited
+    /// longest: a kernel that runs out of memory for pages does the same.
+    fn relieve(&self) {
+        let ledger = &self.device.ledger;
+        if !ledger.is_full() {
+            return;
+        }
+        let all: Vec<Arc<Inode>> = self.inodes().all().cloned().collect();
+        let waits_since = |inode: &Arc<Inode>| inode.content().moments().next();
+        let mut waiting: Vec<_> = all.iter().filter_map(|inode| Some((waits_since(inode)?, inode))).collect();
+        waiting.sort_unstable_by_key(|(since, _)| *since);
+        for (_, inode) in waiting {
+            inode.content().write_back();
+            if !ledger.is_full() {
+                return;
+            }
+        }
+    }
+
+    pub(super) fn seek(&self, handle: u64, at: i64, whence: i32) -> io::Result<i64> {
+        let whence = match whence {
+            libc::SEEK_DATA => Whence::SeekData,
+            libc::SEEK_HOLE => Whence::SeekHole,
+            _ => return Err(errno(libc::EINVAL)),
+        };
+        Ok(lseek(self.handle(handle)?.file()?, at, whence)?)
+    }
+
+    /// Programs lose the right to act as the owner of a file that somebody else has changed.
+    pub(super) fn drop_privileges(&self, inode: &Inode) -> io::Result<()> {
+        let mode = permissions(&inode.below.stat()?);
+        inode.below.set_permissions(mode - Mode::S_ISUID - Mode::S_ISGID)
+    }
+
+    /// Makes durable what is in a file or directory, or fails to, and calls `answer` when it is time.
+    pub(super) fn fsync(
+        self: &Arc<Self>,
+        inode: Arc<Inode>,
+        call: SyncCall,
+        caller: u32,
+        answer: impl FnOnce(io::Result<()>) + Send + 'static,
+    ) {
+        let weather = &self.device.weather;
+        weather.count(&inode, Event::Fsync);
+        let fate = weather.fsync(&inode);
+        if fate == (FsyncFate { fails: false, ends: Ends::AtOnce }) {
+            return answer(self.changing().map(|_changing| self.make_durable(&inode, call)));
+        }
+        let due = match fate.ends {
+            Ends::AtOnce => Some(std::time::Instant::now()),
+            Ends::At(due) => Some(due),
+            Ends::WithTheFault => None,
+        };
+        if fate.ends != Ends::AtOnce {
+            weather.count(&inode, Event::FsyncDelayed);
+        }
+        let layer = Arc::clone(self);
+        let observers = usize::from(inode.is_scratch);
+        self.device.waiting_observers.fetch_add(observers, Relaxed);
+        self.room.enter(due, caller, move |release| {
+            layer.device.waiting_observers.fetch_sub(observers, Relaxed);
+            answer(match release {
+                Release::Proceed if fate.fails => Err(layer.fail_fsync(&inode)),
+                Release::Proceed => layer.changing().map(|_changing| layer.make_durable(&inode, call)),
+                Release::CallerKilled => Err(errno(libc::EINTR)),
+                Release::PowerLost => Err(errno(libc::EIO)),
+            });
+        });
+    }
+
+    /// Makes durable what an fsync does; see [`NameRule`](super::NameRule).
+    fn make_durable(&self, inode: &Inode, call: SyncCall) {
+        if inode.is_scratch {
+            // Whoever looks at the disk must not do for the server what it has not done.
+            return inode.content().sync();
+        }
+        if self.device.is_journaled.load(Relaxed) {
+            // Where data was overwritten and nothing else, fdatasync leaves the journal alone.
+            if inode.is_directory || call == SyncCall::Fsync || inode.content().needs_journal() {
+                self.names().commit();
+            }
+        } else if inode.is_directory {
+            self.names().sync_directory(inode.key);
+        }
+        if !inode.is_directory {
+            inode.content().sync();
+        }
+    }
+
+    /// The pages that could not be written are gone, and the kernel thinks that they need not be: the next
+    /// fsync will find nothing to do.
+    fn fail_fsync(&self, inode: &Inode) -> io::Error {
+        self.device.weather.count(inode, Event::FsyncFailed);
+        if !inode.is_directory {
+            let dropped = self.changing().and_then(|_changing| {
+                let file = inode.below.open(true)?;
+                inode.content().drop_pages(&file)
+            });
+            if let Err(error) = dropped {
+                return error;
+            }
+            self.forget_pages(vec![inode.number]);
+        }
+        errno(libc::EIO)
+    }
+
+    /// Lets the next read of these files come to the disk: the kernel forgets the pages of a file when it is
+    /// opened. It has a message for that as well, but whoever sends it waits with the device in his hand.
+    fn forget_pages(&self, files: Vec<u64>) {
+        let device = Arc::clone(&self.device);
+        let open_each = move || {
+            let Some(directory) = device.shared_scratch() else { return };
+            let flags = OFlag::O_RDONLY | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
+            for file in files {
+                // One that is gone has no pages.
+                let _ = openat(&*directory, file.to_string().as_str(), flags, Mode::empty());
+            }
+        };
+        self.device.outside.wait_for(open_each);
+    }
+
+    /// Makes the kernel forget the files that nobody uses, soon: it may wait for answers of ours meanwhile.
+    pub(super) fn forget_unused(&self) {
+        let device = Arc::clone(&self.device);
+        self.device.outside.start_on(move || {
+            // If it refuses, more files are held open, and all goes on as long as they are not too many.
+            let _ = device.shared_scratch().map(|directory| mount::forget_unused(&directory));
+        });
+    }
+
+    /// Lets the next read of any file come to the disk.
+    pub(super) fn forget_all_pages(&self) {
+        let files = |inodes: &Inodes| {
+            inodes
+                .all()
+                .filter(|inode| inode.is_file && !inode.is_scratch)
+                .map(|inode| inode.number)
+                .collect()
+        };
+        let files = files(&self.inodes());
+        self.forget_pages(files);
+    }
+
+    /// Puts conditions in force.
+    pub(super) fn change_weather(&self, conditions: DiskConditions) {
+        // Whoever comes to wait in between waits for an end that comes.
+        if conditions.fsync_hangs {
+            self.room.begin_of_fault();
+        }
+        let before = self.device.weather.change(conditions);
+        if !conditions.fsync_hangs {
+            self.room.end_of_fault();
+        }
+        // What the kernel remembers of a good disk would hide a bad one, and the other way round.
+        if [before, conditions].iter().any(|some| some.read_error > 0.0 || some.flip_on_read > 0.0) {
+            self.forget_all_pages();
+        }
+    }
+}
+
+impl Drop for Layer {
+    fn drop(&mut self) {
+        // One that was never mounted has not been turned off.
+        self.room.close();
+    }
+}
+
+impl Open {
+    pub(super) fn file(&self) -> io::Result<&File> {
+        self.file.as_ref().ok_or_else(|| errno(libc::EISDIR))
+    }
+}
+
+/// Reads as much as there is.
+fn read_fully(file: &File, data: &mut [u8], at: u64) -> io::Result<usize> {
+    let mut length = 0;
+    while length < data.len() {
+        match file.read_at(&mut data[length..], at + length as u64) {
+            Ok(0) => break,
+            Ok(more) => length += more,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(length)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc::channel;
+
+    use fuser::Owner;
+
+    use super::*;
+    use crate::tree::Look;
+
+    fn layer_over(directory: &std::path::Path) -> (Arc<Device>, Layer) {
+        let device = Arc::new(Device::new(1).unwrap());
+        let layer = Layer::new(Arc::clone(&device), Below::at(directory).unwrap()).unwrap();
+        (device, layer)
+    }
+
+    fn create(layer: &Layer, name: &str) -> (Arc<Inode>, u64) {
+        let us = Owner { uid: nix::unistd::getuid().as_raw(), gid: nix::unistd::getgid().as_raw() };
+        let (found, handle) = layer.create(ROOT, name.as_ref(), Look { mode: 0o600, owner: us }).unwrap();
+        (found.inode, handle)
+    }
+
+    #[test]
+    fn what_has_waited_longest_is_written_back_first() {
+        let directory = tempfile::tempdir().unwrap();
+        let (device, layer) = layer_over(directory.path());
+        let [(old, first), (new, second)] = ["old", "new"].map(|name| create(&layer, name));
+        let overwrite = |handle| layer.write(handle, 0, &vec![1; 8 << 20], None).unwrap();
+        (0..3).for_each(|_| overwrite(first));
+        while device.ledger.written_back.load(Relaxed) == 0 {
+            overwrite(second);
+        }
+        assert!(old.content().is_synced() && !new.content().is_synced());
+    }
+
+    #[test]
+    fn nothing_is_written_after_the_power_has_failed() {
+        let directory = tempfile::tempdir().unwrap();
+        let (device, layer) = layer_over(directory.path());
+        let (inode, handle) = create(&layer, "file");
+        let read = || std::fs::read(directory.path().join("file")).unwrap();
+        let (left, power_failed) = channel();
+        std::thread::scope(|threads| {
+            let content = inode.content();
+            threads.spawn(|| layer.write(handle, 0, b"late", None).unwrap());
+            while device.weather.counts().writes == 0 {
+                std::thread::yield_now();
+            }
+            // The write is under way and waits for us when the power fails.
+            threads.spawn(|| {
+                layer.turn_off();
+                left.send(read()).unwrap();
+            });
+            let mut left_early = None;
+            while left_early.is_none() && layer.still.try_read().is_ok() {
+                left_early = power_failed.try_recv().ok();
+            }
+            drop(content);
+            let left = left_early.unwrap_or_else(|| power_failed.recv().unwrap());
+            assert_eq!(left, b"late");
+        });
+        assert_eq!(layer.write(handle, 0, b"dead", None).unwrap_err().raw_os_error(), Some(libc::EIO));
+        assert_eq!(read(), b"late");
+    }
+}

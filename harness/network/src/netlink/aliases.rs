@@ -1,0 +1,158 @@
+//! A table of nftables that gives nodes further addresses, as the controller's namespace sees them.
+//!
+//! A server listens on one address and need not know of others: what leaves for one of them gets the
+//! true one, and answers get it back. Which it was is told by the address that is answered to, so no
+//! connection is tracked, and no translation of addresses is asked of the kernel.
+//!
+//! The same in the language of `nft`, which shows it that way too:
+//!
+//! ```text
+//! table ip stormglass {
+//!   chain out {
+//!     type filter hook output priority -300; policy accept;
+//!     ip daddr & 255.255.0.0 == 10.79.0.0  ip daddr set ip daddr & 0.0.255.0 ^ 10.78.0.2
+//!   }
+//!   chain in {
+//!     type filter hook prerouting priority -300; policy accept;
+//!     ip daddr & 255.255.0.128 == 10.78.0.128  ip saddr set ip daddr & 0.0.255.255 ^ 10.79.0.0
+//!   }
+//! }
+//! ```
+
+use std::net::Ipv4Addr;
+
+use super::message::Message;
+use super::nftables::{
+    ACCEPT, APPEND, BEFORE_OTHERS, CREATE, DELETE_TABLE, EQUAL, NETWORK_HEADER, NEW_CHAIN, NEW_RULE,
+    NEW_TABLE, commit, expression, message, number,
+};
+use super::{Netlink, NetlinkError};
+use crate::address::FIRST_LANE;
+
+const TABLE: &str = "stormglass";
+
+// From linux/netfilter.h and nf_tables.h.
+const IPV4_FAMILY: u8 = 2;
+const PREROUTING_HOOK: u32 = 0;
+const OUTPUT_HOOK: u32 = 3;
+/// The checksum of the header is at this place in it, and covers it.
+const CHECKSUM_AT: u32 = 10;
+const CHECKSUM_OF_HEADER: u32 = 1;
+/// Those of TCP and UDP cover addresses, too.
+const CHECKSUM_OF_ADDRESSES: u32 = 1;
+
+const SOURCE_AT: u32 = 12;
+const DESTINATION_AT: u32 = 16;
+const LOADED: u32 = 1;
+const CHANGED: u32 = 2;
+
+/// A part of addresses, and what is in the others.
+#[derive(Clone, Copy)]
+struct Pattern {
+    mask: [u8; 4],
+    rest: [u8; 4],
+}
+
+/// The table, for as long as this is there.
+#[derive(Debug)]
+pub(crate) struct Aliases {
+    netlink: Netlink,
+}
+
+impl Aliases {
+    /// Makes the table in the network namespace of the calling thread.
+    pub(crate) fn install() -> Result<Self, NetlinkError> {
+        let mut aliases = Self { netlink: Netlink::open_netfilter()? };
+        // What somebody left behind who was killed outside the sandbox.
+        aliases.remove();
+        let to_node = Pattern { mask: [255, 255, 0, 0], rest: [10, 79, 0, 0] };
+        let true_node = Pattern { mask: [0, 0, 255, 0], rest: [10, 78, 0, 2] };
+        let to_lane = Pattern { mask: [255, 255, 0, FIRST_LANE], rest: [10, 78, 0, FIRST_LANE] };
+        let node_on_lane = Pattern { mask: [0, 0, 255, 255], rest: [10, 79, 0, 0] };
+        let messages = vec![
+            named(NEW_TABLE, CREATE, &[]),
+            chain("out", OUTPUT_HOOK),
+            chain("in", PREROUTING_HOOK),
+            rule("out", to_node, true_node, DESTINATION_AT),
+            rule("in", to_lane, node_on_lane, SOURCE_AT),
+        ];
+        commit(&mut aliases.netlink, "give clients lanes of their own by nftables", messages)?;
+        Ok(aliases)
+    }
+
+    fn remove(&mut self) {
+        let _ = commit(&mut self.netlink, "", vec![named(DELETE_TABLE, 0, &[])]);
+    }
+}
+
+impl Drop for Aliases {
+    fn drop(&mut self) {
+        // It would go with the sandbox; the next network wants the name now.
+        self.remove();
+    }
+}
+
+fn chain(name: &str, hook: u32) -> Message {
+    let mut message = named(NEW_CHAIN, CREATE, &[]);
+    message.text(3, name);
+    message.nest(4, |place| {
+        number(place, 1, hook);
+        number(place, 2, BEFORE_OTHERS as u32);
+    });
+    number(&mut message, 5, ACCEPT);
+    message.text(7, "filter");
+    message
+}
+
+/// Of packets to `like`, writes the destination, changed as `into` says, to `at`.
+fn rule(chain: &str, like: Pattern, into: Pattern, at: u32) -> Message {
+    let mut message = named(NEW_RULE, CREATE | APPEND, &[chain]);
+    message.nest(4, |list| {
+        expression(list, "payload", |load| {
+            number(load, 1, LOADED);
+            place(load, DESTINATION_AT);
+        });
+        change(list, Pattern { rest: [0; 4], ..like });
+        expression(list, "cmp", |compare| {
+            number(compare, 1, CHANGED);
+            number(compare, 2, EQUAL);
+            compare.nest(3, |data| data.attribute(1, &like.rest));
+        });
+        change(list, into);
+        expression(list, "payload", |write| {
+            place(write, at);
+            number(write, 5, CHANGED);
+            number(write, 6, CHECKSUM_OF_HEADER);
+            number(write, 7, CHECKSUM_AT);
+            number(write, 8, CHECKSUM_OF_ADDRESSES);
+        });
+    });
+    message
+}
+
+/// An address in the header of a packet.
+fn place(payload: &mut Message, at: u32) {
+    number(payload, 2, NETWORK_HEADER);
+    number(payload, 3, at);
+    number(payload, 4, Ipv4Addr::BITS / 8);
+}
+
+fn change(list: &mut Message, Pattern { mask, rest }: Pattern) {
+    expression(list, "bitwise", |change| {
+        number(change, 1, LOADED);
+        number(change, 2, CHANGED);
+        number(change, 3, Ipv4Addr::BITS / 8);
+        change.nest(4, |data| data.attribute(1, &mask));
+        change.nest(5, |data| data.attribute(1, &rest));
+    });
+}
+
+/// A message about the table, or something in it.
+fn named(kind: u16, flags: u16, names: &[&str]) -> Message {
+    let mut message = message(IPV4_FAMILY, kind, flags);
+    message.text(1, TABLE);
+    for name in names {
+        message.text(2, name);
+    }
+    message
+}

@@ -1,0 +1,354 @@
+//! A table of nftables that cuts a machine off from others, and counts what it
+//! drops. It touches nothing that it did not make.
+//!
+//! The same in the language of `nft`, which shows it that way too:
+//!
+//! ```text
+//! table inet stormglass-5f3a9c01 {
+//!   flags owner                       # gone with the process that made it
+//!   counter from-10.0.0.2 {}
+//!   chain in {
+//!     type filter hook input priority -300; policy accept;
+//!     ip saddr 10.0.0.9 tcp sport 51234 tcp dport 22 accept
+//!     ip saddr 10.0.0.2 counter name "from-10.0.0.2" drop
+//!     ip saddr 10.0.0.3 numgen random mod 65536 < 6553 counter name "from-10.0.0.3" drop
+//!     ip saddr 10.0.0.4 queue flags bypass to 7             # slow, see `host_queue`
+//!   }
+//!   chain out { … }
+//! }
+//! ```
+
+use std::net::{IpAddr, SocketAddr};
+
+use nix::errno::Errno;
+
+use super::message::Message;
+use super::nftables::{self, Counted, expression, find, number};
+use super::{Netlink, NetlinkError};
+
+// From linux/netfilter/nf_tables.h; those that other tables need too are there.
+const NEW_TABLE: u16 = 0;
+const DELETE_TABLE: u16 = 2;
+const NEW_CHAIN: u16 = 3;
+const NEW_RULE: u16 = 6;
+const DELETE_RULE: u16 = 8;
+const NEW_OBJECT: u16 = 18;
+const GET_OBJECT: u16 = 19;
+const ANY_FAMILY: u8 = 1;
+const TABLE_HAS_OWNER: u32 = 2;
+const INPUT_HOOK: u32 = 1;
+const OUTPUT_HOOK: u32 = 3;
+const BEFORE_OTHERS: i32 = -300;
+const COUNTER_OBJECT: u32 = 1;
+const NETWORK_HEADER: u32 = 1;
+const TRANSPORT_HEADER: u32 = 2;
+const NETWORK_PROTOCOL: u32 = 15;
+const TRANSPORT_PROTOCOL: u32 = 16;
+const IPV4: u8 = 2;
+const IPV6: u8 = 10;
+const TCP: u8 = 6;
+const EQUAL: u32 = 0;
+const LESS: u32 = 2;
+const RANDOM: u32 = 1;
+const PASS_UNHEARD: u16 = 1;
+const TO_NETWORK_ORDER: u32 = 1;
+const REGISTER: u32 = 1;
+const CREATE: u16 = libc::NLM_F_CREATE as u16;
+const APPEND: u16 = libc::NLM_F_APPEND as u16;
+/// Shares are told in parts of this.
+const PARTS: u32 = 1 << 16;
+
+/// What becomes of packets from, or to, one address.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Rule {
+    /// Whether the rule matches incoming or outgoing packets.
+    pub way: Way,
+    /// The address of the other machine.
+    pub peer: IpAddr,
+    /// What to do with matching packets.
+    pub action: Action,
+}
+
+/// What can become of a packet.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Action {
+    /// This share of them vanishes, from 0 to 1.
+    Drop(f64),
+    /// The queue of this number decides, and without anybody there it passes.
+    Queue(u16),
+}
+
+/// Which way a packet goes, as the machine sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Way {
+    /// Packets that arrive from the peer.
+    From,
+    /// Packets sent to the peer.
+    To,
+}
+
+/// A connection that passes whatever is cut.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Spared {
+    /// The end elsewhere.
+    pub there: SocketAddr,
+    /// Our port.
+    pub port: u16,
+}
+
+impl Spared {
+    /// Reads what sshd has in `SSH_CONNECTION`: address and port there, address and port here.
+    pub fn from_ssh(text: &str) -> Option<Self> {
+        let words: Vec<&str> = text.split_whitespace().collect();
+        let [address, there, _, here] = words.as_slice() else { return None };
+        // A local address of IPv6 names its interface as well.
+        let address: IpAddr = address.split('%').next()?.parse().ok()?;
+        Some(Self { there: SocketAddr::new(address, there.parse().ok()?), port: here.parse().ok()? })
+    }
+}
+
+/// The table, for as long as this is there.
+#[derive(Debug)]
+pub struct HostFilter {
+    netlink: Netlink,
+    table: String,
+    spared: Option<Spared>,
+    /// Whether the kernel deletes it with our socket.
+    is_owned: bool,
+    /// Whether packets are queued by a target of iptables: some kernels have that and no expression for it.
+    borrows_queue: bool,
+}
+
+impl HostFilter {
+    /// Makes an empty table in the network namespace of the calling thread.
+    pub fn install(table: &str, spared: Option<Spared>) -> Result<Self, NetlinkError> {
+        let netlink = Netlink::open_netfilter()?;
+        let mut filter =
+            Self { netlink, table: table.to_owned(), spared, is_owned: true, borrows_queue: false };
+        let action = "make a table of nftables";
+        let chains = |table| [table, filter.chain(Way::From), filter.chain(Way::To)];
+        let (owned, plain) = (chains(filter.new_table(TABLE_HAS_OWNER)), chains(filter.new_table(0)));
+        match nftables::commit(&mut filter.netlink, action, owned) {
+            // Before Linux 5.12 tables had no owner; the agent's guard deletes those.
+            Err(error) if matches!(error.errno(), Errno::EINVAL | Errno::EOPNOTSUPP) => {
+                nftables::commit(&mut filter.netlink, action, plain)?;
+                filter.is_owned = false;
+            }
+            made => made?,
+        }
+        Ok(filter)
+    }
+
+    /// Whether nothing of it stays when this process has ended.
+    pub fn goes_with_us(&self) -> bool {
+        self.is_owned
+    }
+
+    /// Has exactly these rules hold, all at once.
+    pub fn set(&mut self, rules: &[Rule]) -> Result<(), NetlinkError> {
+        let queues = rules.iter().any(|rule| matches!(rule.action, Action::Queue(_)));
+        match self.commit(rules) {
+            Err(error) if error.errno() == Errno::ENOENT && queues && !self.borrows_queue => {
+                self.borrows_queue = true;
+                self.commit(rules).map_err(|_| {
+                    self.borrows_queue = false;
+                    error
+                })
+            }
+            set => set,
+        }
+    }
+
+    fn commit(&mut self, rules: &[Rule]) -> Result<(), NetlinkError> {
+        let mut messages = Vec::new();
+        for way in [Way::From, Way::To] {
+            // A request without a rule means all of them.
+            messages.push(self.named(DELETE_RULE, 0, way.chain()));
+            messages.extend(self.spared.map(|spared| self.spare(way, spared)));
+        }
+        for rule in rules {
+            let mut counter = self.named(NEW_OBJECT, CREATE, &counter_name(rule.way, rule.peer));
+            number(&mut counter, 3, COUNTER_OBJECT);
+            counter.nest(4, |_| {});
+            messages.extend([counter, self.write(rule)]);
+        }
+        nftables::commit(&mut self.netlink, "cut links of this machine", messages)
+    }
+
+    /// How many packets were dropped so far; none if there was never a rule for them.
+    pub fn dropped(&mut self, way: Way, peer: IpAddr) -> u64 {
+        let mut request = self.named(GET_OBJECT, 0, &counter_name(way, peer));
+        number(&mut request, 3, COUNTER_OBJECT);
+        let answer = self.netlink.exchange([request]).unwrap_or_default();
+        find(&answer, &[4]).map_or(0, |counter| Counted::parse(counter).frames)
+    }
+
+    fn new_table(&self, flags: u32) -> Message {
+        let mut message = nftables::message(ANY_FAMILY, NEW_TABLE, CREATE);
+        message.text(1, &self.table);
+        number(&mut message, 2, flags);
+        message
+    }
+
+    fn chain(&self, way: Way) -> Message {
+        let mut message = nftables::message(ANY_FAMILY, NEW_CHAIN, CREATE);
+        message.text(1, &self.table);
+        message.text(3, way.chain());
+        message.nest(4, |hook| {
+            number(hook, 1, if way == Way::From { INPUT_HOOK } else { OUTPUT_HOOK });
+            number(hook, 2, BEFORE_OTHERS as u32);
+        });
+        number(&mut message, 5, nftables::ACCEPT);
+        message.text(7, "filter");
+        message
+    }
+
+    fn write(&self, rule: &Rule) -> Message {
+        self.rule(rule.way, |list| {
+            compare_address(list, rule.way, rule.peer);
+            let share = match rule.action {
+                Action::Drop(share) => share,
+                Action::Queue(queue) if self.borrows_queue => {
+                    // `struct xt_NFQ_info_v3`: number, how many, flags; as this machine writes them, in whole
+                    // words.
+                    let info = [queue, 1, PASS_UNHEARD, 0].map(u16::to_ne_bytes).concat();
+                    expression(list, "target", |target| {
+                        target.text(1, "NFQUEUE");
+                        number(target, 2, 3);
+                        target.attribute(3, &info);
+                    });
+                    return;
+                }
+                Action::Queue(queue) => {
+                    expression(list, "queue", |expression| {
+                        expression.attribute(1, &queue.to_be_bytes());
+                        expression.attribute(2, &1_u16.to_be_bytes());
+                        expression.attribute(3, &PASS_UNHEARD.to_be_bytes());
+                    });
+                    return;
+                }
+            };
+            if share < 1.0 {
+                by_chance(list, share);
+            }
+            expression(list, "objref", |reference| {
+                number(reference, 1, COUNTER_OBJECT);
+                reference.text(2, &counter_name(rule.way, rule.peer));
+            });
+            verdict(list, nftables::DROP);
+        })
+    }
+
+    fn spare(&self, way: Way, spared: Spared) -> Message {
+        let (source, destination) = match way {
+            Way::From => (spared.there.port(), spared.port),
+            Way::To => (spared.port, spared.there.port()),
+        };
+        self.rule(way, |list| {
+            compare_address(list, way, spared.there.ip());
+            compare_meta(list, TRANSPORT_PROTOCOL, TCP);
+            let ports = [source.to_be_bytes(), destination.to_be_bytes()].concat();
+            compare_payload(list, TRANSPORT_HEADER, 0, &ports);
+            verdict(list, nftables::ACCEPT);
+        })
+    }
+
+    fn rule(&self, way: Way, expressions: impl FnOnce(&mut Message)) -> Message {
+        let mut message = self.named(NEW_RULE, CREATE | APPEND, way.chain());
+        message.nest(4, expressions);
+        message
+    }
+
+    fn named(&self, kind: u16, flags: u16, name: &str) -> Message {
+        let mut message = nftables::message(ANY_FAMILY, kind, flags);
+        message.text(1, &self.table);
+        message.text(2, name);
+        message
+    }
+}
+
+impl Way {
+    fn chain(self) -> &'static str {
+        match self {
+            Way::From => "in",
+            Way::To => "out",
+        }
+    }
+}
+
+/// Deletes a table that a dead process may have left. The kernel has deleted most of them already.
+pub fn remove_host_filter(table: &str) -> Result<(), NetlinkError> {
+    let mut netlink = Netlink::open_netfilter()?;
+    let mut message = nftables::message(ANY_FAMILY, DELETE_TABLE, 0);
+    message.text(1, table);
+    match nftables::commit(&mut netlink, "delete a table of nftables", [message]) {
+        Err(error) if error.errno() == Errno::ENOENT => Ok(()),
+        deleted => deleted,
+    }
+}
+
+fn counter_name(way: Way, peer: IpAddr) -> String {
+    let way = if way == Way::From { "from" } else { "to" };
+    format!("{way}-{peer}")
+}
+
+fn compare_address(list: &mut Message, way: Way, peer: IpAddr) {
+    let is_source = way == Way::From;
+    let (family, offset, bytes) = match peer {
+        IpAddr::V4(address) => (IPV4, if is_source { 12 } else { 16 }, address.octets().to_vec()),
+        IpAddr::V6(address) => (IPV6, if is_source { 8 } else { 24 }, address.octets().to_vec()),
+    };
+    compare_meta(list, NETWORK_PROTOCOL, family);
+    compare_payload(list, NETWORK_HEADER, offset, &bytes);
+}
+
+fn compare_meta(list: &mut Message, key: u32, value: u8) {
+    expression(list, "meta", |meta| {
+        number(meta, 1, REGISTER);
+        number(meta, 2, key);
+    });
+    compare(list, EQUAL, &[value]);
+}
+
+fn compare_payload(list: &mut Message, header: u32, offset: u32, value: &[u8]) {
+    expression(list, "payload", |load| {
+        number(load, 1, REGISTER);
+        number(load, 2, header);
+        number(load, 3, offset);
+        number(load, 4, value.len() as u32);
+    });
+    compare(list, EQUAL, value);
+}
+
+fn by_chance(list: &mut Message, share: f64) {
+    expression(list, "numgen", |chance| {
+        number(chance, 1, REGISTER);
+        number(chance, 2, PARTS);
+        number(chance, 3, RANDOM);
+        number(chance, 4, 0);
+    });
+    // Drawn as this machine writes numbers, compared byte by byte.
+    expression(list, "byteorder", |order| {
+        number(order, 1, REGISTER);
+        number(order, 2, REGISTER);
+        number(order, 3, TO_NETWORK_ORDER);
+        number(order, 4, 4);
+        number(order, 5, 4);
+    });
+    compare(list, LESS, &((share * f64::from(PARTS)) as u32).to_be_bytes());
+}
+
+fn compare(list: &mut Message, how: u32, value: &[u8]) {
+    expression(list, "cmp", |compare| {
+        number(compare, 1, REGISTER);
+        number(compare, 2, how);
+        compare.nest(3, |data| data.attribute(1, value));
+    });
+}
+
+fn verdict(list: &mut Message, code: u32) {
+    expression(list, "immediate", |immediate| {
+        number(immediate, 1, 0);
+        immediate.nest(2, |data| data.nest(2, |verdict| number(verdict, 1, code)));
+    });
+}

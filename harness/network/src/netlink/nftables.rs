@@ -1,0 +1,399 @@
+//! A table of nftables that cuts links of a bridge, and counts what it sees.
+//!
+//! The same in the language of `nft`, which shows it that way too:
+//!
+//! ```text
+//! table bridge stormglass {
+//!   set cut      { type ifname . ifname; }
+//!   set dropped  { type ifname . ifname; counter; elements = every link }
+//!   set passed   { type ifname . ifname; counter; elements = every link }
+//!   set vanished { type nonce; flags dynamic; }
+//!   counter carried {}
+//!   counter ours {}
+//!   chain links {
+//!     type filter hook forward priority -300; policy accept;
+//!     iifname . oifname @cut  <begins like a probe>  add @vanished { <its nonce> }
+//!     iifname . oifname @cut  iifname . oifname @dropped  drop
+//!     iifname . oifname @passed  counter name carried
+//!     <begins like anything of ours>  counter name ours
+//!   }
+//! }
+//! ```
+//!
+//! A grudge changes the elements of `cut`, in one transaction. Everything is in
+//! big-endian, unlike the rest of netlink.
+
+use nix::errno::Errno;
+
+use super::message::{HEADER_BYTES, Message, attribute};
+use super::{Netlink, NetlinkError};
+use crate::evidence::post;
+
+/// Names of interfaces are that long in keys, filled up with zeros.
+const NAME_BYTES: usize = 16;
+/// The length of an attribute is a number of 16 bits.
+const ELEMENTS_PER_MESSAGE: usize = 500;
+/// Probes that the table remembers between two grudges.
+const MOST_VANISHED: u32 = 65_535;
+const TABLE: &str = "stormglass";
+const CARRIED: &str = "carried";
+const OURS: &str = "ours";
+
+// From linux/netfilter/nfnetlink.h and nf_tables.h.
+const BATCH_BEGIN: u16 = 16;
+const BATCH_END: u16 = 17;
+const NFTABLES: u16 = 10;
+pub(super) const NEW_TABLE: u16 = 0;
+pub(super) const DELETE_TABLE: u16 = 2;
+pub(super) const NEW_CHAIN: u16 = 3;
+pub(super) const NEW_RULE: u16 = 6;
+const NEW_SET: u16 = 9;
+const NEW_ELEMENTS: u16 = 12;
+const GET_ELEMENTS: u16 = 13;
+const DELETE_ELEMENTS: u16 = 14;
+const GET_GENERATION: u16 = 16;
+const NEW_OBJECT: u16 = 18;
+const GET_OBJECT: u16 = 19;
+
+const BRIDGE_FAMILY: u8 = 7;
+const FORWARD_HOOK: u32 = 2;
+pub(super) const BEFORE_OTHERS: i32 = -300;
+const DYNAMIC_SET: u32 = 0x20;
+const COUNTER_OBJECT: u32 = 1;
+const INPUT_NAME: u32 = 6;
+const OUTPUT_NAME: u32 = 7;
+pub(super) const NETWORK_HEADER: u32 = 1;
+pub(super) const EQUAL: u32 = 0;
+pub(super) const ACCEPT: u32 = 1;
+pub(super) const DROP: u32 = 0;
+const VERDICT_REGISTER: u32 = 0;
+/// Registers of 16 bytes each; a name takes one.
+const FIRST: u32 = 1;
+const SECOND: u32 = 2;
+const THIRD: u32 = 3;
+/// Only for how `nft` shows them.
+const INTERFACE_NAME_TYPE: u32 = 41;
+
+/// Frames and bytes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Counted {
+    pub(crate) frames: u64,
+    pub(crate) bytes: u64,
+}
+
+/// What a counting set counts.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Counting {
+    Dropped,
+    Passed,
+}
+
+/// The table, for as long as this is there.
+#[derive(Debug)]
+pub(crate) struct Filter {
+    netlink: Netlink,
+}
+
+/// Two ports of the bridge, by the names of their interfaces.
+pub(crate) type Ports = (String, String);
+
+/// Asks nftables how often its rules have changed: a question that only
+/// nftables can answer.
+pub(crate) fn generation() -> Result<(), NetlinkError> {
+    let message = message(BRIDGE_FAMILY, GET_GENERATION, 0);
+    let answer = Netlink::open_netfilter()?.exchange([message]);
+    answer.map(drop).map_err(|source| NetlinkError::new("ask nftables", source))
+}
+
+impl Filter {
+    /// Makes the table, in the network namespace of the calling thread, with
+    /// nothing cut yet.
+    pub(crate) fn install(links: &[Ports]) -> Result<Self, NetlinkError> {
+        let mut filter = Self { netlink: Netlink::open_netfilter()? };
+        // What somebody left behind who was killed outside the sandbox.
+        let _ = filter.commit("", vec![named(DELETE_TABLE, 0, &[TABLE])]);
+        let mut messages = vec![named(NEW_TABLE, CREATE, &[TABLE]), chain()];
+        messages.extend([counter(CARRIED), counter(OURS)]);
+        messages.push(link_set("cut", 1, false));
+        messages.push(link_set("dropped", 2, true));
+        messages.push(link_set("passed", 3, true));
+        messages.push(nonce_set());
+        messages.extend(rules());
+        filter.commit("make a table of nftables (Linux 5.7 has all it needs)", messages)?;
+        // One after the other: the socket takes only so much at once.
+        for elements in elements("dropped", links).into_iter().chain(elements("passed", links)) {
+            filter.commit("name links to nftables", vec![elements])?;
+        }
+        Ok(filter)
+    }
+
+    /// Cuts exactly these links, all at once.
+    pub(crate) fn cut(&mut self, links: &[Ports]) -> Result<(), NetlinkError> {
+        // A request without elements means all of them.
+        let mut messages =
+            vec![named(DELETE_ELEMENTS, 0, &[TABLE, "cut"]), named(DELETE_ELEMENTS, 0, &[TABLE, "vanished"])];
+        messages.extend(elements("cut", links));
+        self.commit("cut links of the bridge", messages)
+    }
+
+    /// What a link has carried, or not carried.
+    pub(crate) fn counted(&mut self, ports: &Ports, what: Counting) -> Result<Counted, NetlinkError> {
+        let set = match what {
+            Counting::Dropped => "dropped",
+            Counting::Passed => "passed",
+        };
+        let answer = self.element(set, &key(ports));
+        let answer = answer.map_err(|source| NetlinkError::new("read a counter of nftables", source))?;
+        // Nested: the list, the element, its expression, the data of that.
+        Ok(find(&answer, &[3, 1, 7, 2]).map(Counted::parse).unwrap_or_default())
+    }
+
+    /// What all links have carried, but for probes of ours.
+    pub(crate) fn carried(&mut self) -> Result<Counted, NetlinkError> {
+        // Ours first: one that passes meanwhile must not make the difference negative.
+        let ours = self.total(OURS)?;
+        let all = self.total(CARRIED)?;
+        Ok(Counted { frames: all.frames - ours.frames, bytes: all.bytes - ours.bytes })
+    }
+
+    fn total(&mut self, counter: &str) -> Result<Counted, NetlinkError> {
+        let mut request = named(GET_OBJECT, 0, &[TABLE, counter]);
+        number(&mut request, 3, COUNTER_OBJECT);
+        let answer = self.netlink.exchange([request]);
+        let answer = answer.map_err(|source| NetlinkError::new("read a counter of nftables", source))?;
+        Ok(find(&answer, &[4]).map(Counted::parse).unwrap_or_default())
+    }
+
+    /// Whether this very probe was dropped since links were cut last.
+    pub(crate) fn has_dropped(&mut self, nonce: u64) -> bool {
+        self.element("vanished", &nonce.to_be_bytes()).is_ok()
+    }
+
+    /// Looks an element up; `ENOENT` if it is not there.
+    fn element(&mut self, set: &str, key: &[u8]) -> Result<Vec<u8>, Errno> {
+        let mut request = named(GET_ELEMENTS, 0, &[TABLE, set]);
+        request.nest(3, |list| element(list, key));
+        self.netlink.exchange([request])
+    }
+
+    fn commit(&mut self, action: &str, messages: Vec<Message>) -> Result<(), NetlinkError> {
+        commit(&mut self.netlink, action, messages)
+    }
+}
+
+/// Sends a transaction: all of it happens, or nothing.
+pub(super) fn commit(
+    netlink: &mut Netlink,
+    action: &str,
+    messages: impl Into<Vec<Message>>,
+) -> Result<(), NetlinkError> {
+    let mut messages = messages.into();
+    if let Some(last) = messages.last_mut() {
+        last.ask_for_answer();
+    }
+    let frame = |kind| {
+        let mut message = Message::new(kind, libc::NLM_F_REQUEST as u16);
+        message.body(&[0, 0]);
+        message.body(&NFTABLES.to_be_bytes());
+        message
+    };
+    let batch = [frame(BATCH_BEGIN)].into_iter().chain(messages).chain([frame(BATCH_END)]);
+    netlink.exchange(batch).map(drop).map_err(|source| NetlinkError::new(action, source))
+}
+
+impl Drop for Filter {
+    fn drop(&mut self) {
+        // It would go with the sandbox; the next network wants the name now.
+        let _ = self.commit("", vec![named(DELETE_TABLE, 0, &[TABLE])]);
+    }
+}
+
+impl Counted {
+    pub(super) fn parse(counter: &[u8]) -> Self {
+        let number = |kind| {
+            let value: Option<[u8; 8]> = attribute(counter, kind).and_then(|value| value.try_into().ok());
+            value.map_or(0, u64::from_be_bytes)
+        };
+        Self { bytes: number(1), frames: number(2) }
+    }
+}
+
+pub(super) const CREATE: u16 = libc::NLM_F_CREATE as u16;
+pub(super) const APPEND: u16 = libc::NLM_F_APPEND as u16;
+
+fn chain() -> Message {
+    let mut message = named(NEW_CHAIN, CREATE, &[TABLE]);
+    message.text(3, "links");
+    message.nest(4, |hook| {
+        number(hook, 1, FORWARD_HOOK);
+        number(hook, 2, BEFORE_OTHERS as u32);
+    });
+    number(&mut message, 5, ACCEPT);
+    message.text(7, "filter");
+    message
+}
+
+fn counter(name: &str) -> Message {
+    let mut message = named(NEW_OBJECT, CREATE, &[TABLE, name]);
+    number(&mut message, 3, COUNTER_OBJECT);
+    message.nest(4, |_| {});
+    message
+}
+
+/// A set of links, with a counter for each if `is_counting`.
+fn link_set(name: &str, id: u32, is_counting: bool) -> Message {
+    let mut message = named(NEW_SET, CREATE, &[TABLE, name]);
+    number(&mut message, 3, 0);
+    number(&mut message, 4, INTERFACE_NAME_TYPE << 6 | INTERFACE_NAME_TYPE);
+    number(&mut message, 5, 2 * NAME_BYTES as u32);
+    number(&mut message, 10, id);
+    if is_counting {
+        message.nest(17, |expression| {
+            expression.text(1, "counter");
+            expression.nest(2, |_| {});
+        });
+    }
+    message
+}
+
+fn nonce_set() -> Message {
+    let mut message = named(NEW_SET, CREATE, &[TABLE, "vanished"]);
+    number(&mut message, 3, DYNAMIC_SET);
+    number(&mut message, 4, 0);
+    number(&mut message, 5, 8);
+    message.nest(9, |description| number(description, 1, MOST_VANISHED));
+    number(&mut message, 10, 4);
+    message
+}
+
+fn elements(set: &str, links: &[Ports]) -> Vec<Message> {
+    let message = |links: &[Ports]| {
+        let mut message = named(NEW_ELEMENTS, CREATE, &[TABLE, set]);
+        message.nest(3, |list| links.iter().for_each(|ports| element(list, &key(ports))));
+        message
+    };
+    links.chunks(ELEMENTS_PER_MESSAGE).map(message).collect()
+}
+
+fn element(list: &mut Message, key: &[u8]) {
+    list.nest(1, |element| element.nest(1, |data| data.attribute(1, key)));
+}
+
+fn key((source, destination): &Ports) -> [u8; 2 * NAME_BYTES] {
+    let mut key = [0; 2 * NAME_BYTES];
+    key[..source.len()].copy_from_slice(source.as_bytes());
+    key[NAME_BYTES..NAME_BYTES + destination.len()].copy_from_slice(destination.as_bytes());
+    key
+}
+
+fn rules() -> [Message; 4] {
+    let rule = |expressions: fn(&mut Message)| {
+        let mut message = named(NEW_RULE, CREATE | APPEND, &[TABLE, "links"]);
+        message.nest(4, |list| {
+            for (register, name) in [(FIRST, INPUT_NAME), (SECOND, OUTPUT_NAME)] {
+                expression(list, "meta", |meta| {
+                    number(meta, 1, register);
+                    number(meta, 2, name);
+                });
+            }
+            expressions(list);
+        });
+        message
+    };
+    [
+        rule(|list| {
+            is_in(list, "cut");
+            begins(list, &post::MAGIC);
+            load(list, post::PROBE_IN_PACKET + post::MAGIC.len(), 8);
+            expression(list, "dynset", |add| {
+                add.text(1, "vanished");
+                number(add, 3, 0);
+                number(add, 4, THIRD);
+            });
+        }),
+        rule(|list| {
+            is_in(list, "cut");
+            is_in(list, "dropped");
+            expression(list, "immediate", |verdict| {
+                number(verdict, 1, VERDICT_REGISTER);
+                verdict.nest(2, |data| data.nest(2, |code| number(code, 1, DROP)));
+            });
+        }),
+        rule(|list| {
+            is_in(list, "passed");
+            count(list, CARRIED);
+        }),
+        rule(|list| {
+            begins(list, &post::OURS);
+            count(list, OURS);
+        }),
+    ]
+}
+
+/// Goes on only if the link is in the set, and counts it there.
+fn is_in(list: &mut Message, set: &str) {
+    expression(list, "lookup", |lookup| {
+        lookup.text(1, set);
+        number(lookup, 2, FIRST);
+    });
+}
+
+/// Goes on only if a datagram begins like this.
+fn begins(list: &mut Message, like: &[u8]) {
+    load(list, post::PROBE_IN_PACKET, like.len());
+    expression(list, "cmp", |compare| {
+        number(compare, 1, THIRD);
+        number(compare, 2, EQUAL);
+        compare.nest(3, |data| data.attribute(1, like));
+    });
+}
+
+/// Loads a few bytes of a packet into the third register; a packet that is too
+/// short ends the rule.
+fn load(list: &mut Message, offset: usize, bytes: usize) {
+    expression(list, "payload", |load| {
+        number(load, 1, THIRD);
+        number(load, 2, NETWORK_HEADER);
+        number(load, 3, offset as u32);
+        number(load, 4, bytes as u32);
+    });
+}
+
+fn count(list: &mut Message, counter: &str) {
+    expression(list, "objref", |reference| {
+        number(reference, 1, COUNTER_OBJECT);
+        reference.text(2, counter);
+    });
+}
+
+pub(super) fn expression(list: &mut Message, name: &str, fill: impl FnOnce(&mut Message)) {
+    list.nest(1, |expression| {
+        expression.text(1, name);
+        expression.nest(2, fill);
+    });
+}
+
+pub(super) fn number(message: &mut Message, kind: u16, value: u32) {
+    message.attribute(kind, &value.to_be_bytes());
+}
+
+/// A message about something in a table: attributes 1 and 2 are mostly names.
+fn named(kind: u16, flags: u16, names: &[&str]) -> Message {
+    let mut message = message(BRIDGE_FAMILY, kind, flags);
+    for (at, name) in names.iter().enumerate() {
+        message.text(at as u16 + 1, name);
+    }
+    message
+}
+
+pub(super) fn message(family: u8, kind: u16, flags: u16) -> Message {
+    let mut message = Message::new(NFTABLES << 8 | kind, libc::NLM_F_REQUEST as u16 | flags);
+    // struct nfgenmsg: family, version, resource.
+    message.body(&[family, 0, 0, 0]);
+    message
+}
+
+/// Follows nested attributes down into an answer.
+pub(super) fn find<'a>(answer: &'a [u8], path: &[u16]) -> Option<&'a [u8]> {
+    path.iter().try_fold(answer.get(HEADER_BYTES + 4..)?, |bytes, &kind| attribute(bytes, kind))
+}

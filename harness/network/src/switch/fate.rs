@@ -1,0 +1,333 @@
+//! What becomes of one frame on a link with conditions.
+//!
+//! Decided in virtual time: the moment and the randomness are arguments, so that
+//! a test sees a million frames in no time, and a seed gives the same again.
+
+use rand::Rng;
+
+use crate::conditions::{Conditions, Delay, Distribution, Loss};
+
+/// Nanoseconds on a clock that only goes forward.
+pub(crate) type Nanos = u64;
+
+/// How much a link with a rate passes on at once after it was idle.
+pub(crate) const BUCKET_BYTES: u64 = 4500;
+/// How long a frame may wait for its turn on a link with a rate; one that would
+/// wait longer finds the queue full.
+pub(crate) const LONGEST_QUEUE: Nanos = 200 * MILLISECOND;
+/// For how long frames are held back so that others overtake: longer than it
+/// takes to send the next, shorter than it takes to give up.
+const HOLD: std::ops::RangeInclusive<Nanos> = MILLISECOND..=10 * MILLISECOND;
+
+const MICROSECOND: Nanos = 1000;
+const MILLISECOND: Nanos = 1_000_000;
+
+/// What a link remembers from one frame to the next.
+#[derive(Debug, Default)]
+pub(crate) struct Memory {
+    /// Whether it is in the middle of a burst of losses.
+    losing: bool,
+    /// When it will have carried all it was given, at its rate.
+    carried_at: Nanos,
+    /// When the last frame arrives.
+    last_due: Nanos,
+}
+
+/// What becomes of a frame.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fate {
+    /// It vanishes.
+    Lost,
+    /// It vanishes because too many wait before it.
+    QueueFull,
+    /// It gets there.
+    Arrives(Arrival),
+}
+
+/// How a frame gets there.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Arrival {
+    /// When.
+    pub(crate) due: Nanos,
+    /// When a second time, if it does.
+    pub(crate) again: Option<Nanos>,
+    /// Whether it was held back so that others overtake it.
+    pub(crate) held_back: bool,
+    /// What happens to its content.
+    pub(crate) damage: Option<Damage>,
+}
+
+/// What happens to the content of a frame. The number says where: it is drawn
+/// here, and means what `damage` makes of it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Damage {
+    /// A bit flips, and checksums tell.
+    Corrupt(u64),
+    /// A bit flips, and checksums do not tell.
+    Tamper(u64),
+}
+
+impl Memory {
+    /// Decides about a frame of so many bytes that is sent `now`.
+    pub(crate) fn decide(
+        &mut self,
+        conditions: &Conditions,
+        bytes: usize,
+        now: Nanos,
+        rng: &mut impl Rng,
+    ) -> Fate {
+        if conditions.loss.is_some_and(|loss| self.loses(loss, rng)) {
+            return Fate::Lost;
+        }
+        let Some(departure) = self.depart(conditions.rate_kbit, bytes, now) else {
+            return Fate::QueueFull;
+        };
+        let damage = if happens(conditions.corrupt, rng) {
+            Some(Damage::Corrupt(rng.random()))
+        } else {
+            happens(conditions.tamper, rng).then(|| Damage::Tamper(rng.random()))
+        };
+        let held_back = happens(conditions.reorder, rng);
+        let due = if held_back {
+            departure + delay(conditions.delay, rng) + rng.random_range(HOLD)
+        } else {
+            self.arrive(conditions, departure, rng)
+        };
+        let again =
+            happens(conditions.duplicate, rng).then(|| self.arrive(conditions, departure, rng).max(due));
+        Fate::Arrives(Arrival { due, again, held_back, damage })
+    }
+
+    /// Losses after Gilbert: a link is either good or loses everything. It
+    /// leaves either state with a constant chance, so that the lengths of bursts
+    /// are geometric.
+    ///
+    /// E. N. Gilbert, "Capacity of a burst-noise channel", 1960; E. O. Elliott,
+    /// "Estimates of error rates for codes on burst-noise channels", 1963, with
+    /// the error rates 0 and 1.
+    fn loses(&mut self, loss: Loss, rng: &mut impl Rng) -> bool {
+        let independent = loss.burst <= 1.0 || loss.share <= 0.0 || loss.share >= 1.0;
+        if independent {
+            return happens(loss.share, rng);
+        }
+        // In balance as many bursts begin as end: share × ending = (1 - share) × beginning.
+        // Shares that need more than one beginning per frame make the bursts longer.
+        let ending = (1.0 / loss.burst).min((1.0 - loss.share) / loss.share);
+        let beginning = ending * loss.share / (1.0 - loss.share);
+        self.losing = if self.losing { !happens(ending, rng) } else { happens(beginning, rng) };
+        self.losing
+    }
+
+    /// When a frame leaves the queue before a link with a rate; `None` if the
+    /// queue is full.
+    ///
+    /// A token bucket, written as the time at which it will be full again: so
+    /// there is nothing to refill.
+    fn depart(&mut self, rate_kbit: Option<u32>, bytes: usize, now: Nanos) -> Option<Nanos> {
+        let Some(rate_kbit) = rate_kbit else { return Some(now) };
+        let takes = |bytes: u64| carrying_time(rate_kbit, bytes);
+        let carried_at = self.carried_at.max(now);
+        let departure = carried_at.saturating_sub(takes(BUCKET_BYTES)).max(now);
+        if departure - now > LONGEST_QUEUE {
+            return None;
+        }
+        self.carried_at = carried_at + takes(bytes as u64);
+        Some(departure)
+    }
+
+    /// When a frame that departs now arrives. Not before the one before it,
+    /// unless the order may change.
+    fn arrive(&mut self, conditions: &Conditions, departure: Nanos, rng: &mut impl Rng) -> Nanos {
+        let due = departure + delay(conditions.delay, rng);
+        if conditions.reorder > 0.0 {
+            return due;
+        }
+        self.last_due = due.max(self.last_due);
+        self.last_due
+    }
+}
+
+/// How long a link with that rate is busy with so many bytes.
+pub(crate) fn carrying_time(rate_kbit: u32, bytes: u64) -> Nanos {
+    bytes * 8 * MILLISECOND / u64::from(rate_kbit.max(1))
+}
+
+/// Whether something happens that has this chance.
+fn happens(chance: f64, rng: &mut impl Rng) -> bool {
+    chance > 0.0 && rng.random::<f64>() < chance
+}
+
+fn delay(delay: Option<Delay>, rng: &mut impl Rng) -> Nanos {
+    let Some(delay) = delay else { return 0 };
+    if delay.jitter_us == 0 {
+        return delay.mean_us * MICROSECOND;
+    }
+    let jitters = deviation(delay.distribution, rng);
+    let us = delay.mean_us as f64 + delay.jitter_us as f64 * jitters;
+    // Below zero it is zero: a cast saturates.
+    (us * MICROSECOND as f64) as Nanos
+}
+
+/// How many jitters a frame is later than the mean.
+fn deviation(distribution: Distribution, rng: &mut impl Rng) -> f64 {
+    match distribution {
+        Distribution::Uniform => rng.random_range(-1.0..=1.0),
+        // Box and Muller, "A note on the generation of random normal deviates", 1958.
+        // 1 minus a number below 1 is above 0, which has a logarithm.
+        Distribution::Normal => {
+            let radius = (-2.0 * (1.0 - rng.random::<f64>()).ln()).sqrt();
+            radius * (std::f64::consts::TAU * rng.random::<f64>()).cos()
+        }
+        // Of shape 3, the heaviest tail among whole numbers that still has a
+        // standard deviation; moved to mean 0, scaled to deviation 1. The tail ends
+        // where one frame in 16,384 is: a link is not to hold a frame for ever.
+        Distribution::Pareto => {
+            let tail: f64 = rng.random_range(1.0 / 16_384.0..=1.0);
+            (tail.powf(-1.0 / 3.0) - 1.5) / 0.75_f64.sqrt()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng;
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    /// Sends frames of 1000 bytes, one every `gap`, and returns what became of each.
+    fn send(conditions: &Conditions, frames: usize, gap: Nanos) -> Vec<Fate> {
+        let mut rng = ChaCha8Rng::seed_from_u64(7);
+        let mut memory = Memory::default();
+        (0..frames).map(|n| memory.decide(conditions, 1000, n as Nanos * gap, &mut rng)).collect()
+    }
+
+    fn arrivals(fates: &[Fate]) -> impl Iterator<Item = (usize, Arrival)> + '_ {
+        fates.iter().enumerate().filter_map(|(n, fate)| match fate {
+            Fate::Arrives(arrival) => Some((n, *arrival)),
+            _ => None,
+        })
+    }
+
+    fn near(found: f64, wanted: f64, tolerance: f64) {
+        assert!((found - wanted).abs() <= tolerance, "{found} is not {wanted} ± {tolerance}");
+    }
+
+    /// Mean and standard deviation of the delays, in milliseconds, and the least.
+    fn delays(delay: Delay) -> (f64, f64, f64) {
+        // So far apart that none waits for the one before it.
+        let gap = 1000 * MILLISECOND;
+        let fates = send(&Conditions { delay: Some(delay), ..Conditions::default() }, 100_000, gap);
+        let delays: Vec<f64> =
+            arrivals(&fates).map(|(n, arrival)| (arrival.due - n as Nanos * gap) as f64 / 1e6).collect();
+        let mean = delays.iter().sum::<f64>() / delays.len() as f64;
+        let variance = delays.iter().map(|ms| (ms - mean).powi(2)).sum::<f64>() / delays.len() as f64;
+        (mean, variance.sqrt(), delays.into_iter().fold(f64::MAX, f64::min))
+    }
+
+    #[test]
+    fn delays_are_distributed_as_asked() {
+        let ms = |jitter_us, distribution| delays(Delay { mean_us: 10_000, jitter_us, distribution });
+        assert_eq!(ms(0, Distribution::Normal), (10.0, 0.0, 10.0));
+
+        let (mean, deviation, least) = ms(5000, Distribution::Uniform);
+        near(mean, 10.0, 0.05);
+        near(deviation, 5.0 / 3_f64.sqrt(), 0.05);
+        near(least, 5.0, 0.01);
+
+        let (mean, deviation, _) = ms(2000, Distribution::Normal);
+        near(mean, 10.0, 0.05);
+        near(deviation, 2.0, 0.05);
+
+        let (mean, deviation, least) = ms(2000, Distribution::Pareto);
+        near(mean, 10.0, 0.1);
+        near(deviation, 2.0, 0.3);
+        near(least, 10.0 - 2.0 * 0.5 / 0.75_f64.sqrt(), 0.01);
+    }
+
+    #[test]
+    fn no_delay_is_below_zero() {
+        let (_, _, least) =
+            delays(Delay { mean_us: 100, jitter_us: 5000, distribution: Distribution::Normal });
+        near(least, 0.0, f64::EPSILON);
+    }
+
+    #[test]
+    fn a_link_keeps_the_order_unless_it_is_to_reorder() {
+        let jittery = Delay { mean_us: 5000, jitter_us: 5000, distribution: Distribution::Uniform };
+        let overtaken = |conditions: &Conditions| {
+            let fates = send(conditions, 10_000, 100 * MICROSECOND);
+            let mut latest = 0;
+            let late = arrivals(&fates).filter(|(_, arrival)| {
+                latest = latest.max(arrival.due);
+                arrival.due < latest
+            });
+            late.count()
+        };
+        let keeps = Conditions { delay: Some(jittery), duplicate: 0.1, ..Conditions::default() };
+        assert_eq!(overtaken(&keeps), 0);
+        assert!(overtaken(&Conditions { reorder: 0.01, ..keeps }) > 1000);
+        // Without jitter, frames overtake only those that are held back.
+        let steady = Conditions { reorder: 0.05, ..Conditions::default() };
+        let fates = send(&steady, 10_000, 100 * MICROSECOND);
+        near(arrivals(&fates).filter(|(_, arrival)| arrival.held_back).count() as f64, 500.0, 70.0);
+        assert!(
+            arrivals(&fates)
+                .all(|(n, arrival)| { arrival.held_back == (arrival.due > n as Nanos * 100 * MICROSECOND) })
+        );
+    }
+
+    /// The share of lost frames, and how many are lost in a row.
+    fn losses(share: f64, burst: f64) -> (f64, f64) {
+        let loss = Conditions { loss: Some(Loss { share, burst }), ..Conditions::default() };
+        let fates = send(&loss, 400_000, MICROSECOND);
+        let lost = fates.iter().filter(|fate| **fate == Fate::Lost).count() as f64;
+        let ends = fates.windows(2).filter(|pair| pair[0] == Fate::Lost && pair[1] != Fate::Lost).count();
+        (lost / fates.len() as f64, lost / ends.max(1) as f64)
+    }
+
+    #[test]
+    fn losses_keep_their_share_and_come_in_bursts() {
+        let (share, run) = losses(0.1, 1.0);
+        near(share, 0.1, 0.003);
+        near(run, 1.0 / 0.9, 0.02);
+        let (share, run) = losses(0.1, 8.0);
+        near(share, 0.1, 0.01);
+        near(run, 8.0, 0.5);
+        // So much cannot be lost in bursts that short.
+        let (share, run) = losses(0.9, 2.0);
+        near(share, 0.9, 0.01);
+        near(run, 9.0, 0.5);
+        near(losses(1.0, 5.0).0, 1.0, 0.0);
+        near(losses(0.0, 5.0).0, 0.0, 0.0);
+    }
+
+    #[test]
+    fn a_rate_is_kept_and_its_queue_is_bounded() {
+        let slow = Conditions { rate_kbit: Some(8000), ..Conditions::default() };
+        // 1000 bytes take a millisecond at that rate; twice as many are sent.
+        let fates = send(&slow, 10_000, MILLISECOND / 2);
+        let carried = arrivals(&fates).count();
+        near(carried as f64, 5000.0 + 200.0, 10.0);
+        assert!(fates.contains(&Fate::QueueFull));
+        let waits = arrivals(&fates).map(|(n, arrival)| arrival.due - n as Nanos * MILLISECOND / 2);
+        assert!(waits.max().is_some_and(|longest| longest <= LONGEST_QUEUE));
+
+        // At half the rate nobody waits.
+        let fates = send(&slow, 1000, 2 * MILLISECOND);
+        assert!(arrivals(&fates).all(|(n, arrival)| arrival.due == n as Nanos * 2 * MILLISECOND));
+    }
+
+    #[test]
+    fn the_other_shares_are_kept_too() {
+        let all = Conditions { duplicate: 0.2, corrupt: 0.1, tamper: 0.3, ..Conditions::default() };
+        let fates = send(&all, 100_000, MICROSECOND);
+        let share = |is: fn(&Arrival) -> bool| {
+            arrivals(&fates).filter(|(_, arrival)| is(arrival)).count() as f64 / 100_000.0
+        };
+        near(share(|arrival| arrival.again.is_some()), 0.2, 0.01);
+        near(share(|arrival| matches!(arrival.damage, Some(Damage::Corrupt(_)))), 0.1, 0.01);
+        // What is corrupt already is not tampered with.
+        near(share(|arrival| matches!(arrival.damage, Some(Damage::Tamper(_)))), 0.27, 0.01);
+    }
+}
