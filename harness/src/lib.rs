@@ -24,9 +24,9 @@
 //! | [`suite`] | many runs from a file, with what is expected of each |
 //! | [`serve`] | a web page over a folder of runs |
 //! | [`doctor`] | what this machine allows |
-//! | [`surroundings`] | facts of the machine for the record |
+//! | [`host_info`] | facts of the machine for the record |
 //! | [`exit`] | exit codes |
-//! | [`say`] | words for people |
+//! | [`output`] | words for people |
 
 pub use {clock, disk, network as net};
 
@@ -37,18 +37,23 @@ pub mod commands;
 mod compat;
 pub mod doctor;
 pub mod exit;
+pub mod host_info;
+pub mod interrupt;
 pub mod judge;
 pub mod memory;
+pub mod nearest;
 pub mod nemesis;
 pub mod nodes;
+pub mod output;
 pub mod plan;
 pub mod recorder;
 pub mod run;
 pub mod sandbox;
-pub mod say;
 pub mod serve;
 pub mod suite;
-pub mod surroundings;
 
 #[doc(hidden)]
 pub use crate::compat::faults::root::*;
+
+#[doc(hidden)]
+pub use crate::compat::commands::root::*;

@@ -15,8 +15,8 @@ use thiserror::Error;
 use workloads::{Workload, WorkloadOptions};
 
 use crate::cli::args::{Concurrency, Place, RunArgs};
-use crate::cli::nearest::did_you_mean;
 use crate::disk::NameRule;
+use crate::nearest::did_you_mean;
 use crate::nemesis::grudge::GrudgeError;
 use crate::nemesis::schedule::ScheduleError;
 use crate::nemesis::spec::FaultError;
@@ -295,8 +295,8 @@ impl Plan {
             "seed": self.seed,
             "rerun": self.rerun,
             "versions": {"stormglass": env!("CARGO_PKG_VERSION")},
-            "git": crate::surroundings::git(),
-            "kernel": crate::surroundings::kernel(),
+            "git": crate::host_info::git(),
+            "kernel": crate::host_info::kernel(),
             "backend": self.backend.name(),
             "network": network,
             "sandbox": sandbox,

@@ -2,7 +2,9 @@
 
 pub mod args;
 mod line;
-pub mod nearest;
 pub mod options;
 
 pub use line::CommandLine;
+
+#[doc(hidden)]
+pub use crate::compat::commands::cli::*;

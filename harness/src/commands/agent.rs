@@ -5,7 +5,7 @@ use crate::cli::args::{AgentArgs, AgentCommand, AgentLife};
 use crate::commands::complain;
 use crate::exit::Exit;
 use crate::net::Spared;
-use crate::say;
+use crate::output;
 
 /// Lives until the controller has gone, or cleans up after an agent that was killed.
 ///
@@ -14,7 +14,7 @@ pub fn agent(args: &AgentArgs) -> Exit {
     match (&args.command, &args.life) {
         (Some(AgentCommand::Clean { dir }), _) => match agent::clean(dir) {
             Ok(found) => {
-                say::out(format_args!("clean: there was {found}"));
+                output::out(format_args!("clean: there was {found}"));
                 Exit::Valid
             }
             Err(error) => complain(Exit::HarnessFailure, &error),

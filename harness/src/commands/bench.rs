@@ -20,8 +20,8 @@ use workloads::{Client, Op, Outcome, Workload, WorkloadOptions};
 use crate::cli::args::{Bench, BenchArgs};
 use crate::commands::{bench_network, complain};
 use crate::exit::Exit;
+use crate::interrupt::Interrupt;
 use crate::recorder::Recorder;
-use crate::run::Interrupt;
 use crate::run::load::{Load, LoadOptions, OpenClient};
 use crate::{disk, sandbox};
 

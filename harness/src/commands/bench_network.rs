@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::commands::print_json;
 use crate::net::bench::{Journey, Load, RoundTrips, Way, Wires, one_way, requests, round_trips};
 use crate::net::{Conditions, Delay, Distribution, Loss, Network, NetworkOptions, PortBackend};
-use crate::{sandbox, say};
+use crate::{output, sandbox};
 
 const NODES: usize = 5;
 const ROUNDS: usize = 20_000;
@@ -56,7 +56,7 @@ pub fn bench(json: bool) -> Result<(), Box<dyn Error>> {
     {
         match Network::create(NODES, &options(backend)) {
             Ok(network) => rows.push(whole(name, backend, &network, bare_us)?),
-            Err(error) => say::err(format_args!("{name} is left out: {error}")),
+            Err(error) => output::err(format_args!("{name} is left out: {error}")),
         }
     }
     if json {
@@ -139,11 +139,11 @@ fn switch_time() -> Duration {
 }
 
 fn print(rows: &[Measured]) {
-    say::out("            round trip, us        added      5 pairs,  us for     10 ms of delay     10 %");
-    say::out("          min     p50     p99    to p50   requests/s  a frame      p50       p99  of loss");
+    output::out("            round trip, us        added      5 pairs,  us for     10 ms of delay     10 %");
+    output::out("          min     p50     p99    to p50   requests/s  a frame      p50       p99  of loss");
     for row in rows {
         let RoundTrips { min_us, p50_us, p99_us, .. } = row.round_trip;
-        say::out(format_args!(
+        output::out(format_args!(
             "{:<9}{min_us:>5.1} {p50_us:>7.1} {p99_us:>7.1} {} {:>12.0} {} {} {} {}",
             row.name,
             column(row.added_us, 9, 1),
@@ -154,7 +154,7 @@ fn print(rows: &[Measured]) {
             column(row.lossy.map(|journey| journey.lost * 100.0), 8, 2),
         ));
     }
-    say::out(WANTED);
+    output::out(WANTED);
 }
 
 fn column(number: Option<f64>, width: usize, digits: usize) -> String {

@@ -3,7 +3,7 @@
 use crate::cli::args::CleanArgs;
 use crate::commands::complain;
 use crate::exit::Exit;
-use crate::say;
+use crate::output;
 use crate::world::docker::DockerError;
 use crate::world::docker::leftovers::{self, Belongings};
 use crate::world::docker::owner::Life;
@@ -26,19 +26,19 @@ async fn tidy(args: &CleanArgs) -> Result<Exit, DockerError> {
     let mut exit = Exit::Valid;
     let mut tell = |what: String, removed: Result<(), DockerError>| match removed {
         Ok(()) => {
-            say::out(format_args!("{what}: {}", if args.dry_run { "would be removed" } else { "removed" }))
+            output::out(format_args!("{what}: {}", if args.dry_run { "would be removed" } else { "removed" }))
         }
         Err(error) => exit = complain(Exit::HarnessFailure, &error),
     };
     let runs = leftovers::find(args.run.as_deref()).await?;
     let images = if args.images { leftovers::images().await? } else { Vec::new() };
     if runs.is_empty() && images.is_empty() {
-        say::out("nothing to remove");
+        output::out("nothing to remove");
     }
     for found in &runs {
         let wanted = args.all || args.run.is_some();
         match reason_to_spare(found).filter(|_| !wanted) {
-            Some(reason) => say::out(format_args!(
+            Some(reason) => output::out(format_args!(
                 "run {0}: left alone, {reason}; `stormglass clean --run {0}` removes it",
                 found.owner.run
             )),

@@ -7,7 +7,7 @@ use crate::commands::{complain, print_json};
 use crate::doctor;
 use crate::exit::Exit;
 use crate::nodes::cluster::futures_all;
-use crate::say;
+use crate::output;
 use crate::world::ssh::{self, SshError, SshOptions};
 
 /// Examines and prints.
@@ -24,9 +24,9 @@ pub fn doctor(args: &DoctorArgs) -> Exit {
     if args.json {
         return print_json(&json!({"capabilities": findings, "faults": faults}));
     }
-    say::out(doctor::render(&findings).trim_end());
-    say::out("");
-    say::out(doctor::render_faults(&faults).trim_end());
+    output::out(doctor::render(&findings).trim_end());
+    output::out("");
+    output::out(doctor::render_faults(&faults).trim_end());
     Exit::Valid
 }
 
@@ -46,7 +46,7 @@ fn hosts(args: &DoctorArgs) -> Exit {
             Ok(found) if args.json => {
                 answers.insert(host.to_string(), found);
             }
-            Ok(found) => say::out(told(&host.to_string(), &found).trim_end()),
+            Ok(found) => output::out(told(&host.to_string(), &found).trim_end()),
             Err(error) => exit = complain(Exit::HarnessFailure, &error),
         }
     }

@@ -11,7 +11,7 @@ use crate::cli::args::{ListArgs, Listing};
 use crate::commands::print_json;
 use crate::exit::Exit;
 use crate::nemesis::{Aim, FaultClass, PartitionKind, Pattern};
-use crate::say;
+use crate::output;
 
 /// Everything that can be listed, in the order in which it is.
 const ALL: [Listing; 9] = [
@@ -55,12 +55,12 @@ pub fn list(args: &ListArgs) -> Exit {
     }
     for (i, listing) in what.iter().enumerate() {
         if what.len() > 1 {
-            say::out(format_args!("{}{}", if i > 0 { "\n" } else { "" }, title(*listing).to_uppercase()));
+            output::out(format_args!("{}{}", if i > 0 { "\n" } else { "" }, title(*listing).to_uppercase()));
         }
         for entry in entries(*listing) {
-            say::out(format_args!("{:<22} {}", entry.name, entry.summary));
+            output::out(format_args!("{:<22} {}", entry.name, entry.summary));
             for (label, text) in entry.more {
-                say::out(format_args!("{:<22}   {label}: {text}", ""));
+                output::out(format_args!("{:<22}   {label}: {text}", ""));
             }
         }
     }

@@ -8,7 +8,7 @@ use crate::cli::CommandLine;
 use crate::cli::args::{Manual, ManualArgs};
 use crate::commands::complain;
 use crate::exit::Exit;
-use crate::say;
+use crate::output;
 
 /// Prints completions, or writes pages.
 pub fn manual(args: &ManualArgs) -> Exit {
@@ -16,7 +16,7 @@ pub fn manual(args: &ManualArgs) -> Exit {
         Manual::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(*shell, &mut CommandLine::command(), "stormglass", &mut script);
-            say::out(String::from_utf8_lossy(&script).trim_end());
+            output::out(String::from_utf8_lossy(&script).trim_end());
             Exit::Valid
         }
         Manual::Pages { dir } => match pages(dir) {

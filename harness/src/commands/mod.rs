@@ -18,12 +18,12 @@ pub mod suite;
 use results::text::visible_lines;
 
 use crate::exit::Exit;
-use crate::say;
+use crate::output;
 
 /// Says what is wrong, on standard error, in the form `error: …`.
 pub(crate) fn complain(exit: Exit, error: &dyn std::fmt::Display) -> Exit {
     // It may quote the log of a server.
-    say::err(format_args!("error: {}", visible_lines(&error.to_string())));
+    output::err(format_args!("error: {}", visible_lines(&error.to_string())));
     exit
 }
 
@@ -31,7 +31,7 @@ pub(crate) fn complain(exit: Exit, error: &dyn std::fmt::Display) -> Exit {
 pub(crate) fn print_json(value: &impl serde::Serialize) -> Exit {
     match serde_json::to_string_pretty(value) {
         Ok(text) => {
-            say::out(text);
+            output::out(text);
             Exit::Valid
         }
         Err(error) => complain(Exit::HarnessFailure, &format_args!("cannot write JSON: {error}")),

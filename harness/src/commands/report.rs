@@ -14,7 +14,7 @@ use crate::commands::complain;
 use crate::commands::run::write_pages;
 use crate::exit::Exit;
 use crate::judge::{Case, judge};
-use crate::say;
+use crate::output;
 
 type AnyError = Box<dyn std::error::Error>;
 
@@ -22,7 +22,7 @@ type AnyError = Box<dyn std::error::Error>;
 pub fn report(args: &ReportArgs) -> Exit {
     match written(args) {
         Ok(path) => {
-            say::out(path);
+            output::out(path);
             Exit::Valid
         }
         Err(error) => complain(Exit::BadInput, &error),
@@ -60,7 +60,7 @@ fn written(args: &ReportArgs) -> Result<String, AnyError> {
         }
     };
     for note in &notes {
-        say::err(format_args!("note: {note}"));
+        output::err(format_args!("note: {note}"));
     }
     let (history, results) = match (history, results) {
         (None, None) => return Err(format!("nothing of this run can be shown: {}", notes.join("; ")).into()),

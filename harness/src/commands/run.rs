@@ -19,13 +19,14 @@ use crate::cli::options::RunOptions;
 use crate::commands::convert::write_lines;
 use crate::commands::{complain, print_json};
 use crate::exit::Exit;
+use crate::interrupt::{Interrupt, Interrupted};
 use crate::judge::{Case, Judged, Options, judge_with, note_failure};
 use crate::nemesis::storm::{self, excuses::Excuses};
+use crate::output;
 use crate::plan::Plan;
 use crate::recorder::Recorder;
 use crate::run::execute::{FAILURE_EVENT, crash_recorder};
-use crate::run::{Interrupt, Interrupted, Progress, Voice, execute};
-use crate::say;
+use crate::run::{Progress, Voice, execute};
 use crate::world::Ground;
 
 /// What is said at the first Ctrl-C.
@@ -158,7 +159,7 @@ fn on(ground: Ground, args: &RunArgs, plan: &Plan) -> Result<(RunDir, RunResults
     progress.stop();
     // Beside the verdict, which stands: a person has something to do.
     if let Err(left) = housekeeping {
-        say::err(format_args!("warning: after the run, {left}"));
+        output::err(format_args!("warning: after the run, {left}"));
     }
     Ok((dir, results))
 }
@@ -190,7 +191,7 @@ fn unwritten(dir: &RunDir, mut results: RunResults, error: &AnyError) -> Result<
     if results.exit_code != Exit::Invalid.code() {
         return Err(format!("{failure}\nthe verdict was {}: {}", results.verdict, results.reason).into());
     }
-    say::err(format_args!("error: {failure}"));
+    output::err(format_args!("error: {failure}"));
     note_failure(&mut results.checkers, &failure);
     results.reason =
         compose(&results.checkers, &results.coverage, &results.recovery, &Trouble::Failed(failure)).reason;
@@ -257,7 +258,7 @@ fn announce(args: &RunArgs, dir: &RunDir, results: &RunResults) -> ExitCode {
     let report = dir.join(results::store::file::REPORT);
     let report = report.exists().then(|| shown(&report));
     if args.quiet && !args.json {
-        say::out(format_args!("{}: {}", results.verdict, results.reason));
+        output::out(format_args!("{}: {}", results.verdict, results.reason));
     } else {
         say_results(results, report.as_deref(), Some(&shown(dir.path())), args.json);
     }
@@ -273,10 +274,10 @@ pub(crate) fn say_results(results: &RunResults, report: Option<&str>, run: Optio
         object["run"] = serde_json::json!(run);
         object["report"] = serde_json::json!(report);
         print_json(&object);
-        say::err(summary.terminal(Color::Off).trim_end());
+        output::err(summary.terminal(Color::Off).trim_end());
     } else {
         let plain = !std::io::stdout().is_terminal() || std::env::var_os("NO_COLOR").is_some();
-        say::out(summary.terminal(if plain { Color::Off } else { Color::On }).trim_end());
+        output::out(summary.terminal(if plain { Color::Off } else { Color::On }).trim_end());
     }
 }
 

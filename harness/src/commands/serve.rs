@@ -7,7 +7,7 @@ use tokio::net::TcpListener;
 use crate::cli::args::ServeArgs;
 use crate::commands::complain;
 use crate::exit::Exit;
-use crate::say;
+use crate::output;
 use crate::serve::guard::Guard;
 use crate::serve::serve as answer;
 
@@ -37,7 +37,7 @@ pub fn serve(args: &ServeArgs) -> ExitCode {
         let address = listener.local_addr()?;
         // The port, if it was left to the system.
         let query = if token.is_some() { "/?token=…" } else { "/" };
-        say::out(format_args!("http://{address}{query}"));
+        output::out(format_args!("http://{address}{query}"));
         answer(listener, &args.dir, guard, async {
             let _ = tokio::signal::ctrl_c().await;
         })

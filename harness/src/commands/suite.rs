@@ -11,7 +11,7 @@ use results::suite::SuiteResults;
 use crate::cli::args::{MergeArgs, SuiteArgs};
 use crate::commands::{complain, print_json};
 use crate::exit::Exit;
-use crate::say;
+use crate::output;
 use crate::suite::limits::Size;
 use crate::suite::order::keep_shard;
 use crate::suite::progress::SuiteProgress;
@@ -53,7 +53,7 @@ pub fn suite(args: &SuiteArgs) -> ExitCode {
     if args.list {
         for case in &suite.cases {
             let missing = case.missing.as_ref().map_or(String::new(), |why| format!(" (skipped: {why})"));
-            say::out(format_args!("{}: {} runs, {}{missing}", case.name, case.runs(), case.expected));
+            output::out(format_args!("{}: {} runs, {}{missing}", case.name, case.runs(), case.expected));
         }
         return Exit::Valid.into();
     }
@@ -161,13 +161,13 @@ fn tell(results: &SuiteResults, out: &Path, json: bool) -> ExitCode {
     if json {
         print_json(results);
     } else {
-        say::out(results.markdown().trim_end());
-        say::out(format_args!("\nresults  {}", out.join("index.html").display()));
+        output::out(results.markdown().trim_end());
+        output::out(format_args!("\nresults  {}", out.join("index.html").display()));
     }
     if let Some(page) = std::env::var_os(STEP_SUMMARY).filter(|page| !page.is_empty()) {
         let opened = OpenOptions::new().append(true).create(true).open(&page);
         if let Err(error) = opened.and_then(|mut file| writeln!(file, "{}", results.markdown())) {
-            say::err(format_args!("warning: {}: {error}", Path::new(&page).display()));
+            output::err(format_args!("warning: {}: {error}", Path::new(&page).display()));
         }
     }
     ExitCode::from(results.exit_code())

@@ -15,7 +15,6 @@ use workloads::generator::per_second;
 use workloads::{Generator, GeneratorExt};
 
 use super::effort::Stopwatch;
-use super::interrupt::Interrupt;
 use super::load::{Load, LoadError, LoadOptions, compared};
 use super::opener::TargetClients;
 use super::pacing::{self, UnderFaults};
@@ -23,6 +22,7 @@ use super::progress::Progress;
 use super::recovery::UntilServing;
 use super::settle::Settled;
 use super::witness;
+use crate::interrupt::Interrupt;
 use crate::nemesis::storm::excuses::Excuses;
 use crate::nemesis::storm::{LoadStatus, MAX_EXTENSION};
 use crate::nemesis::{Storm, storm};

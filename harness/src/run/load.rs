@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use workloads::client::CRASH;
 use workloads::{Client, Context, Generator, Next, Op, Outcome, Thread};
 
-use super::interrupt::Interrupt;
+use crate::interrupt::Interrupt;
 use crate::recorder::{Recorder, RecorderError};
 pub(crate) use answers::compared;
 

@@ -8,13 +8,11 @@
 //! | [`effort`] | what the harness takes for itself |
 //! | [`recovery`] | whether the system serves again |
 //! | `settle` | whether failovers are complete before the final reads |
-//! | [`interrupt`] | Ctrl-C |
 //! | [`witness`] | who was primary, and when logs were written |
 //! | [`progress`] | what a person sees meanwhile |
 
 pub mod effort;
 pub mod execute;
-pub mod interrupt;
 pub mod load;
 pub mod opener;
 mod pacing;
@@ -24,5 +22,7 @@ mod settle;
 pub mod witness;
 
 pub use execute::{ExecuteError, execute};
-pub use interrupt::{Interrupt, Interrupted};
 pub use progress::{Progress, Voice};
+
+#[doc(hidden)]
+pub use crate::compat::commands::run::*;

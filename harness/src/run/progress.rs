@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::nemesis::Storm;
+use crate::output;
 use crate::recorder::Recorder;
-use crate::say;
 
 /// How often the live line is drawn.
 const DRAW_EVERY: Duration = Duration::from_millis(200);
@@ -46,7 +46,7 @@ impl Shared {
         match (&self.bar, self.voice) {
             (_, Voice::Quiet) => {}
             (Some(bar), _) => bar.println(line),
-            (None, _) => say::err(line),
+            (None, _) => output::err(line),
         }
     }
 }
@@ -163,7 +163,7 @@ fn tick(shared: &Shared) {
                 bar.set_message(line);
                 bar.tick();
             }
-            None => say::err(line),
+            None => output::err(line),
         }
     }
 }

@@ -8,7 +8,7 @@ use results::suite::SuiteRun;
 use results::text::{shorten, visible};
 
 use super::{Case, Seen};
-use crate::say;
+use crate::output;
 
 /// How long a line may be about one run.
 const LINE_CHARS: usize = 500;
@@ -52,11 +52,11 @@ impl SuiteProgress {
                 whole.reset_eta();
             }
             (_, Seen::Anew) => {
-                say::err("nothing was cut off that this program had begun; the suite begins anew")
+                output::err("nothing was cut off that this program had begun; the suite begins anew")
             }
             (None, Seen::Planned(_, 0)) => {}
             (None, Seen::Planned(all, done)) => {
-                say::err(format_args!("{done} of {all} runs were done before"))
+                output::err(format_args!("{done} of {all} runs were done before"))
             }
             (Some((_, _, workers)), Seen::Began(worker, case, job)) => {
                 if let Some(line) = workers.get(*worker) {
@@ -73,7 +73,7 @@ impl SuiteProgress {
                 let expected = if job.control { run.exit_code == 0 } else { run.meets(&case.expected) };
                 let line = ended(case, job.control, expected, run);
                 match lines {
-                    None => say::err(line),
+                    None => output::err(line),
                     Some((all, whole, workers)) => {
                         whole.inc(1);
                         if let Some(line) = workers.get(*worker) {

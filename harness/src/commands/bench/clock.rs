@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use super::AnyError;
 use crate::clock::{Clock, ClockFault};
-use crate::say;
+use crate::output;
 
 const ROUNDS: usize = 500;
 const CALLS: u32 = 2000;
@@ -56,11 +56,13 @@ pub(super) fn measure() -> Result<(), AnyError> {
             }
         }
     }
-    say::out(format_args!("ns per call, median of {ROUNDS} rounds  left alone  right  wrong  added at most"));
+    output::out(format_args!(
+        "ns per call, median of {ROUNDS} rounds  left alone  right  wrong  added at most"
+    ));
     for ((name, _), costs) in CALLED.iter().zip(costs) {
         let [alone, right, wrong] = costs.map(median);
         let added = right.max(wrong) - alone;
-        say::out(format_args!("  {name:<34} {alone:>10.1} {right:>6.1} {wrong:>6.1} {added:>14.1}"));
+        output::out(format_args!("  {name:<34} {alone:>10.1} {right:>6.1} {wrong:>6.1} {added:>14.1}"));
     }
 
     let began = Instant::now();
@@ -71,8 +73,8 @@ pub(super) fn measure() -> Result<(), AnyError> {
         farthest_ns = farthest_ns.max((right.read()?.offset_ns - offset_ms * MS).abs());
     }
     let each = began.elapsed() / READINGS as u32;
-    say::out(format_args!("taken hold of in {} us", attached.as_micros()));
-    say::out(format_args!(
+    output::out(format_args!("taken hold of in {} us", attached.as_micros()));
+    output::out(format_args!(
         "changed and read {READINGS} times: {} us each, at most {farthest_ns} ns from what was asked",
         each.as_micros()
     ));
@@ -89,7 +91,7 @@ pub(super) fn be_caller() -> Result<(), AnyError> {
             }
             (began.elapsed().as_nanos() as f64 / f64::from(CALLS)).to_string()
         });
-        say::out(costs.join(" "));
+        output::out(costs.join(" "));
     }
     Ok(())
 }

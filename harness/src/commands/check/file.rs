@@ -9,7 +9,7 @@ use checkers::formats::{self, DETECT_BYTES, Format, FormatError, encoding};
 use checkers::jsonl::ReadError;
 use results::store::file as stored;
 
-use crate::say;
+use crate::output;
 
 mod compressed;
 mod keys;
@@ -84,7 +84,7 @@ pub fn read(path: &Path, format: Option<Format>) -> Result<History, Box<dyn std:
     let history =
         formats::read(format, whole).map_err(|error| format!("{shown}: {error}{}", hint(format, &error)))?;
     for warning in history.warnings() {
-        say::err(format_args!("warning: {shown}: {warning}"));
+        output::err(format_args!("warning: {shown}: {warning}"));
     }
     Ok(history)
 }

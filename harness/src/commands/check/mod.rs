@@ -22,7 +22,7 @@ use crate::commands::run::say_results;
 use crate::exit::Exit;
 use crate::judge::{Case, Detail, Options, judge_with};
 use crate::plan::initial;
-use crate::{memory, say};
+use crate::{memory, output};
 
 mod choice;
 mod decided;
@@ -83,7 +83,7 @@ impl Subject {
         let (stored, unreadable) = run.load_for_judging()?;
         let incomplete = stored.incomplete().filter(|_| unreadable.is_empty() || stored.torn_bytes > 0);
         for note in unreadable.iter().map(ToString::to_string).chain(incomplete) {
-            say::err(format_args!("note: {}", visible(&note)));
+            output::err(format_args!("note: {}", visible(&note)));
         }
         let history =
             stored.history.ok_or("there is no history.jsonl in this run, so nothing can be judged")?;
@@ -119,7 +119,7 @@ impl Subject {
             if let [key, others @ ..] = &given.unused_keys(&state, &self.history)[..] {
                 let more =
                     if others.is_empty() { String::new() } else { format!(" or {} more", others.len()) };
-                say::err(format_args!(
+                output::err(format_args!(
                     "warning: --initial: no operation uses the key `{}`{more}",
                     visible(key)
                 ));

@@ -15,7 +15,7 @@ use crate::cli::args::CheckArgs;
 use crate::cli::options::CheckOptions;
 use crate::commands::run::lines;
 use crate::judge::Judged;
-use crate::say;
+use crate::output;
 
 /// The files of a judgement.
 const JUDGEMENT: [&str; 4] = [file::RESULTS, file::REPORT, file::SUMMARY, file::COUNTEREXAMPLE];
@@ -113,7 +113,7 @@ impl Outputs<'_> {
                 fs::write(path, lines(part)?).map_err(|error| unwritable(path, &error))?
             }
             (Some(path), None) if judged.results.verdict == Verdict::Invalid || path.exists() => {
-                say::err(format_args!(
+                output::err(format_args!(
                     "warning: {} was not written: --counterexample needs a violation of linearizability that is reduced \
                  within --check-limit; --json and --report have all other evidence",
                     path.display()

@@ -8,7 +8,7 @@ use results::store::{RunDir, file};
 
 use crate::commands::run::write_results;
 use crate::judge::Judged;
-use crate::say;
+use crate::output;
 
 /// Stores the answer to the run's own question, unless a verdict or evidence would be lost. Returns the path of the
 /// report if it was written. A folder that cannot be written does not change the verdict.
@@ -26,7 +26,7 @@ pub(super) fn refresh(
     match write_results(run, judged, history) {
         Ok(()) => Some(run.join(file::REPORT)),
         Err(error) => {
-            say::err(format_args!("note: this judgement is not stored: {error}"));
+            output::err(format_args!("note: this judgement is not stored: {error}"));
             None
         }
     }
@@ -42,7 +42,7 @@ fn may_replace(stored: &RunResults, new: &RunResults) -> bool {
 /// Says that the run keeps its judgement, and how to store the new one.
 pub(super) fn note_unchanged(stored: Option<&RunResults>) {
     let verdict = stored.map(|stored| format!(" (its verdict is `{}`)", stored.verdict)).unwrap_or_default();
-    say::err(format_args!(
+    output::err(format_args!(
         "note: the stored run is unchanged{verdict}; --save or --out DIR stores this judgement"
     ));
 }
