@@ -11,6 +11,7 @@
 //! | `src/bin/soak/` | every fault many times in a row, and the machine as it was |
 //! | `tests/tidy.rs` | the floors of the house, licences, sizes of files |
 
+mod compat;
 mod stormglass;
 
 pub use stormglass::{Run, Stormglass};

@@ -32,7 +32,7 @@ impl Stormglass {
     ///
     /// # Errors
     /// When nobody knows where this program is.
-    pub fn beside_us(purpose: &str) -> std::io::Result<Self> {
+    pub fn locate(purpose: &str) -> std::io::Result<Self> {
         let program = std::env::current_exe()?.with_file_name("stormglass");
         let out = std::env::temp_dir().join(format!("stormglass-{purpose}-{}", std::process::id()));
         Ok(Stormglass { program, out })

@@ -2,7 +2,7 @@
 //! and has it judged.
 //!
 //! Start at [`commands::run`]: it makes a [`plan::Plan`], enters the [`sandbox`], lets
-//! [`run::execute()`] go through the phases, and hands the history to [`judge`].
+//! [`run::execute()`] go through the phases, and hands the history to [`check`].
 //!
 //! | module | what lives there |
 //! |---|---|
@@ -11,7 +11,7 @@
 //! | [`commands`] | one command per file |
 //! | [`run`] | the phases of a run: load, recovery, final reads |
 //! | [`recorder`] | `history.jsonl`, as it happens |
-//! | [`judge`] | from a history to a verdict |
+//! | [`check`] | from a history to a verdict |
 //! | [`memory`] | limits of memory, and the verdict when it runs out |
 //! | [`nemesis`] | faults, schedules, and what carries them out |
 //! | [`world`] | where a run takes place: nodes and links of whatever kind |
@@ -32,6 +32,7 @@ pub use {clock, disk, network as net};
 
 pub mod agent;
 pub mod backend;
+pub mod check;
 pub mod cli;
 pub mod commands;
 mod compat;
@@ -39,7 +40,6 @@ pub mod doctor;
 pub mod exit;
 pub mod host_info;
 pub mod interrupt;
-pub mod judge;
 pub mod memory;
 pub mod nearest;
 pub mod nemesis;

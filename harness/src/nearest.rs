@@ -1,20 +1,22 @@
 //! "Did you mean": the name nearest to what was typed.
 
 /// What is typed of a long name may be this short, in bytes, to be a help in finding it.
-const SHORTEST_PART: usize = 3;
+const MIN_SUBSTRING_BYTES: usize = 3;
 /// Names that differ by more than this share of their length are no help.
-const FARTHEST: f64 = 0.5;
+const MAX_DISTANCE_RATIO: f64 = 0.5;
 
 /// `, did you mean `x`?`, or nothing if no name is near.
 pub fn did_you_mean(given: &str, known: &[&str]) -> String {
     // A part of a long name is far from it in letters, and still says which one was meant.
-    let whole = known.iter().filter(|name| given.len() >= SHORTEST_PART && name.contains(given));
-    if let Some(name) = whole.min_by_key(|name| name.len()) {
+    let containing = known.iter().filter(|name| given.len() >= MIN_SUBSTRING_BYTES && name.contains(given));
+    if let Some(name) = containing.min_by_key(|name| name.len()) {
         return format!(" (did you mean `{name}`?)");
     }
     let nearest = known.iter().map(|name| (distance(given, name), name)).min();
     match nearest {
-        Some((distance, name)) if distance as f64 <= FARTHEST * name.chars().count().max(1) as f64 => {
+        Some((distance, name))
+            if distance as f64 <= MAX_DISTANCE_RATIO * name.chars().count().max(1) as f64 =>
+        {
             format!(" (did you mean `{name}`?)")
         }
         _ => String::new(),

@@ -1,7 +1,7 @@
 //! The plan: what was typed, validated. A run that begins has nothing left to refuse.
 
+mod faults;
 pub(crate) mod initial;
-mod storm;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub const FORMAT: u32 = 1;
 /// More clients than this would measure the machine, not the system.
 const MAX_CONCURRENCY: u32 = 10_000;
 /// The size of a cluster of which nothing is said.
-const USUAL_NODES: usize = 5;
+const DEFAULT_NODES: usize = 5;
 
 /// Everything that a run needs to know, checked.
 pub struct Plan {
@@ -75,8 +75,8 @@ pub struct Plan {
     pub rerun: String,
     /// What the system holds before the first operation.
     pub(crate) initial: Initial,
-    faults_typed: Option<String>,
-    pub(crate) fault_timing: storm::FaultTiming,
+    faults_arg: Option<String>,
+    pub(crate) fault_timing: faults::FaultTiming,
     /// How many clients are partitioned along with their home nodes.
     pub(crate) partitioned_clients: u32,
 }
@@ -158,7 +158,7 @@ impl Plan {
     /// # Errors
     /// A sentence that says what is wrong and what would be right.
     pub fn new(args: &RunArgs, program: &str, drawn_seed: u64) -> Result<Self, PlanError> {
-        let bad = |sentence: String| Err(PlanError::Bad(sentence));
+        let bad = |message: String| Err(PlanError::Bad(message));
         let seed = args.seed.unwrap_or(drawn_seed);
         let target = match target_by_name(&args.target)? {
             target if args.endpoint.is_empty() => target,
@@ -179,7 +179,7 @@ impl Plan {
                 return bad("--nodes 0: a cluster needs at least one node; 3 or 5 are usual".to_owned());
             }
             (Some(nodes), _) => nodes,
-            (None, 0) => USUAL_NODES.clamp(*target.nodes().start(), *target.nodes().end()),
+            (None, 0) => DEFAULT_NODES.clamp(*target.nodes().start(), *target.nodes().end()),
             (None, named) => named,
         };
         if node_count > crate::net::address::MAX_NODES {
@@ -204,18 +204,19 @@ impl Plan {
         if !args.rate.is_finite() || args.rate < 0.0 {
             return bad(format!("--rate {}: operations per second, or 0 for no limit", args.rate));
         }
-        let Chosen { options, settings } = chosen(target.as_ref(), workload.as_mut(), args)?;
+        let SplitOptions { options, settings } = split_options(target.as_ref(), workload.as_mut(), args)?;
         let options = target_options(target.as_ref(), args, options, node_count, seed)?;
         let seed = options.seed;
         let place = place(args);
         if let Some(missing) = target.missing(&options).filter(|_| place == Place::Local) {
             return Err(PlanError::Missing(missing));
         }
-        let scene =
-            storm::Scene { target: target.as_ref(), nodes: &nodes, place, clients: concurrency, seed };
-        let storm = storm::plan(args, &scene)?;
-        let partitioned_clients = storm::partitioned_clients(target.as_ref(), &storm.classes, concurrency);
-        let backend = backend(args, place, &storm, partitioned_clients, seed)?;
+        let cluster =
+            faults::ClusterInfo { target: target.as_ref(), nodes: &nodes, place, clients: concurrency, seed };
+        let fault_plan = faults::plan(args, &cluster)?;
+        let partitioned_clients =
+            faults::partitioned_clients(target.as_ref(), &fault_plan.classes, concurrency);
+        let backend = backend(args, place, &fault_plan, partitioned_clients, seed)?;
         let rerun = rerun(args, target.as_ref(), program, node_count, seed);
         Ok(Plan {
             backend,
@@ -226,10 +227,10 @@ impl Plan {
             concurrency,
             rate: args.rate,
             time_limit: args.time_limit,
-            fault_classes: storm.classes,
-            fault_kinds: storm.kinds,
-            schedule: storm.schedule,
-            impossible: storm.impossible,
+            fault_classes: fault_plan.classes,
+            fault_kinds: fault_plan.kinds,
+            schedule: fault_plan.schedule,
+            impossible: fault_plan.impossible,
             seed,
             options,
             op_timeout: args.op_timeout,
@@ -238,8 +239,8 @@ impl Plan {
             out: args.out.clone(),
             rerun,
             initial: Initial::default(),
-            faults_typed: args.faults.clone(),
-            fault_timing: storm.timing,
+            faults_arg: args.faults.clone(),
+            fault_timing: fault_plan.timing,
             partitioned_clients,
         })
     }
@@ -248,15 +249,15 @@ impl Plan {
     ///
     /// # Errors
     /// There are some, and `required` says that there must not be.
-    pub fn takes_note(
+    pub fn add_unavailable_faults(
         &mut self,
         missing: Vec<(FaultClass, String)>,
         required: bool,
     ) -> Result<(), PlanError> {
         let known = std::mem::take(&mut self.impossible);
-        let found = missing.iter().map(|(class, why)| storm::cannot(class.name(), why));
+        let found = missing.iter().map(|(class, why)| faults::unavailable_message(class.name(), why));
         self.impossible = known.into_iter().chain(found).collect();
-        storm::insist(&self.impossible, required)
+        faults::require_available(&self.impossible, required)
     }
 
     /// What the workload is told.
@@ -281,12 +282,12 @@ impl Plan {
             "time_limit_ms": ms(self.time_limit),
             "faults": self.fault_classes,
             "fault_kinds": self.fault_kinds,
-            "faults_typed": self.faults_typed,
+            "faults_typed": self.faults_arg,
             "fault_interval_ms": ms(self.fault_timing.recorded_interval()),
             "impossible": self.impossible,
             "bugs": self.options.bugs,
             "options": self.options.options.iter().map(|(name, value)| {
-                told(self.target.as_ref(), &format!("{name}={value}"))
+                mask_secret(self.target.as_ref(), &format!("{name}={value}"))
             }).collect::<Vec<_>>(),
             "workload_options": self.settings,
             "op_timeout_ms": ms(self.op_timeout),
@@ -331,11 +332,11 @@ fn place(args: &RunArgs) -> Place {
 fn backend(
     args: &RunArgs,
     place: Place,
-    storm: &storm::PlannedStorm,
+    fault_plan: &faults::FaultPlan,
     partitioned_clients: u32,
     seed: u64,
 ) -> Result<Backend, PlanError> {
-    let bad = |sentence: &str| Err(PlanError::Bad(sentence.to_owned()));
+    let bad = |message: &str| Err(PlanError::Bad(message.to_owned()));
     match place {
         Place::Ssh if args.hosts.is_empty() => {
             return bad(
@@ -359,7 +360,7 @@ fn backend(
         }
         Place::Local => {}
     }
-    let mut lone_clients = storm.schedule.lone_clients();
+    let mut lone_clients = fault_plan.schedule.lone_clients();
     if partitioned_clients > 0 {
         lone_clients.get_or_insert_default().extend(0..partitioned_clients);
     }
@@ -367,9 +368,14 @@ fn backend(
         seed,
         mtu: args.mtu,
         capture: args.pcap.clone(),
-        disks: storm.classes.contains(&FaultClass::Disk),
-        disk_copies: storm.schedule.steps.iter().any(|step| step.fault.needs_copies()),
-        disk_names: match storm.schedule.steps.iter().any(|step| step.fault.name_rule() == NameRule::Posix) {
+        disks: fault_plan.classes.contains(&FaultClass::Disk),
+        disk_copies: fault_plan.schedule.steps.iter().any(|step| step.fault.needs_copies()),
+        disk_names: match fault_plan
+            .schedule
+            .steps
+            .iter()
+            .any(|step| step.fault.name_rule() == NameRule::Posix)
+        {
             true => NameRule::Posix,
             false => NameRule::Journaled,
         },
@@ -379,7 +385,7 @@ fn backend(
 
 /// What `--opt` says.
 #[derive(Default)]
-struct Chosen {
+struct SplitOptions {
     /// The target's, as names and values.
     options: Vec<(String, String)>,
     /// The workload's, as they are typed: the target's for it, then the user's.
@@ -387,11 +393,15 @@ struct Chosen {
 }
 
 /// The options of both. Those of the workload are set there.
-fn chosen(target: &dyn Target, workload: &mut dyn Workload, args: &RunArgs) -> Result<Chosen, PlanError> {
-    let own: Vec<&str> = target.options().iter().map(|option| option.name).collect();
+fn split_options(
+    target: &dyn Target,
+    workload: &mut dyn Workload,
+    args: &RunArgs,
+) -> Result<SplitOptions, PlanError> {
+    let target_names: Vec<&str> = target.options().iter().map(|option| option.name).collect();
     let settings = workload.settings().iter().map(|setting| setting.name);
-    let known: Vec<&str> = own.iter().copied().chain(settings).collect();
-    let mut chosen = Chosen::default();
+    let known: Vec<&str> = target_names.iter().copied().chain(settings).collect();
+    let mut chosen = SplitOptions::default();
     for (name, value) in target.settings(workload.name()) {
         workload.set(name, value).map_err(PlanError::Bad)?;
         if !args.opt.iter().any(|typed| typed.split_once('=').is_some_and(|(typed, _)| typed == *name)) {
@@ -405,7 +415,7 @@ fn chosen(target: &dyn Target, workload: &mut dyn Workload, args: &RunArgs) -> R
                 known.join(", ")
             )));
         };
-        if own.contains(&name) {
+        if target_names.contains(&name) {
             chosen.options.push((name.to_owned(), value.to_owned()));
         } else if known.contains(&name) {
             workload.set(name, value).map_err(|reason| PlanError::Bad(format!("--opt {reason}")))?;
@@ -437,12 +447,12 @@ fn target_options(
 }
 
 /// An option with its value, unless that is a secret.
-fn told(target: &dyn Target, option: &str) -> String {
+fn mask_secret(target: &dyn Target, option: &str) -> String {
     let (name, value) = option.split_once('=').unwrap_or((option, ""));
     // Where a secret is may be known.
-    let is_told = value.starts_with("env:") || value.starts_with("file:");
+    let is_reference = value.starts_with("env:") || value.starts_with("file:");
     let is_secret = target.options().iter().any(|option| option.name == name && option.secret);
-    if is_secret && !(is_told && target.refers_to_secrets()) {
+    if is_secret && !(is_reference && target.refers_to_secrets()) {
         format!("{name}=***")
     } else {
         option.to_owned()
@@ -515,7 +525,7 @@ fn rerun(args: &RunArgs, target: &dyn Target, program: &str, nodes: usize, seed:
         option("--bug", bug.clone());
     }
     for opt in &args.opt {
-        option("--opt", told(target, opt));
+        option("--opt", mask_secret(target, opt));
     }
     if args.out != Path::new("runs") {
         option("--out", args.out.display().to_string());
@@ -546,7 +556,7 @@ fn rerun(args: &RunArgs, target: &dyn Target, program: &str, nodes: usize, seed:
 /// The words of a run as they may be told to anybody: without the values of secret options.
 pub fn without_secrets(words: &[String]) -> Vec<String> {
     let target = words.iter().find_map(|name| target_by_name(name).ok());
-    let tell = |option: &str| {
+    let mask = |option: &str| {
         let (name, value) = option.split_once('=').unwrap_or((option, ""));
         // That says where the secret is, and not what it is.
         if value.starts_with("env:") || value.starts_with("file:") {
@@ -554,16 +564,16 @@ pub fn without_secrets(words: &[String]) -> Vec<String> {
         }
         // Endpoints have options that their target does not have.
         match &target {
-            Some(target) if name != "password" => told(target.as_ref(), option),
+            Some(target) if name != "password" => mask_secret(target.as_ref(), option),
             _ if name == "password" => format!("{name}=***"),
             _ => option.to_owned(),
         }
     };
     let mut is_option = false;
     let word = |word: &String| match (std::mem::replace(&mut is_option, word == "--opt"), word) {
-        (true, option) => tell(option),
+        (true, option) => mask(option),
         (false, word) => match word.strip_prefix("--opt=") {
-            Some(option) => format!("--opt={}", tell(option)),
+            Some(option) => format!("--opt={}", mask(option)),
             None => word.clone(),
         },
     };

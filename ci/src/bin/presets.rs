@@ -11,7 +11,7 @@ use ci::Stormglass;
 use serde_json::Value as Json;
 
 const PRESETS: [&str; 6] = ["strong", "quorum", "eventual", "write-optimised", "read-optimised", "sloppy"];
-const STORMS: [&str; 3] = ["none", "partition,kill,pause", "clock"];
+const FAULT_SETS: [&str; 3] = ["none", "partition,kill,pause", "clock"];
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
@@ -27,7 +27,7 @@ fn main() -> ExitCode {
 }
 
 fn measure(runs: u64, time: &str, only: &[String]) -> Result<(), Box<dyn std::error::Error>> {
-    let stormglass = Stormglass::beside_us("presets")?;
+    let stormglass = Stormglass::locate("presets")?;
     println!(
         "| preset | no faults | partition, kill, pause | wrong clocks | answered in the storm | \
          read, write without it (p50 ms) | stalest read (ms) |"
@@ -36,17 +36,17 @@ fn measure(runs: u64, time: &str, only: &[String]) -> Result<(), Box<dyn std::er
     for preset in PRESETS.iter().filter(|preset| only.is_empty() || only.iter().any(|one| one == *preset)) {
         let mut verdicts = Vec::new();
         let (mut answered, mut latency, mut stalest) = (Vec::new(), Vec::new(), 0.0f64);
-        for storm in STORMS {
+        for faults in FAULT_SETS {
             let mut linearizable = 0;
             for seed in 1..=runs {
                 let option = format!("preset={preset}");
-                let options = ["quorum-kv", "--opt", &option, "--faults", storm, "--time-limit", time];
+                let options = ["quorum-kv", "--opt", &option, "--faults", faults, "--time-limit", time];
                 let options = [&options[..], &["--fault-interval", "2s"]].concat();
                 let run = stormglass.run(&options, seed)?;
                 linearizable += u64::from(run.exit_code == 0);
                 let stats = &run.results["stats"];
                 let number = |at: &str| stats.pointer(at).and_then(Json::as_f64).unwrap_or_default();
-                match storm {
+                match faults {
                     "none" => latency.push((
                         number("/by_f/read/ok/latency/p50_ms"),
                         number("/by_f/write/ok/latency/p50_ms"),

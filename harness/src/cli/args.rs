@@ -13,8 +13,11 @@ use crate::nemesis::profile::Profile;
 use crate::nemesis::{Grudge, Trigger};
 use crate::world::ssh::SshHost;
 
-pub use histories::{CheckArgs, ConvertArgs, ListArgs, Listing, ReportArgs, Written};
+pub use histories::{CheckArgs, ConvertArgs, ListArgs, Listing, OutputFormat, ReportArgs};
 pub use suites::{MergeArgs, ServeArgs, SuiteArgs, shard};
+
+#[doc(hidden)]
+pub use crate::compat::commands::args::*;
 
 /// Breaks distributed systems and judges what their clients saw.
 #[derive(Debug, Parser)]
@@ -299,12 +302,12 @@ pub struct AgentArgs {
     pub command: Option<AgentCommand>,
     /// How to live.
     #[command(flatten)]
-    pub life: Option<AgentLife>,
+    pub life: Option<AgentStartArgs>,
 }
 
 /// What an agent is told at its start.
 #[derive(Debug, Args)]
-pub struct AgentLife {
+pub struct AgentStartArgs {
     /// The node's folder, made at the beginning and removed at the end
     #[arg(long, value_name = "DIR")]
     pub dir: PathBuf,

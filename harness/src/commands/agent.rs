@@ -1,8 +1,8 @@
 //! `stormglass agent`: this binary as a node of a run elsewhere.
 
 use crate::agent::{self, AgentOptions, HostClockPermit};
-use crate::cli::args::{AgentArgs, AgentCommand, AgentLife};
-use crate::commands::complain;
+use crate::cli::args::{AgentArgs, AgentCommand, AgentStartArgs};
+use crate::commands::print_error;
 use crate::exit::Exit;
 use crate::net::Spared;
 use crate::output;
@@ -17,23 +17,23 @@ pub fn agent(args: &AgentArgs) -> Exit {
                 output::out(format_args!("clean: there was {found}"));
                 Exit::Valid
             }
-            Err(error) => complain(Exit::HarnessFailure, &error),
+            Err(error) => print_error(Exit::HarnessFailure, &error),
         },
         (Some(AgentCommand::MendClock { boot, ahead_ns }), _) => match agent::mend_clock(boot, *ahead_ns) {
             Ok(()) => Exit::Valid,
-            Err(error) => complain(Exit::HarnessFailure, &error),
+            Err(error) => print_error(Exit::HarnessFailure, &error),
         },
-        (None, Some(life)) => live(life),
+        (None, Some(args)) => start(args),
         (None, None) => {
-            complain(Exit::BadInput, &"an agent needs a folder and a name: `--dir DIR --name n1`")
+            print_error(Exit::BadInput, &"an agent needs a folder and a name: `--dir DIR --name n1`")
         }
     }
 }
 
-fn live(life: &AgentLife) -> Exit {
-    let spared = match life.spare.as_deref().filter(|text| !text.is_empty()).map(Spared::from_ssh) {
+fn start(args: &AgentStartArgs) -> Exit {
+    let spared = match args.spare.as_deref().filter(|text| !text.is_empty()).map(Spared::from_ssh) {
         Some(None) => {
-            return complain(
+            return print_error(
                 Exit::BadInput,
                 &"--spare wants `ADDRESS PORT ADDRESS PORT`, as in SSH_CONNECTION: theirs, then ours",
             );
@@ -41,10 +41,10 @@ fn live(life: &AgentLife) -> Exit {
         spared => spared.flatten(),
     };
     agent::live(&AgentOptions {
-        dir: life.dir.clone(),
-        name: life.name.clone(),
-        lease: life.lease,
+        dir: args.dir.clone(),
+        name: args.name.clone(),
+        lease: args.lease,
         spared,
-        host_clock: life.host_clock.map(HostClockPermit::new),
+        host_clock: args.host_clock.map(HostClockPermit::new),
     })
 }

@@ -18,7 +18,7 @@ use workloads::noop::NoopClient;
 use workloads::{Client, Op, Outcome, Workload, WorkloadOptions};
 
 use crate::cli::args::{Bench, BenchArgs};
-use crate::commands::{bench_network, complain};
+use crate::commands::{bench_network, print_error};
 use crate::exit::Exit;
 use crate::interrupt::Interrupt;
 use crate::recorder::Recorder;
@@ -35,12 +35,12 @@ pub fn bench(args: &BenchArgs) -> Exit {
             .and_then(|opener| measure("TCP echo on loopback", opener, *time_limit, *concurrency)),
         Bench::Network { json } => bench_network::bench(*json),
         Bench::Clock { caller: false } => clock::measure(),
-        Bench::Clock { caller: true } => clock::be_caller(),
+        Bench::Clock { caller: true } => clock::run_caller(),
         Bench::Disk => measure_disk(),
     };
     match measured {
         Ok(()) => Exit::Valid,
-        Err(error) => complain(Exit::HarnessFailure, &error),
+        Err(error) => print_error(Exit::HarnessFailure, &error),
     }
 }
 

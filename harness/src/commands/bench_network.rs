@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_micros(500);
 const SHORT_PAUSE: Duration = Duration::from_micros(10);
 
 /// What is wanted of our own switch.
-const WANTED: &str =
+const GOALS: &str =
     "wanted                              to 15  from 300000           9.8-10.2     to 11     9-11";
 
 /// What was measured of one kind of network.
@@ -55,7 +55,7 @@ pub fn bench(json: bool) -> Result<(), Box<dyn Error>> {
         [("bridge", PortBackend::Bridge), ("AF_PACKET", PortBackend::Packet), ("TAP", PortBackend::Tap)]
     {
         match Network::create(NODES, &options(backend)) {
-            Ok(network) => rows.push(whole(name, backend, &network, bare_us)?),
+            Ok(network) => rows.push(measure_backend(name, backend, &network, bare_us)?),
             Err(error) => output::err(format_args!("{name} is left out: {error}")),
         }
     }
@@ -71,30 +71,30 @@ pub fn bench(json: bool) -> Result<(), Box<dyn Error>> {
 fn veth() -> Result<Measured, Box<dyn Error>> {
     let network = Network::create(NODES, &NetworkOptions::default())?;
     let wires = Wires::lay(&network)?;
-    let ways: Vec<_> = (0..NODES).map(|node| wires.from(node)).collect();
-    measure("veth", &ways, || 0)
+    let paths: Vec<_> = (0..NODES).map(|node| wires.from(node)).collect();
+    measure("veth", &paths, || 0)
 }
 
 /// With everything that there is to measure.
-fn whole(
+fn measure_backend(
     name: &'static str,
     backend: PortBackend,
     network: &Network,
     bare_us: f64,
 ) -> Result<Measured, Box<dyn Error>> {
     // From each node to the next.
-    let ways: Vec<_> = (0..NODES).map(|node| Way::between(network, node, (node + 1) % NODES)).collect();
+    let paths: Vec<_> = (0..NODES).map(|node| Way::between(network, node, (node + 1) % NODES)).collect();
     let has_switch = backend != PortBackend::Bridge;
-    let mut measured = measure(name, &ways, || if has_switch { network.totals().frames } else { 0 })?;
+    let mut measured = measure(name, &paths, || if has_switch { network.totals().frames } else { 0 })?;
     measured.added_us = Some(measured.round_trip.p50_us - bare_us);
     if has_switch {
         let under = |conditions, datagrams, pause| {
             network.set_conditions(&BTreeMap::from([((0, 1), conditions)]))?;
-            Ok::<_, Box<dyn Error>>(Some(one_way(&ways[0], datagrams, pause)?))
+            Ok::<_, Box<dyn Error>>(Some(one_way(&paths[0], datagrams, pause)?))
         };
-        let calm = Conditions::default();
-        measured.delayed = under(Conditions { delay: Some(DELAY), ..calm }, DELAYED, PAUSE)?;
-        measured.lossy = under(Conditions { loss: Some(LOSS), ..calm }, LOSSY, SHORT_PAUSE)?;
+        let normal = Conditions::default();
+        measured.delayed = under(Conditions { delay: Some(DELAY), ..normal }, DELAYED, PAUSE)?;
+        measured.lossy = under(Conditions { loss: Some(LOSS), ..normal }, LOSSY, SHORT_PAUSE)?;
     }
     Ok(measured)
 }
@@ -102,12 +102,12 @@ fn whole(
 /// What every kind has. `frames` counts what our switch has carried so far.
 fn measure(
     name: &'static str,
-    ways: &[Way<'_>],
+    paths: &[Way<'_>],
     frames: impl Fn() -> u64,
 ) -> Result<Measured, Box<dyn Error>> {
-    let round_trip = round_trips(&ways[0], ROUNDS)?;
+    let round_trip = round_trips(&paths[0], ROUNDS)?;
     let before = (switch_time(), frames());
-    let requests_per_second = requests(ways, LOAD)?;
+    let requests_per_second = requests(paths, LOAD)?;
     let (took, frames) = (switch_time() - before.0, frames() - before.1);
     Ok(Measured {
         name,
@@ -149,12 +149,12 @@ fn print(rows: &[Measured]) {
             column(row.added_us, 9, 1),
             row.requests_per_second,
             column(row.processor_us_per_frame, 8, 2),
-            column(row.delayed.map(|journey| journey.p50_ms), 8, 3),
-            column(row.delayed.map(|journey| journey.p99_ms), 9, 3),
-            column(row.lossy.map(|journey| journey.lost * 100.0), 8, 2),
+            column(row.delayed.map(|delivery| delivery.p50_ms), 8, 3),
+            column(row.delayed.map(|delivery| delivery.p99_ms), 9, 3),
+            column(row.lossy.map(|delivery| delivery.lost * 100.0), 8, 2),
         ));
     }
-    output::out(WANTED);
+    output::out(GOALS);
 }
 
 fn column(number: Option<f64>, width: usize, digits: usize) -> String {

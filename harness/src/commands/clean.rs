@@ -1,7 +1,7 @@
 //! `stormglass clean`: removes what runs that were cut off have left on the Docker engine.
 
 use crate::cli::args::CleanArgs;
-use crate::commands::complain;
+use crate::commands::print_error;
 use crate::exit::Exit;
 use crate::output;
 use crate::world::docker::DockerError;
@@ -13,22 +13,22 @@ pub fn clean(args: &CleanArgs) -> Exit {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            return complain(Exit::HarnessFailure, &format_args!("cannot start the runtime: {error}"));
+            return print_error(Exit::HarnessFailure, &format_args!("cannot start the runtime: {error}"));
         }
     };
-    match runtime.block_on(tidy(args)) {
+    match runtime.block_on(remove_leftovers(args)) {
         Ok(exit) => exit,
-        Err(error) => complain(Exit::HarnessFailure, &error),
+        Err(error) => print_error(Exit::HarnessFailure, &error),
     }
 }
 
-async fn tidy(args: &CleanArgs) -> Result<Exit, DockerError> {
+async fn remove_leftovers(args: &CleanArgs) -> Result<Exit, DockerError> {
     let mut exit = Exit::Valid;
-    let mut tell = |what: String, removed: Result<(), DockerError>| match removed {
+    let mut report = |what: String, removed: Result<(), DockerError>| match removed {
         Ok(()) => {
             output::out(format_args!("{what}: {}", if args.dry_run { "would be removed" } else { "removed" }))
         }
-        Err(error) => exit = complain(Exit::HarnessFailure, &error),
+        Err(error) => exit = print_error(Exit::HarnessFailure, &error),
     };
     let runs = leftovers::find(args.run.as_deref()).await?;
     let images = if args.images { leftovers::images().await? } else { Vec::new() };
@@ -37,23 +37,23 @@ async fn tidy(args: &CleanArgs) -> Result<Exit, DockerError> {
     }
     for found in &runs {
         let wanted = args.all || args.run.is_some();
-        match reason_to_spare(found).filter(|_| !wanted) {
+        match reason_to_keep(found).filter(|_| !wanted) {
             Some(reason) => output::out(format_args!(
                 "run {0}: left alone, {reason}; `stormglass clean --run {0}` removes it",
                 found.owner.run
             )),
-            None if args.dry_run => tell(inventory(found), Ok(())),
-            None => tell(inventory(found), leftovers::remove(&found.owner.run).await),
+            None if args.dry_run => report(inventory(found), Ok(())),
+            None => report(inventory(found), leftovers::remove(&found.owner.run).await),
         }
     }
     for image in images {
         let removed = if args.dry_run { Ok(()) } else { leftovers::remove_image(&image).await };
-        tell(format!("image {image}"), removed);
+        report(format!("image {image}"), removed);
     }
     Ok(exit)
 }
 
-fn reason_to_spare(found: &Belongings) -> Option<String> {
+fn reason_to_keep(found: &Belongings) -> Option<String> {
     let pid = found.owner.pid;
     match found.life() {
         Life::Gone => None,

@@ -7,16 +7,16 @@ use checkers::formats::edn;
 use checkers::history::{HistoryBuilder, Rules};
 use checkers::{History, Value, jsonl};
 
-use crate::cli::args::{ConvertArgs, Written};
-use crate::commands::check::file::{self, Found};
-use crate::commands::complain;
+use crate::cli::args::{ConvertArgs, OutputFormat};
+use crate::commands::check::file::{self, Input};
+use crate::commands::print_error;
 use crate::exit::Exit;
 
 /// Reads and writes.
 pub fn convert(args: &ConvertArgs) -> Exit {
     let history = match read(args) {
         Ok(history) => history,
-        Err(error) => return complain(Exit::BadInput, &error),
+        Err(error) => return print_error(Exit::BadInput, &error),
     };
     let written = match &args.out {
         None => write(&mut io::stdout().lock(), &history, args.to),
@@ -28,7 +28,7 @@ pub fn convert(args: &ConvertArgs) -> Exit {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Exit::Valid,
         Err(error) => {
             let place = args.out.as_ref().map_or("standard output".into(), |path| path.display().to_string());
-            complain(Exit::HarnessFailure, &format_args!("cannot write {place}: {error}"))
+            print_error(Exit::HarnessFailure, &format_args!("cannot write {place}: {error}"))
         }
     }
 }
@@ -36,8 +36,8 @@ pub fn convert(args: &ConvertArgs) -> Exit {
 /// The history of a file, of a run or of a test in Jepsen's store; that of one key if one is named.
 fn read(args: &ConvertArgs) -> Result<History, Box<dyn std::error::Error>> {
     let path = match file::find(&args.path)? {
-        Found::File(path) => path,
-        Found::Run => args.path.join(results::store::file::HISTORY),
+        Input::File(path) => path,
+        Input::Run => args.path.join(results::store::file::HISTORY),
     };
     let history = file::read(&path, args.format)?;
     match &args.key {
@@ -92,11 +92,11 @@ pub(crate) fn write_lines(out: &mut impl Write, history: &History) -> io::Result
     Ok(())
 }
 
-fn write(out: &mut impl Write, history: &History, format: Written) -> io::Result<()> {
+fn write(out: &mut impl Write, history: &History, format: OutputFormat) -> io::Result<()> {
     let mut out = BufWriter::with_capacity(1 << 20, out);
     match format {
-        Written::Edn => edn::write_history(&mut out, history)?,
-        Written::Jsonl => write_lines(&mut out, history)?,
+        OutputFormat::Edn => edn::write_history(&mut out, history)?,
+        OutputFormat::Jsonl => write_lines(&mut out, history)?,
     }
     out.flush()
 }

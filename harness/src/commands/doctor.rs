@@ -3,7 +3,7 @@
 use serde_json::{Value as Json, json};
 
 use crate::cli::args::DoctorArgs;
-use crate::commands::{complain, print_json};
+use crate::commands::{print_error, print_json};
 use crate::doctor;
 use crate::exit::Exit;
 use crate::nodes::cluster::futures_all;
@@ -35,7 +35,7 @@ fn hosts(args: &DoctorArgs) -> Exit {
     let options = SshOptions::from(&args.login);
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return complain(Exit::HarnessFailure, &error),
+        Err(error) => return print_error(Exit::HarnessFailure, &error),
     };
     let found: Vec<Result<Json, SshError>> =
         runtime.block_on(futures_all(args.hosts.iter().map(|host| ssh::examine(host, &options))));
@@ -46,8 +46,8 @@ fn hosts(args: &DoctorArgs) -> Exit {
             Ok(found) if args.json => {
                 answers.insert(host.to_string(), found);
             }
-            Ok(found) => output::out(told(&host.to_string(), &found).trim_end()),
-            Err(error) => exit = complain(Exit::HarnessFailure, &error),
+            Ok(found) => output::out(render_host(&host.to_string(), &found).trim_end()),
+            Err(error) => exit = print_error(Exit::HarnessFailure, &error),
         }
     }
     if args.json {
@@ -57,7 +57,7 @@ fn hosts(args: &DoctorArgs) -> Exit {
 }
 
 /// What a host has found out about itself, a line for each fault.
-fn told(host: &str, found: &Json) -> String {
+fn render_host(host: &str, found: &Json) -> String {
     let mut text = format!("{host}\n");
     let all = |name: &str| found[name].as_array().into_iter().flatten();
     for fault in all("faults") {

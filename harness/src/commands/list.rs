@@ -126,7 +126,7 @@ fn entries(listing: Listing) -> Vec<Entry> {
 
 /// Classes with their varieties, then patterns.
 fn faults() -> Vec<Entry> {
-    let aims: Vec<&str> = Aim::ALL.iter().map(|aim| aim.name()).collect();
+    let selectors: Vec<&str> = Aim::ALL.iter().map(|aim| aim.name()).collect();
     let class = |class: FaultClass| {
         let entry = Entry::new(class.name(), class.summary());
         if class == FaultClass::Partition {
@@ -145,7 +145,7 @@ fn faults() -> Vec<Entry> {
             Some(unit) => entry.with("amount", format!("{}=… ({})", class.name(), unit.example())),
             None => entry,
         };
-        entry.with("aims", format!("{}@…: {}", class.name(), aims.join(", ")))
+        entry.with("aims", format!("{}@…: {}", class.name(), selectors.join(", ")))
     };
     let patterns = Pattern::ALL.iter().map(|pattern| Entry::new(pattern.name(), pattern.summary()));
     FaultClass::ALL.into_iter().map(class).chain(patterns).collect()

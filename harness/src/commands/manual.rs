@@ -6,7 +6,7 @@ use clap::CommandFactory;
 
 use crate::cli::CommandLine;
 use crate::cli::args::{Manual, ManualArgs};
-use crate::commands::complain;
+use crate::commands::print_error;
 use crate::exit::Exit;
 use crate::output;
 
@@ -21,7 +21,7 @@ pub fn manual(args: &ManualArgs) -> Exit {
         }
         Manual::Pages { dir } => match pages(dir) {
             Ok(()) => Exit::Valid,
-            Err(error) => complain(Exit::BadInput, &format_args!("{}: {error}", dir.display())),
+            Err(error) => print_error(Exit::BadInput, &format_args!("{}: {error}", dir.display())),
         },
     }
 }

@@ -21,7 +21,7 @@ use crate::exit::Exit;
 use crate::output;
 
 /// Says what is wrong, on standard error, in the form `error: …`.
-pub(crate) fn complain(exit: Exit, error: &dyn std::fmt::Display) -> Exit {
+pub(crate) fn print_error(exit: Exit, error: &dyn std::fmt::Display) -> Exit {
     // It may quote the log of a server.
     output::err(format_args!("error: {}", visible_lines(&error.to_string())));
     exit
@@ -34,6 +34,6 @@ pub(crate) fn print_json(value: &impl serde::Serialize) -> Exit {
             output::out(text);
             Exit::Valid
         }
-        Err(error) => complain(Exit::HarnessFailure, &format_args!("cannot write JSON: {error}")),
+        Err(error) => print_error(Exit::HarnessFailure, &format_args!("cannot write JSON: {error}")),
     }
 }

@@ -1,7 +1,7 @@
 //! `stormglass node`: this binary as one of the servers under test.
 
 use crate::cli::args::{NodeArgs, Server};
-use crate::commands::complain;
+use crate::commands::print_error;
 use crate::exit::Exit;
 
 /// Serves until killed.
@@ -13,6 +13,6 @@ pub fn node(args: NodeArgs) -> Exit {
     };
     match ended {
         Ok(()) => Exit::Valid,
-        Err(error) => complain(Exit::HarnessFailure, &error),
+        Err(error) => print_error(Exit::HarnessFailure, &error),
     }
 }

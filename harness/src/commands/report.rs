@@ -9,27 +9,27 @@ use results::run_results::RunResults;
 use results::store::RunDir;
 use serde_json::Value as Json;
 
+use crate::check::{CheckInput, check_history};
 use crate::cli::args::ReportArgs;
-use crate::commands::complain;
+use crate::commands::print_error;
 use crate::commands::run::write_pages;
 use crate::exit::Exit;
-use crate::judge::{Case, judge};
 use crate::output;
 
 type AnyError = Box<dyn std::error::Error>;
 
 /// Writes `report.html` and `summary.md` from what is stored.
 pub fn report(args: &ReportArgs) -> Exit {
-    match written(args) {
+    match write_report(args) {
         Ok(path) => {
             output::out(path);
             Exit::Valid
         }
-        Err(error) => complain(Exit::BadInput, &error),
+        Err(error) => print_error(Exit::BadInput, &error),
     }
 }
 
-fn written(args: &ReportArgs) -> Result<String, AnyError> {
+fn write_report(args: &ReportArgs) -> Result<String, AnyError> {
     let dir = RunDir::open(&args.run)?;
     let (mut notes, mut damaged) = (Vec::new(), false);
     let history = match dir.read_history() {
@@ -64,14 +64,14 @@ fn written(args: &ReportArgs) -> Result<String, AnyError> {
     }
     let (history, results) = match (history, results) {
         (None, None) => return Err(format!("nothing of this run can be shown: {}", notes.join("; ")).into()),
-        (None, Some(results)) if results.plan[super::check::QUESTION].is_array() => {
+        (None, Some(results)) if results.plan[super::check::CHECK_FLAGS_FIELD].is_array() => {
             return Err(
                 "this is a judgement stored by `check`, without its history; run that check again".into()
             );
         }
         (history, Some(results)) => (history.unwrap_or_default(), results),
         (Some(history), None) => {
-            let results = unjudged(&dir, &history, &notes, args);
+            let results = unchecked_results(&dir, &history, &notes, args);
             (history, results)
         }
     };
@@ -83,10 +83,15 @@ fn written(args: &ReportArgs) -> Result<String, AnyError> {
 }
 
 /// What can be said of a run that nobody has judged: all but a verdict.
-fn unjudged(dir: &RunDir, history: &checkers::History, notes: &[String], args: &ReportArgs) -> RunResults {
+fn unchecked_results(
+    dir: &RunDir,
+    history: &checkers::History,
+    notes: &[String],
+    args: &ReportArgs,
+) -> RunResults {
     let plan = std::fs::read(dir.join(results::store::file::PLAN));
     let plan: Json = plan.ok().and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
-    let mut results = judge(Case {
+    let mut results = check_history(CheckInput {
         history,
         checkers: Vec::new(),
         demands: Demands::of_file(),

@@ -14,19 +14,19 @@ use results::store::{RunDir, RunName};
 use results::summary::{Color, Summary};
 use serde_json::Value as Json;
 
+use crate::check::{CheckInput, CheckOutput, Options, check_history_with, note_failure};
 use crate::cli::args::RunArgs;
 use crate::cli::options::RunOptions;
 use crate::commands::convert::write_lines;
-use crate::commands::{complain, print_json};
+use crate::commands::{print_error, print_json};
 use crate::exit::Exit;
 use crate::interrupt::{Interrupt, Interrupted};
-use crate::judge::{Case, Judged, Options, judge_with, note_failure};
 use crate::nemesis::storm::{self, excuses::Excuses};
 use crate::output;
 use crate::plan::Plan;
 use crate::recorder::Recorder;
 use crate::run::execute::{FAILURE_EVENT, crash_recorder};
-use crate::run::{Progress, Voice, execute};
+use crate::run::{Progress, Verbosity, execute};
 use crate::world::Ground;
 
 /// What is said at the first Ctrl-C.
@@ -48,23 +48,23 @@ pub fn run_with(args: &RunArgs, options: &RunOptions) -> ExitCode {
     let mut plan =
         match Plan::new(args, &program(), drawn_seed).and_then(|plan| plan.with_options(args, options)) {
             Ok(plan) => plan,
-            Err(error) => return complain(Exit::BadInput, &error).into(),
+            Err(error) => return print_error(Exit::BadInput, &error).into(),
         };
     match plan.backend.missing(&plan.fault_classes) {
         Ok(missing) => {
-            if let Err(error) = plan.takes_note(missing, args.require_faults) {
-                return complain(Exit::BadInput, &error).into();
+            if let Err(error) = plan.add_unavailable_faults(missing, args.require_faults) {
+                return print_error(Exit::BadInput, &error).into();
             }
         }
-        Err(error) => return complain(Exit::HarnessFailure, &error).into(),
+        Err(error) => return print_error(Exit::HarnessFailure, &error).into(),
     }
-    let ground = match plan.backend.prepare(&plan.out) {
-        Ok(ground) => ground,
-        Err(error) => return complain(Exit::HarnessFailure, &error).into(),
+    let backend = match plan.backend.prepare(&plan.out) {
+        Ok(backend) => backend,
+        Err(error) => return print_error(Exit::HarnessFailure, &error).into(),
     };
-    match on(ground, args, &plan) {
-        Ok((dir, results)) => announce(args, &dir, &results),
-        Err(error) => complain(Exit::HarnessFailure, &error).into(),
+    match run_on(backend, args, &plan) {
+        Ok((dir, results)) => print_outcome(args, &dir, &results),
+        Err(error) => print_error(Exit::HarnessFailure, &error).into(),
     }
 }
 
@@ -75,7 +75,7 @@ fn program() -> String {
 
 type AnyError = Box<dyn std::error::Error>;
 
-fn on(ground: Ground, args: &RunArgs, plan: &Plan) -> Result<(RunDir, RunResults), AnyError> {
+fn run_on(backend: Ground, args: &RunArgs, plan: &Plan) -> Result<(RunDir, RunResults), AnyError> {
     let name = RunName {
         target: plan.target.name(),
         workload: plan.workload.name(),
@@ -84,32 +84,32 @@ fn on(ground: Ground, args: &RunArgs, plan: &Plan) -> Result<(RunDir, RunResults
     };
     let dir = RunDir::create(&plan.out, name)?;
     start_log(&dir, args.verbose)?;
-    let mut progress = Progress::start(if args.quiet { Voice::Quiet } else { Voice::Normal });
+    let mut progress = Progress::start(if args.quiet { Verbosity::Quiet } else { Verbosity::Normal });
     let interrupt = Interrupt::default();
-    interrupt.listen(progress.saying(INTERRUPTED))?;
-    progress.say(&format!(
+    interrupt.listen(progress.deferred_println(INTERRUPTED))?;
+    progress.println(&format!(
         "stormglass: {} · {} · seed {}",
         plan.target.name(),
         plan.workload.name(),
         plan.seed
     ));
-    for sentence in &plan.impossible {
-        progress.say(sentence);
+    for message in &plan.impossible {
+        progress.println(message);
     }
 
     let recorder = Arc::new(Recorder::create(&dir.join(results::store::file::HISTORY))?);
     let runtime = nemesis_runtime()?;
     let excuses = Arc::new(Excuses::default());
-    let sandbox = ground.record();
+    let sandbox = backend.record();
     let on_crash = crash_recorder(&recorder, &excuses);
     let world =
-        node_dirs(plan, &dir).and_then(|nodes| ground.make_world(&nodes, &on_crash, &runtime, &interrupt));
+        node_dirs(plan, &dir).and_then(|nodes| backend.make_world(&nodes, &on_crash, &runtime, &interrupt));
     let record = plan.record(world.as_ref().map_or("", |world| &world.description), &sandbox);
     // The plan is there even of a run that fails at once.
-    let mut housekeeping = Ok(());
+    let mut cleanup = Ok(());
     let ran = write_plan(&dir, plan, &record).and_then(|()| {
         let ran;
-        (ran, housekeeping) = execute(plan, world?, &runtime, &recorder, excuses, &progress, &interrupt);
+        (ran, cleanup) = execute(plan, world?, &runtime, &recorder, excuses, &progress, &interrupt);
         ran.map_err(AnyError::from)
     });
     if let Some(error) = ran.as_ref().err().filter(|error| !error.is::<Interrupted>()) {
@@ -138,9 +138,9 @@ fn on(ground: Ground, args: &RunArgs, plan: &Plan) -> Result<(RunDir, RunResults
     let history = Arc::new(history);
     let options =
         Options { shared: Some(history.clone()), initial: plan.initial.clone(), ..Options::default() };
-    let judged = judge_with(
+    let checked = check_history_with(
         &options,
-        Case {
+        CheckInput {
             history: &history,
             checkers: plan.workload.checkers(),
             is_run: true,
@@ -151,14 +151,14 @@ fn on(ground: Ground, args: &RunArgs, plan: &Plan) -> Result<(RunDir, RunResults
             seed: Some(plan.seed),
         },
     );
-    let results = match write_results(&dir, &judged, &history) {
-        Ok(()) => judged.results,
-        Err(error) => unwritten(&dir, judged.results, &error)?,
+    let results = match write_results(&dir, &checked, &history) {
+        Ok(()) => checked.results,
+        Err(error) => handle_write_error(&dir, checked.results, &error)?,
     };
     discard_data(plan, &dir, &results);
     progress.stop();
     // Beside the verdict, which stands: a person has something to do.
-    if let Err(left) = housekeeping {
+    if let Err(left) = cleanup {
         output::err(format_args!("warning: after the run, {left}"));
     }
     Ok((dir, results))
@@ -171,8 +171,8 @@ fn nemesis_runtime() -> std::io::Result<tokio::runtime::Runtime> {
 
 /// Each node's name and folder, by absolute path.
 fn node_dirs(plan: &Plan, dir: &RunDir) -> Result<Vec<(String, PathBuf)>, AnyError> {
-    let folder = |name: &String| Ok((name.clone(), std::path::absolute(dir.node_dir(name)?)?));
-    plan.nodes.iter().map(folder).collect()
+    let node_dir = |name: &String| Ok((name.clone(), std::path::absolute(dir.node_dir(name)?)?));
+    plan.nodes.iter().map(node_dir).collect()
 }
 
 fn write_plan(dir: &RunDir, plan: &Plan, record: &Json) -> Result<(), AnyError> {
@@ -182,7 +182,11 @@ fn write_plan(dir: &RunDir, plan: &Plan, record: &Json) -> Result<(), AnyError> 
 }
 
 /// Some result file cannot be written. A violation stands; any other verdict is quoted in the error.
-fn unwritten(dir: &RunDir, mut results: RunResults, error: &AnyError) -> Result<RunResults, AnyError> {
+fn handle_write_error(
+    dir: &RunDir,
+    mut results: RunResults,
+    error: &AnyError,
+) -> Result<RunResults, AnyError> {
     let failure = if dir.join(results::store::file::RESULTS).exists() {
         format!("results.json is complete, but other result files are missing: {error}")
     } else {
@@ -199,10 +203,10 @@ fn unwritten(dir: &RunDir, mut results: RunResults, error: &AnyError) -> Result<
 }
 
 /// Writes what was found, for programs and for people.
-pub(crate) fn write_results(dir: &RunDir, judged: &Judged, history: &History) -> Result<(), AnyError> {
-    dir.write_results(&judged.results)?;
+pub(crate) fn write_results(dir: &RunDir, checked: &CheckOutput, history: &History) -> Result<(), AnyError> {
+    dir.write_results(&checked.results)?;
     let name = results::store::file::COUNTEREXAMPLE;
-    match &judged.counterexample {
+    match &checked.counterexample {
         Some(part) => dir.write_file(name, &lines(part)?)?,
         // One of an earlier judgement would contradict this one.
         None => match std::fs::remove_file(dir.join(name)) {
@@ -210,7 +214,7 @@ pub(crate) fn write_results(dir: &RunDir, judged: &Judged, history: &History) ->
             _ => {}
         },
     }
-    write_pages(dir, &judged.results, history)
+    write_pages(dir, &checked.results, history)
 }
 
 /// A history as it is stored.
@@ -254,20 +258,20 @@ fn start_log(dir: &RunDir, verbose: bool) -> Result<(), AnyError> {
     Ok(())
 }
 
-fn announce(args: &RunArgs, dir: &RunDir, results: &RunResults) -> ExitCode {
+fn print_outcome(args: &RunArgs, dir: &RunDir, results: &RunResults) -> ExitCode {
     let report = dir.join(results::store::file::REPORT);
-    let report = report.exists().then(|| shown(&report));
+    let report = report.exists().then(|| display_path(&report));
     if args.quiet && !args.json {
         output::out(format_args!("{}: {}", results.verdict, results.reason));
     } else {
-        say_results(results, report.as_deref(), Some(&shown(dir.path())), args.json);
+        print_results(results, report.as_deref(), Some(&display_path(dir.path())), args.json);
     }
     ExitCode::from(results.exit_code)
 }
 
 /// Prints the summary; with `json` the whole result as one object on standard output, and the
 /// summary on standard error.
-pub(crate) fn say_results(results: &RunResults, report: Option<&str>, run: Option<&str>, json: bool) {
+pub(crate) fn print_results(results: &RunResults, report: Option<&str>, run: Option<&str>, json: bool) {
     let summary = Summary { results, report };
     if json {
         let mut object = serde_json::json!(results);
@@ -282,7 +286,7 @@ pub(crate) fn say_results(results: &RunResults, report: Option<&str>, run: Optio
 }
 
 /// The path as seen from here, if it is below.
-fn shown(path: &std::path::Path) -> String {
+fn display_path(path: &std::path::Path) -> String {
     let here = std::env::current_dir().ok();
     let relative = here.as_deref().and_then(|here| path.strip_prefix(here).ok());
     relative.unwrap_or(path).display().to_string()

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use tokio::net::TcpListener;
 
 use crate::cli::args::ServeArgs;
-use crate::commands::complain;
+use crate::commands::print_error;
 use crate::exit::Exit;
 use crate::output;
 use crate::serve::guard::Guard;
@@ -19,17 +19,17 @@ pub fn serve(args: &ServeArgs) -> ExitCode {
     let token = args.token.clone().or_else(|| std::env::var(TOKEN).ok()).filter(|token| !token.is_empty());
     let guard = match Guard::new(args.listen.ip(), token.clone()) {
         Ok(guard) => guard,
-        Err(error) => return complain(Exit::BadInput, &error).into(),
+        Err(error) => return print_error(Exit::BadInput, &error).into(),
     };
     if !args.dir.is_dir() {
         let problem =
             format!("{}: there is no such folder; `stormglass run` makes `runs`", args.dir.display());
-        return complain(Exit::BadInput, &problem).into();
+        return print_error(Exit::BadInput, &problem).into();
     }
     let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            return complain(Exit::HarnessFailure, &format!("cannot start the runtime: {error}")).into();
+            return print_error(Exit::HarnessFailure, &format!("cannot start the runtime: {error}")).into();
         }
     };
     let served = runtime.block_on(async {
@@ -47,6 +47,6 @@ pub fn serve(args: &ServeArgs) -> ExitCode {
     runtime.shutdown_background();
     match served {
         Ok(()) => Exit::Valid.into(),
-        Err(error) => complain(Exit::BadInput, &format!("--listen {}: {error}", args.listen)).into(),
+        Err(error) => print_error(Exit::BadInput, &format!("--listen {}: {error}", args.listen)).into(),
     }
 }

@@ -9,13 +9,13 @@ use std::time::SystemTime;
 use results::suite::SuiteResults;
 
 use crate::cli::args::{MergeArgs, SuiteArgs};
-use crate::commands::{complain, print_json};
+use crate::commands::{print_error, print_json};
 use crate::exit::Exit;
 use crate::output;
 use crate::suite::limits::Size;
 use crate::suite::order::keep_shard;
 use crate::suite::progress::SuiteProgress;
-use crate::suite::stored::{self, StoredError, folder};
+use crate::suite::stored::{self, StoredError, result_dir};
 use crate::suite::{Runner, Suite};
 
 /// Where GitHub's runners take Markdown for the page of a job.
@@ -25,12 +25,12 @@ const STEP_SUMMARY: &str = "GITHUB_STEP_SUMMARY";
 pub fn suite(args: &SuiteArgs) -> ExitCode {
     let mut suite = match Suite::read(&args.file, SystemTime::now()) {
         Ok(suite) => suite,
-        Err(error) => return complain(Exit::BadInput, &error).into(),
+        Err(error) => return print_error(Exit::BadInput, &error).into(),
     };
     if !args.only.is_empty() {
         suite.cases.retain(|case| args.only.iter().any(|pattern| pattern.matches(&case.name)));
         if suite.cases.is_empty() {
-            return complain(Exit::BadInput, &"--only: no case has such a name").into();
+            return print_error(Exit::BadInput, &"--only: no case has such a name").into();
         }
     }
     let mut size = Size::default();
@@ -38,7 +38,8 @@ pub fn suite(args: &SuiteArgs) -> ExitCode {
         case.controls = args.controls.filter(|_| !case.control.is_empty()).unwrap_or(case.controls);
         let runs = args.runs.unwrap_or(case.seeds.len()).saturating_mul(args.repeat.unwrap_or(case.repeat));
         if let Err(reason) = size.add(1, runs, case.controls) {
-            return complain(Exit::BadInput, &format_args!("--runs, --repeat, --controls: {reason}")).into();
+            return print_error(Exit::BadInput, &format_args!("--runs, --repeat, --controls: {reason}"))
+                .into();
         }
         if let Some(runs) = args.runs {
             case.with_runs(runs);
@@ -59,7 +60,7 @@ pub fn suite(args: &SuiteArgs) -> ExitCode {
     }
     let program = std::env::current_exe().unwrap_or_else(|_| PathBuf::from("stormglass"));
     let progress = SuiteProgress::start(args.jobs);
-    let out = folder(&args.out, &args.file);
+    let out = result_dir(&args.out, &args.file);
     let runner = Runner {
         program,
         out: out.clone(),
@@ -69,13 +70,13 @@ pub fn suite(args: &SuiteArgs) -> ExitCode {
         budget: args.budget,
         resume: args.resume,
         shard: args.shard,
-        watcher: &|seen| progress.see(&seen),
+        watcher: &|event| progress.update(&event),
     };
     let ran = runner.run(&suite);
     progress.stop();
     match ran {
-        Ok(results) => tell(&results, &out, args.json),
-        Err(error) => complain(Exit::HarnessFailure, &error).into(),
+        Ok(results) => print_results(&results, &out, args.json),
+        Err(error) => print_error(Exit::HarnessFailure, &error).into(),
     }
 }
 
@@ -87,22 +88,22 @@ pub fn merge(args: &MergeArgs) -> ExitCode {
             args.out.display(),
             part.display()
         );
-        return complain(Exit::BadInput, &problem).into();
+        return print_error(Exit::BadInput, &problem).into();
     }
     let parts = args.results.iter().enumerate();
     let read: Result<Vec<SuiteResults>, _> = parts.map(|(number, path)| part(number, path)).collect();
     let merged = match read.map(SuiteResults::merge) {
         Ok(Ok(merged)) => merged,
-        Ok(Err(error)) => return complain(Exit::BadInput, &error).into(),
-        Err(error) => return complain(Exit::BadInput, &error).into(),
+        Ok(Err(error)) => return print_error(Exit::BadInput, &error).into(),
+        Err(error) => return print_error(Exit::BadInput, &error).into(),
     };
     let written = std::fs::create_dir_all(&args.out)
         .map_err(|error| error.to_string())
-        .and_then(|()| bring_runs(&args.results, &args.out).map_err(|error| error.to_string()))
+        .and_then(|()| copy_runs(&args.results, &args.out).map_err(|error| error.to_string()))
         .and_then(|()| stored::write(&args.out, &merged).map_err(|error| error.to_string()));
     match written {
-        Ok(()) => tell(&merged, &args.out, args.json),
-        Err(error) => complain(Exit::HarnessFailure, &format!("{}: {error}", args.out.display())).into(),
+        Ok(()) => print_results(&merged, &args.out, args.json),
+        Err(error) => print_error(Exit::HarnessFailure, &format!("{}: {error}", args.out.display())).into(),
     }
 }
 
@@ -117,7 +118,7 @@ fn overlap(part: &Path, out: &Path) -> bool {
 }
 
 /// Where the runs are kept that a part has brought: shards begin together, and give their runs the same names.
-fn place(number: usize) -> String {
+fn shard_runs_dir(number: usize) -> String {
     format!("runs/{}", number + 1)
 }
 
@@ -125,18 +126,18 @@ fn place(number: usize) -> String {
 fn part(number: usize, path: &Path) -> Result<SuiteResults, StoredError> {
     let mut results = stored::read(path)?;
     let runs = results.cases.iter_mut().flat_map(|case| case.runs.iter_mut().chain(&mut case.controls));
-    for folder in runs.filter_map(|run| run.folder.as_mut()) {
-        *folder = folder.replacen("runs", &place(number), 1);
+    for dir in runs.filter_map(|run| run.folder.as_mut()) {
+        *dir = dir.replacen("runs", &shard_runs_dir(number), 1);
     }
     Ok(results)
 }
 
 /// Copies the runs that shards have kept, so that the joined page leads to them.
-fn bring_runs(parts: &[PathBuf], out: &Path) -> std::io::Result<()> {
+fn copy_runs(parts: &[PathBuf], out: &Path) -> std::io::Result<()> {
     for (number, part) in parts.iter().enumerate() {
         let from = if part.is_dir() { part.join("runs") } else { part.with_file_name("runs") };
         if from.is_dir() {
-            copy(&from, &out.join(place(number)))?;
+            copy(&from, &out.join(shard_runs_dir(number)))?;
         }
     }
     Ok(())
@@ -157,7 +158,7 @@ fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
 }
 
 /// Says what came of a suite, here and on the page of the pipeline.
-fn tell(results: &SuiteResults, out: &Path, json: bool) -> ExitCode {
+fn print_results(results: &SuiteResults, out: &Path, json: bool) -> ExitCode {
     if json {
         print_json(results);
     } else {

@@ -4,14 +4,14 @@ use std::fmt::Write;
 
 use serde::Serialize;
 
-use super::{Finding, lacks};
+use super::{Finding, missing_reason};
 use crate::nemesis::FaultClass;
 
 /// Why disks of other nodes do not go wrong.
 const ONLY_LOCAL_DISKS: &str = "only local nodes keep their data on a disk of ours";
 
 /// Kinds of faults that only nodes know whose links are ours from end to end.
-pub(crate) const ONLY_ON_OUR_SWITCH: &[(FaultClass, &str)] = &[
+pub(crate) const SWITCH_ONLY_FAULTS: &[(FaultClass, &str)] = &[
     (FaultClass::Partition, "one-client"),
     (FaultClass::Network, "duplicate"),
     (FaultClass::Network, "foul"),
@@ -95,22 +95,22 @@ pub fn faults_on_host(findings: &[Finding]) -> Vec<FaultFinding> {
 
 /// Why a fault cannot happen to nodes of this kind, as far as it can be told from here; tries what it
 /// needs. Without `kind`, any of the class will do.
-pub(crate) fn refusal(class: FaultClass, kind: Option<&str>, backend: Backend) -> Option<String> {
+pub(crate) fn unavailable_reason(class: FaultClass, kind: Option<&str>, backend: Backend) -> Option<String> {
     if backend != Backend::Local {
         if class == FaultClass::Disk {
             return Some(ONLY_LOCAL_DISKS.to_owned());
         }
-        if kind.is_some_and(|kind| ONLY_ON_OUR_SWITCH.contains(&(class, kind))) {
+        if kind.is_some_and(|kind| SWITCH_ONLY_FAULTS.contains(&(class, kind))) {
             return Some("only the links of local nodes are ours from end to end".to_owned());
         }
     }
     // Hosts tell for themselves. And without a sandbox or Docker there is no run, which has its own error.
     let needs = backend.needs(class).iter().filter(|_| backend != Backend::Ssh);
     // What an ordinary user may not do is no sign of what containers may.
-    let is_telling = backend != Backend::Docker || nix::unistd::geteuid().is_root();
-    let needs = needs.filter(|any| is_telling || matches!(any, ["ptrace"]));
+    let is_conclusive = backend != Backend::Docker || nix::unistd::geteuid().is_root();
+    let needs = needs.filter(|any| is_conclusive || matches!(any, ["ptrace"]));
     needs.filter(|any| !matches!(any, ["sandbox"] | ["Docker"])).find_map(|any| {
-        let lacking: Option<Vec<String>> = any.iter().map(|name| lacks(name)).collect();
+        let lacking: Option<Vec<String>> = any.iter().map(|name| missing_reason(name)).collect();
         lacking?.into_iter().next()
     })
 }

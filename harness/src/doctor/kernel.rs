@@ -13,7 +13,7 @@ use crate::sandbox::{Privilege, trial};
 
 /// A world to try things in: all namespaces but that of processes, which
 /// begins with the next child.
-fn enter_room() -> Result<Privilege, String> {
+fn enter_namespaces() -> Result<Privilege, String> {
     trial::enter_room().map_err(|error| format!("no namespaces to try it in: {error}"))
 }
 
@@ -21,7 +21,7 @@ pub(super) fn sandbox() -> Result<String, String> {
     let started = Instant::now();
     let privilege = trial::enter_room().map_err(|error| error.to_string())?;
     // The next child is process 1 of the new namespace, and may mount its /proc.
-    super::trial::in_child(|| match trial::furnish() {
+    super::probe::in_child(|| match trial::furnish() {
         Ok(()) => Ok(String::new()),
         Err(error) => Err(error.to_string()),
     })?;
@@ -41,19 +41,19 @@ pub(super) fn user_namespace() -> Result<String, String> {
 }
 
 pub(super) fn tap() -> Result<String, String> {
-    enter_room()?;
+    enter_namespaces()?;
     net::tap().map_err(|error| error.cause())?;
     Ok("device made".to_owned())
 }
 
 pub(super) fn packet() -> Result<String, String> {
-    enter_room()?;
+    enter_namespaces()?;
     net::packet_port().map_err(|error| error.to_string())?;
     Ok("port opened on a veth pair".to_owned())
 }
 
 pub(super) fn nftables() -> Result<String, String> {
-    enter_room()?;
+    enter_namespaces()?;
     net::nftables().map_err(|error| match error.errno() {
         Errno::EPROTONOSUPPORT | Errno::EINVAL | Errno::EOPNOTSUPP => {
             format!("the kernel does not have it ({})", error.errno())
@@ -64,7 +64,7 @@ pub(super) fn nftables() -> Result<String, String> {
 }
 
 pub(super) fn iptables() -> Result<String, String> {
-    enter_room()?;
+    enter_namespaces()?;
     crate::agent::iptables::probe()?;
     Ok("it lists its rules".to_owned())
 }
@@ -79,13 +79,13 @@ pub(super) fn root() -> Result<String, String> {
 }
 
 pub(super) fn packet_queue() -> Result<String, String> {
-    enter_room()?;
+    enter_namespaces()?;
     net::packet_queue().map_err(|error| error.to_string())?;
     Ok("queue opened, in which packets wait for us".to_owned())
 }
 
 pub(super) fn fuse() -> Result<String, String> {
-    enter_room()?;
+    enter_namespaces()?;
     let device = OpenOptions::new()
         .read(true)
         .write(true)

@@ -13,14 +13,14 @@
 
 mod faults;
 mod kernel;
+mod probe;
 mod services;
 mod table;
-mod trial;
 
 use serde::Serialize;
 
 pub use faults::{Backend, FaultFinding, faults, faults_on_host, render_faults};
-pub(crate) use faults::{ONLY_ON_OUR_SWITCH, refusal};
+pub(crate) use faults::{SWITCH_ONLY_FAULTS, unavailable_reason};
 pub use table::render;
 
 /// What was found out about one capability.
@@ -142,14 +142,14 @@ pub fn examine_as_node() -> Vec<Finding> {
 }
 
 /// Why a capability is missing, and how to get it; `None` if it works. Tries it, as [`examine`] does.
-pub(crate) fn lacks(name: &str) -> Option<String> {
+pub(crate) fn missing_reason(name: &str) -> Option<String> {
     let finding = CAPABILITIES.iter().find(|capability| capability.name == name)?.examine();
     finding.fix.map(|fix| format!("{}; to fix: {fix}", finding.detail))
 }
 
 impl Capability {
     fn examine(&self) -> Finding {
-        let outcome = trial::in_child(self.attempt);
+        let outcome = probe::in_child(self.attempt);
         let works = outcome.is_ok();
         Finding {
             name: self.name,

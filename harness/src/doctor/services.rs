@@ -6,7 +6,7 @@ use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::time::Duration;
 
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 const DOCKER_SOCKET: &str = "/var/run/docker.sock";
 
 pub(super) fn docker() -> Result<String, String> {
@@ -32,8 +32,8 @@ pub(super) fn docker() -> Result<String, String> {
 
 fn ping(socket: &str) -> std::io::Result<String> {
     let mut stream = UnixStream::connect(socket)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_write_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    stream.set_write_timeout(Some(TIMEOUT))?;
     stream.write_all(b"GET /_ping HTTP/1.0\r\nHost: docker\r\n\r\n")?;
     let mut answer = [0; 512];
     let length = stream.read(&mut answer)?;
@@ -50,7 +50,7 @@ pub(super) fn ssh_client() -> Result<String, String> {
 /// The first program of that name in `$PATH`.
 fn program(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
-    std::env::split_paths(&path).map(|folder| folder.join(name)).find(|file| {
+    std::env::split_paths(&path).map(|dir| dir.join(name)).find(|file| {
         file.metadata().is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
     })
 }

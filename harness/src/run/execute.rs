@@ -14,14 +14,14 @@ use tokio::task::LocalSet;
 use workloads::generator::per_second;
 use workloads::{Generator, GeneratorExt};
 
-use super::effort::Stopwatch;
+use super::cpu_usage::Stopwatch;
 use super::load::{Load, LoadError, LoadOptions, compared};
+use super::monitor;
 use super::opener::TargetClients;
 use super::pacing::{self, UnderFaults};
 use super::progress::Progress;
 use super::recovery::UntilServing;
 use super::settle::Settled;
-use super::witness;
 use crate::interrupt::Interrupt;
 use crate::nemesis::storm::excuses::Excuses;
 use crate::nemesis::storm::{LoadStatus, MAX_EXTENSION};
@@ -92,7 +92,7 @@ pub enum ExecuteError {
 pub fn execute(
     plan: &Plan,
     world: World,
-    storm_runtime: &Runtime,
+    fault_runtime: &Runtime,
     recorder: &Arc<Recorder>,
     excuses: Arc<Excuses>,
     progress: &Progress,
@@ -118,25 +118,25 @@ pub fn execute(
         progress,
         excuses: &excuses,
         interrupt: &Interrupt::default(),
-        left_something: Cell::default(),
+        clients_started: Cell::default(),
     };
-    let witness = storm_runtime.spawn(witness::watch(Arc::clone(&cluster), Arc::clone(recorder)));
+    let monitor = fault_runtime.spawn(monitor::watch(Arc::clone(&cluster), Arc::clone(recorder)));
     let result = load_runtime.map_err(ExecuteError::from).and_then(|load| {
-        LocalSet::new().block_on(&load, phases.supervise(storm_runtime.handle(), interrupt))
+        LocalSet::new().block_on(&load, phases.supervise(fault_runtime.handle(), interrupt))
     });
-    witness.abort();
+    monitor.abort();
     if let Some(traffic) = links.traffic() {
         storm::record(recorder, "traffic", traffic, None, None);
     }
     // Not before it was seen that nothing was there: what a user has there is not ours.
-    let tidied = match phases.left_something.get() {
-        true => storm_runtime.block_on(plan.target.leave(&plan.options)),
+    let cleaned = match phases.clients_started.get() {
+        true => fault_runtime.block_on(plan.target.leave(&plan.options)),
         false => Ok(()),
     };
-    storm_runtime.block_on(cluster.teardown());
-    progress.look_away();
-    let closed = storm_runtime.block_on(keeper.close());
-    let closed = match (closed, tidied) {
+    fault_runtime.block_on(cluster.teardown());
+    progress.unwatch();
+    let closed = fault_runtime.block_on(keeper.close());
+    let closed = match (closed, cleaned) {
         (closed, Ok(())) => closed,
         (Ok(()), Err(left)) => Err(LeftBehind(vec![left])),
         (Err(LeftBehind(all)), Err(left)) => Err(LeftBehind(all.into_iter().chain([left]).collect())),
@@ -171,17 +171,17 @@ struct Phases<'a> {
     /// Raised by Ctrl-C and by the loss of a node.
     interrupt: &'a Interrupt,
     /// Whether clients may have left something at the servers.
-    left_something: Cell<bool>,
+    clients_started: Cell<bool>,
 }
 
 impl Phases<'_> {
     /// Runs the phases, and ends them early when the user asks for it or a node is lost.
     async fn supervise(
         &self,
-        storm_runtime: &tokio::runtime::Handle,
+        fault_runtime: &tokio::runtime::Handle,
         user: &Interrupt,
     ) -> Result<(), ExecuteError> {
-        let mut phases = std::pin::pin!(self.run(storm_runtime));
+        let mut phases = std::pin::pin!(self.run(fault_runtime));
         let mut failure = None;
         loop {
             tokio::select! {
@@ -201,15 +201,15 @@ impl Phases<'_> {
         storm::record(self.recorder, LOSS_EVENT, value, None, None);
         tracing::error!(node, reason, "a node was lost");
         let error = ExecuteError::Lost { node: node.to_owned(), reason };
-        self.progress.say(&format!("{error}; ending the run and judging what was recorded before"));
+        self.progress.println(&format!("{error}; ending the run and judging what was recorded before"));
         error
     }
 
-    async fn run(&self, storm_runtime: &tokio::runtime::Handle) -> Result<(), ExecuteError> {
+    async fn run(&self, fault_runtime: &tokio::runtime::Handle) -> Result<(), ExecuteError> {
         self.phase("deploy");
         let mut deploy = {
             let cluster = Arc::clone(self.cluster);
-            storm_runtime.spawn(async move { cluster.deploy().await })
+            fault_runtime.spawn(async move { cluster.deploy().await })
         };
         tokio::select! {
             deployed = &mut deploy => deployed?.map_err(|source| ExecuteError::Deploy {
@@ -227,15 +227,15 @@ impl Phases<'_> {
         tokio::select! {
             tried = self.plan.target.try_client(self.cluster.addresses(), &self.plan.options) => {
                 tried.map_err(ExecuteError::Client)?;
-                self.left_something.set(true);
+                self.clients_started.set(true);
             }
             () = self.interrupt.raised() => return Ok(()),
         }
 
-        let settled = Settled::like(self.cluster).await;
+        let settled = Settled::from_healthy(self.cluster).await;
         let mut prepare = {
             let (storm, schedule) = (Arc::clone(self.storm), self.plan.schedule.clone());
-            storm_runtime.spawn(async move { storm.prepare(&schedule).await })
+            fault_runtime.spawn(async move { storm.prepare(&schedule).await })
         };
         tokio::select! {
             prepared = &mut prepare => prepared?,
@@ -254,16 +254,16 @@ impl Phases<'_> {
         let mut generator: Box<dyn Generator> = workload.generator(&workload_options);
         if self.plan.rate > 0.0 {
             let at_rate = (&mut generator).stagger(per_second(self.plan.rate));
-            self.load_under_faults(&mut load, at_rate, storm_runtime).await?;
+            self.load_under_faults(&mut load, at_rate, fault_runtime).await?;
         } else {
-            self.load_under_faults(&mut load, &mut generator, storm_runtime).await?;
+            self.load_under_faults(&mut load, &mut generator, fault_runtime).await?;
         }
 
         self.phase("heal");
         let storm = Arc::clone(self.storm);
-        let unhealed = storm_runtime.spawn(async move { storm.heal_all().await }).await?;
-        for trouble in &unhealed.servers {
-            self.progress.say(&format!("healing: {trouble}"));
+        let unhealed = fault_runtime.spawn(async move { storm.heal_all().await }).await?;
+        for error in &unhealed.servers {
+            self.progress.println(&format!("healing: {error}"));
         }
         if !unhealed.ours.is_empty() {
             // The system must not be blamed for a world that we left broken.
@@ -293,12 +293,12 @@ impl Phases<'_> {
             && cluster.len() > 1
             && let Some(digests) = target.digests(cluster).await
         {
-            let told = digests.into_iter().map(|(node, digest)| match digest {
+            let replicas = digests.into_iter().map(|(node, digest)| match digest {
                 Ok(digest) => (node.to_string(), json!({"digest": digest})),
                 Err(reason) => (node.to_string(), json!({"missing": reason})),
             });
-            let told: serde_json::Map<_, _> = told.collect();
-            storm::record(self.recorder, "replicas", json!(told), None, None);
+            let replicas: serde_json::Map<_, _> = replicas.collect();
+            storm::record(self.recorder, "replicas", json!(replicas), None, None);
         }
         // A run that was cut short has no end, and whoever judges it again must see that.
         if !self.interrupt.is_raised() {
@@ -311,23 +311,23 @@ impl Phases<'_> {
         &self,
         load: &mut Load,
         generator: impl Generator,
-        storm_runtime: &tokio::runtime::Handle,
+        fault_runtime: &tokio::runtime::Handle,
     ) -> Result<(), ExecuteError> {
         let stopwatch = Stopwatch::start();
         let began = self.recorder.now();
         let status = Arc::new(LoadStatus::new(pacing::of(self.plan), began));
-        let (calm_down, calm) = watch::channel(false);
+        let (stop, stopped) = watch::channel(false);
         let (storm, schedule) = (Arc::clone(self.storm), self.plan.schedule.clone());
-        let faults = storm_runtime.spawn(storm.run_schedule(schedule, calm, Some(Arc::clone(&status))));
+        let faults = fault_runtime.spawn(storm.run_schedule(schedule, stopped, Some(Arc::clone(&status))));
         let end = began + self.plan.time_limit.as_nanos() as u64;
         let mut generator = UnderFaults::new(generator, status, end);
         let loaded =
             load.run(&mut generator, Some(end + MAX_EXTENSION.as_nanos() as u64), self.interrupt).await;
         storm::record(self.recorder, "effort", stopwatch.stop(), None, None);
-        let _ = calm_down.send(true);
+        let _ = stop.send(true);
         let delays = faults.await??;
         let notes = pacing::notes(&delays, generator.extension(), self.plan.fault_timing.interval);
-        notes.iter().for_each(|note| self.progress.say(note));
+        notes.iter().for_each(|note| self.progress.println(note));
         pacing::record(self.recorder, delays, generator.extension(), &notes);
         Ok(loaded?)
     }
@@ -368,11 +368,11 @@ impl Phases<'_> {
         lost: &[String],
     ) -> Result<bool, ExecuteError> {
         let names = self.cluster.names();
-        let at_home = |thread: &u32| names.get(*thread as usize % names.len().max(1));
+        let home_node = |thread: &u32| names.get(*thread as usize % names.len().max(1));
         let all = self.plan.concurrency;
         let asked = if self.plan.workload.takes_turns() { all.min(names.len() as u32) } else { all };
-        let demanding = (0..asked).filter(|thread| at_home(thread).is_none_or(|home| !lost.contains(home)));
-        let mut until_serving = UntilServing::new(generator, demanding);
+        let required = (0..asked).filter(|thread| home_node(thread).is_none_or(|home| !lost.contains(home)));
+        let mut until_serving = UntilServing::new(generator, required);
         let clients = until_serving.waiting();
         let began = self.recorder.now();
         let end = began + self.plan.recovery_limit.as_nanos() as u64;

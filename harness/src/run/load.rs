@@ -147,7 +147,7 @@ impl Load {
                 return Err(error.into());
             }
             // Hand out all that can be handed out, then let the workers run.
-            let ask_again = match self.ask(generator, now) {
+            let wake_at = match self.poll_generator(generator, now) {
                 Next::Invoke(thread, op) => {
                     self.invoke(generator, thread, op)?;
                     if !self.free.is_empty() {
@@ -159,13 +159,13 @@ impl Load {
                 Next::Done => None,
                 Next::Pending(until) => until,
             };
-            let until = [ask_again, end].into_iter().flatten().min();
-            self.hear(generator, until, interrupt).await?;
+            let until = [wake_at, end].into_iter().flatten().min();
+            self.wait_for_completions(generator, until, interrupt).await?;
         }
         self.drain(generator).await
     }
 
-    fn ask(&mut self, generator: &mut dyn Generator, now: u64) -> Next {
+    fn poll_generator(&mut self, generator: &mut dyn Generator, now: u64) -> Next {
         let processes = &self.processes;
         let process_of = |thread: Thread| match thread {
             Thread::Client(t) => processes.get(t as usize).copied().unwrap_or(Process::NEMESIS),
@@ -198,7 +198,7 @@ impl Load {
     }
 
     /// Waits for a completion, until `until` (ns of the run) at the most, and takes all there are.
-    async fn hear(
+    async fn wait_for_completions(
         &mut self,
         generator: &mut dyn Generator,
         until: Option<u64>,

@@ -17,9 +17,9 @@ use crate::recorder::Recorder;
 /// The file with the steps as they ran.
 const ACTUAL_SCHEDULE: &str = "schedule-actual.json";
 /// After the time limit, how often an idle load asks whether it may end, ns.
-const ASK_EVERY: u64 = 20_000_000;
+const POLL_INTERVAL: u64 = 20_000_000;
 /// Shorter waits and extensions are not worth a line, s.
-const NOTICEABLE: f64 = 0.5;
+const MIN_REPORTED_SECONDS: f64 = 0.5;
 
 /// How the schedule of this plan adapts to the system.
 pub(super) fn of(plan: &Plan) -> Pacing {
@@ -40,7 +40,7 @@ pub(super) struct UnderFaults<G> {
     status: Arc<LoadStatus>,
     /// The time limit, in ns of the run.
     end: u64,
-    last_asked: u64,
+    last_polled: u64,
     is_over: bool,
     invoked_at: BTreeMap<Thread, u64>,
     measure: Measure,
@@ -53,7 +53,7 @@ impl<G: Generator> UnderFaults<G> {
             load,
             status,
             end,
-            last_asked: 0,
+            last_polled: 0,
             is_over: false,
             invoked_at,
             measure: Measure::default(),
@@ -62,7 +62,7 @@ impl<G: Generator> UnderFaults<G> {
 
     /// How long the load went on after its time limit.
     pub(super) fn extension(&self) -> Duration {
-        Duration::from_nanos(self.last_asked.saturating_sub(self.end))
+        Duration::from_nanos(self.last_polled.saturating_sub(self.end))
     }
 }
 
@@ -72,12 +72,10 @@ impl<G: Generator> Generator for UnderFaults<G> {
         if self.is_over {
             return Next::Done;
         }
-        self.last_asked = ctx.time;
-        let ask_again = self.end.max(ctx.time + ASK_EVERY);
+        self.last_polled = ctx.time;
+        let wake_at = self.end.max(ctx.time + POLL_INTERVAL);
         match self.load.next(ctx) {
-            Next::Pending(until) => {
-                Next::Pending(Some(until.map_or(ask_again, |until| until.min(ask_again))))
-            }
+            Next::Pending(until) => Next::Pending(Some(until.map_or(wake_at, |until| until.min(wake_at)))),
             next => next,
         }
     }
@@ -108,19 +106,19 @@ pub(super) fn notes(delays: &Delays, extension: Duration, interval: Option<Durat
     let Delays { steps_planned, waited_seconds: waited, slowest_recovery_seconds: recovery, .. } = *delays;
     let steps_begun = delays.begun.len();
     let mut notes = Vec::new();
-    if waited >= NOTICEABLE {
+    if waited >= MIN_REPORTED_SECONDS {
         notes.push(format!(
             "faults waited {waited:.1} s for the system; {steps_begun} of {steps_planned} planned faults began"
         ));
     }
-    if extension.as_secs_f64() >= NOTICEABLE {
+    if extension.as_secs_f64() >= MIN_REPORTED_SECONDS {
         let seconds = extension.as_secs_f64();
         notes.push(format!(
             "the load ran {seconds:.1} s past the time limit, waiting for faults and recovery"
         ));
     }
     if let Some(interval) =
-        interval.filter(|interval| waited >= NOTICEABLE && recovery > interval.as_secs_f64())
+        interval.filter(|interval| waited >= MIN_REPORTED_SECONDS && recovery > interval.as_secs_f64())
     {
         notes.push(format!(
             "warning: the fault interval of {interval:?} is too short: the system took up to {recovery:.1} s to \

@@ -12,14 +12,17 @@ use crate::nemesis::Storm;
 use crate::output;
 use crate::recorder::Recorder;
 
+#[doc(hidden)]
+pub use crate::compat::commands::progress::*;
+
 /// How often the live line is drawn.
-const DRAW_EVERY: Duration = Duration::from_millis(200);
+const DRAW_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a plain line is printed where there is no terminal.
-const PRINT_EVERY: Duration = Duration::from_secs(5);
+const PRINT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How much is said.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Voice {
+pub enum Verbosity {
     /// Nothing.
     Quiet,
     /// Phases and progress.
@@ -38,13 +41,13 @@ struct Shared {
     watched: Mutex<Option<(Arc<Recorder>, Arc<Storm>)>>,
     stop: AtomicBool,
     bar: Option<ProgressBar>,
-    voice: Voice,
+    verbosity: Verbosity,
 }
 
 impl Shared {
-    fn say(&self, line: &str) {
-        match (&self.bar, self.voice) {
-            (_, Voice::Quiet) => {}
+    fn println(&self, line: &str) {
+        match (&self.bar, self.verbosity) {
+            (_, Verbosity::Quiet) => {}
             (Some(bar), _) => bar.println(line),
             (None, _) => output::err(line),
         }
@@ -53,8 +56,8 @@ impl Shared {
 
 impl Progress {
     /// Begins to speak.
-    pub fn start(voice: Voice) -> Self {
-        let live = voice != Voice::Quiet && std::io::stderr().is_terminal();
+    pub fn start(verbosity: Verbosity) -> Self {
+        let live = verbosity != Verbosity::Quiet && std::io::stderr().is_terminal();
         let bar = live.then(|| {
             let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
             let style = ProgressStyle::with_template("{spinner} {wide_msg}");
@@ -66,9 +69,9 @@ impl Progress {
             watched: Mutex::default(),
             stop: AtomicBool::new(false),
             bar,
-            voice,
+            verbosity,
         });
-        let ticker = (voice != Voice::Quiet)
+        let ticker = (verbosity != Verbosity::Quiet)
             .then(|| {
                 let shared = Arc::clone(&shared);
                 std::thread::Builder::new().name("progress".to_owned()).spawn(move || tick(&shared)).ok()
@@ -83,7 +86,7 @@ impl Progress {
     }
 
     /// The load and the faults are over: whoever they were about can go.
-    pub fn look_away(&self) {
+    pub fn unwatch(&self) {
         *self.shared.watched.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
@@ -91,19 +94,19 @@ impl Progress {
     pub fn phase(&self, name: &str) {
         *self.shared.phase.lock().unwrap_or_else(PoisonError::into_inner) = name.to_owned();
         if self.shared.bar.is_none() {
-            self.say(&format!("{:6.1}s  {name}", self.shared.began.elapsed().as_secs_f64()));
+            self.println(&format!("{:6.1}s  {name}", self.shared.began.elapsed().as_secs_f64()));
         }
     }
 
     /// Says a line, above the live one.
-    pub fn say(&self, line: &str) {
-        self.shared.say(line);
+    pub fn println(&self, line: &str) {
+        self.shared.println(line);
     }
 
     /// Will say this line when called, from any thread.
-    pub fn saying(&self, line: &'static str) -> impl FnOnce() + Send + 'static {
+    pub fn deferred_println(&self, line: &'static str) -> impl FnOnce() + Send + 'static {
         let shared = Arc::clone(&self.shared);
-        move || shared.say(line)
+        move || shared.println(line)
     }
 
     /// Falls silent, and clears the live line.
@@ -126,7 +129,7 @@ impl Drop for Progress {
 }
 
 fn tick(shared: &Shared) {
-    let every = if shared.bar.is_some() { DRAW_EVERY } else { PRINT_EVERY };
+    let every = if shared.bar.is_some() { DRAW_INTERVAL } else { PRINT_INTERVAL };
     let (mut last_count, mut last_time) = (0, Instant::now());
     let mut next = Instant::now() + every;
     while !shared.stop.load(SeqCst) {

@@ -11,7 +11,7 @@ use super::progress::Progress;
 use crate::nodes::Cluster;
 use crate::nodes::cluster::futures_all;
 
-const ASK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Longest time for one round of questions.
 const ROUND_LIMIT: Duration = Duration::from_secs(15);
 /// A shorter wait is not worth a line in the terminal.
@@ -26,23 +26,23 @@ pub(super) struct Settled<'a> {
 
 impl<'a> Settled<'a> {
     /// Learns it from a cluster that has not had a fault yet.
-    pub(super) async fn like(cluster: &'a Cluster) -> Self {
+    pub(super) async fn from_healthy(cluster: &'a Cluster) -> Self {
         let statuses = cluster.statuses().await;
         let primaries = statuses.iter().filter(|(_, status)| status.as_ref().is_ok_and(|s| s.primary));
         Settled { cluster, has_one_primary: primaries.count() <= 1 }
     }
 
-    /// Waits for that state. The error says what was missing at the limit. `excused` nodes may stay down.
+    /// Waits for that state. The error says what was missing at the limit. `exempt` nodes may stay down.
     pub(super) async fn wait(
         &self,
-        excused: &[String],
+        exempt: &[String],
         limit: Duration,
         progress: &Progress,
     ) -> Result<(), String> {
         let began = Instant::now();
         let mut announced = false;
         loop {
-            let (running, down) = self.running(excused).await;
+            let (running, down) = self.running(exempt).await;
             let round = timeout(ROUND_LIMIT, self.check(&running)).await;
             let Err(missing) = round.unwrap_or_else(|_| Err("the servers do not answer".to_owned())) else {
                 // Nothing restarts a server in this phase, so waiting for it is pointless.
@@ -53,19 +53,21 @@ impl<'a> Settled<'a> {
             }
             if !announced && began.elapsed() >= ANNOUNCE_AFTER {
                 announced = true;
-                progress
-                    .say(&format!("waiting for the system to settle: {}", results::text::visible(&missing)));
+                progress.println(&format!(
+                    "waiting for the system to settle: {}",
+                    results::text::visible(&missing)
+                ));
             }
-            sleep(ASK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// The nodes whose servers run, and one whose server should and does not.
-    async fn running(&self, excused: &[String]) -> (Vec<NodeAddress>, Option<&'a String>) {
+    async fn running(&self, exempt: &[String]) -> (Vec<NodeAddress>, Option<&'a String>) {
         let (mut running, mut down) = (Vec::new(), None);
         for (name, address) in self.cluster.names().iter().zip(self.cluster.addresses()) {
             match self.cluster.look(name).await {
-                _ if excused.contains(name) => {}
+                _ if exempt.contains(name) => {}
                 Ok(look) if look.running => running.push(address.clone()),
                 _ => down = Some(name),
             }

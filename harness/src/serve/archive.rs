@@ -14,31 +14,31 @@ use tokio::sync::mpsc::{Sender, channel};
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
-use super::guard::below;
-use super::{Refusal, Site};
+use super::guard::resolve;
+use super::{HttpError, Site};
 
 /// How much is sent at once.
-const PIECE_BYTES: usize = 128 << 10;
+const CHUNK_BYTES: usize = 128 << 10;
 /// How many pieces wait for a slow reader.
-const WAITING: usize = 8;
+const MAX_QUEUED_CHUNKS: usize = 8;
 /// How deep a run's folders are followed.
-const FLOORS: usize = 12;
+const MAX_DEPTH: usize = 12;
 
 /// Everything of a run.
 pub(super) async fn zip(
     State(site): State<Arc<Site>>,
     AxumPath(run): AxumPath<String>,
-) -> Result<Response, Refusal> {
-    let folder = below(&site.root, &run)?;
-    if !folder.is_dir() || folder == site.root {
-        return Err(Refusal::absent(format!("{run} is no run")));
+) -> Result<Response, HttpError> {
+    let dir = resolve(&site.root, &run)?;
+    if !dir.is_dir() || dir == site.root {
+        return Err(HttpError::not_found(format!("{run} is no run")));
     }
     let name: String =
         run.chars().map(|c| if c.is_ascii_alphanumeric() || c == '-' { c } else { '-' }).collect();
-    let (pieces, mut sent) = channel::<io::Result<Bytes>>(WAITING);
+    let (chunks, mut sent) = channel::<io::Result<Bytes>>(MAX_QUEUED_CHUNKS);
     tokio::task::spawn_blocking(move || {
-        let failures = pieces.clone();
-        if let Err(error) = pack(&folder, pieces) {
+        let failures = chunks.clone();
+        if let Err(error) = pack(&dir, chunks) {
             // The connection ends without its end, so that nobody takes this for a whole file.
             let _ = failures.blocking_send(Err(error));
         }
@@ -65,26 +65,26 @@ impl Write for Pipe {
     }
 }
 
-fn pack(folder: &Path, pieces: Sender<io::Result<Bytes>>) -> io::Result<()> {
-    let mut archive = ZipWriter::new_stream(BufWriter::with_capacity(PIECE_BYTES, Pipe(pieces)));
-    let name = folder.file_name().unwrap_or_default().to_string_lossy();
-    add(&mut archive, folder, &name, FLOORS)?;
+fn pack(dir: &Path, chunks: Sender<io::Result<Bytes>>) -> io::Result<()> {
+    let mut archive = ZipWriter::new_stream(BufWriter::with_capacity(CHUNK_BYTES, Pipe(chunks)));
+    let name = dir.file_name().unwrap_or_default().to_string_lossy();
+    add(&mut archive, dir, &name, MAX_DEPTH)?;
     archive.finish()?.into_inner().flush()
 }
 
 fn add<W: Write + io::Seek>(
     archive: &mut ZipWriter<W>,
-    folder: &Path,
+    dir: &Path,
     name: &str,
-    floors: usize,
+    depth: usize,
 ) -> io::Result<()> {
-    let mut entries: Vec<_> = fs::read_dir(folder)?.collect::<io::Result<_>>()?;
+    let mut entries: Vec<_> = fs::read_dir(dir)?.collect::<io::Result<_>>()?;
     entries.sort_by_key(|entry| entry.file_name());
     for entry in entries {
         let name = format!("{name}/{}", entry.file_name().to_string_lossy());
         let kind = entry.file_type()?;
-        if kind.is_dir() && floors > 0 {
-            add(archive, &entry.path(), &name, floors - 1)?;
+        if kind.is_dir() && depth > 0 {
+            add(archive, &entry.path(), &name, depth - 1)?;
         } else if kind.is_file() {
             let file = File::open(entry.path())?;
             // It may grow while it is read.

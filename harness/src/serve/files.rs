@@ -10,47 +10,48 @@ use futures_util::stream;
 use results::store::file as stored;
 use tokio::io::AsyncReadExt;
 
-use super::guard::{below, open};
-use super::{Refusal, Site};
+use super::guard::{open, resolve};
+use super::{HttpError, Site};
 
 /// A page is on its own here: a server under test may have written it, and it must not ask for other runs.
 const POLICY: &str = "sandbox allow-scripts allow-downloads allow-popups; default-src 'none'; \
                       style-src 'unsafe-inline'; script-src 'unsafe-inline'";
 /// How much is read at once.
-const PIECE_BYTES: usize = 256 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// A file.
 pub(super) async fn file(
     State(site): State<Arc<Site>>,
     AxumPath(path): AxumPath<String>,
-) -> Result<Response, Refusal> {
-    let found = below(&site.root, &path)?;
+) -> Result<Response, HttpError> {
+    let found = resolve(&site.root, &path)?;
     let opened = open(&found).await?;
-    let about = opened.metadata().await.map_err(|error| Refusal::absent(format!("{path}: {error}")))?;
+    let metadata =
+        opened.metadata().await.map_err(|error| HttpError::not_found(format!("{path}: {error}")))?;
     // Files grow while a run goes on; what is sent is what there was.
-    let pieces = stream::unfold(opened.take(about.len()), |mut file| async move {
-        let mut piece = vec![0; PIECE_BYTES];
-        match file.read(&mut piece).await {
+    let chunks = stream::unfold(opened.take(metadata.len()), |mut file| async move {
+        let mut chunk = vec![0; CHUNK_BYTES];
+        match file.read(&mut chunk).await {
             Ok(0) => None,
             Ok(length) => {
-                piece.truncate(length);
-                Some((Ok(piece), file))
+                chunk.truncate(length);
+                Some((Ok(chunk), file))
             }
             Err(error) => Some((Err(error), file)),
         }
     });
-    let mut answer = Body::from_stream(pieces).into_response();
-    answer.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(kind(&path)));
-    answer.headers_mut().insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
-    Ok(answer)
+    let mut response = Body::from_stream(chunks).into_response();
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type(&path)));
+    response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
+    Ok(response)
 }
 
 /// What a browser takes a file for.
-fn kind(path: &str) -> &'static str {
+fn content_type(path: &str) -> &'static str {
     let name = path.rsplit('/').next().unwrap_or_default();
-    let of_a_node = path.split('/').any(|part| part == stored::NODES);
+    let is_node_file = path.split('/').any(|part| part == stored::NODES);
     match name {
-        stored::REPORT | "index.html" if !of_a_node => "text/html; charset=utf-8",
+        stored::REPORT | "index.html" if !is_node_file => "text/html; charset=utf-8",
         _ if name.ends_with(".json") => "application/json",
         _ if [".jsonl", ".log", ".md", ".txt", ".xml", ".toml", ".conf"]
             .iter()
@@ -68,8 +69,8 @@ mod tests {
 
     #[test]
     fn what_a_server_has_written_is_never_a_page() {
-        assert_eq!(kind("raft-kv-register/x/report.html"), "text/html; charset=utf-8");
-        assert_eq!(kind("raft-kv-register/x/nodes/n1/report.html"), "application/octet-stream");
-        assert_eq!(kind("raft-kv-register/x/nodes/n1/server.log"), "text/plain; charset=utf-8");
+        assert_eq!(content_type("raft-kv-register/x/report.html"), "text/html; charset=utf-8");
+        assert_eq!(content_type("raft-kv-register/x/nodes/n1/report.html"), "application/octet-stream");
+        assert_eq!(content_type("raft-kv-register/x/nodes/n1/server.log"), "text/plain; charset=utf-8");
     }
 }

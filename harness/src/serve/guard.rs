@@ -12,12 +12,12 @@ use sha2::{Digest, Sha256};
 use thiserror::Error;
 use tokio::fs::File;
 
-use super::{Refusal, Site};
+use super::{HttpError, Site};
 
 /// The cookie that has the token, once it was in an address.
 const COOKIE: &str = "stormglass-token";
 /// A shorter token could be guessed.
-const LEAST_TOKEN: usize = 16;
+const MIN_TOKEN_LENGTH: usize = 16;
 
 /// Who may ask.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ pub enum GuardError {
     )]
     Open(IpAddr),
     /// The token could be guessed.
-    #[error("the token has {0} characters, and needs {LEAST_TOKEN}; `openssl rand -hex 16` makes one")]
+    #[error("the token has {0} characters, and needs {MIN_TOKEN_LENGTH}; `openssl rand -hex 16` makes one")]
     Short(usize),
 }
 
@@ -48,7 +48,7 @@ impl Guard {
     /// Others could get in.
     pub fn new(address: IpAddr, token: Option<String>) -> Result<Self, GuardError> {
         match token {
-            Some(token) if token.len() < LEAST_TOKEN => Err(GuardError::Short(token.len())),
+            Some(token) if token.len() < MIN_TOKEN_LENGTH => Err(GuardError::Short(token.len())),
             Some(token) => Ok(Guard::Token(token)),
             None if address.is_loopback() => Ok(Guard::Local),
             None => Err(GuardError::Open(address)),
@@ -58,7 +58,7 @@ impl Guard {
     fn admits(&self, request: &Request) -> bool {
         match self {
             // A page of somebody else's can give its own name this machine's address; then that name is asked for.
-            Guard::Local => host(request.headers()).is_some_and(is_this_machine),
+            Guard::Local => host(request.headers()).is_some_and(is_loopback_host),
             Guard::Token(token) => {
                 let given = [in_header(request.headers()), in_cookie(request.headers()), in_query(request)];
                 given.into_iter().flatten().any(|given| same(given, token))
@@ -71,7 +71,7 @@ fn host(headers: &HeaderMap) -> Option<&str> {
     headers.get(header::HOST)?.to_str().ok()
 }
 
-fn is_this_machine(host: &str) -> bool {
+fn is_loopback_host(host: &str) -> bool {
     let name = match host.rsplit_once(':') {
         Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
         _ => host,
@@ -100,24 +100,24 @@ fn same(given: &str, token: &str) -> bool {
 
 /// Whether a page of somebody else's asks, which could ask for much though it may not read the answer. To follow a link is
 /// another thing, unless it is followed inside that page.
-fn is_foreign(headers: &HeaderMap) -> bool {
-    let says = |name: &str, text: &str| headers.get(name).is_some_and(|value| value == text);
-    let follows_a_link = says("sec-fetch-mode", "navigate") && says("sec-fetch-dest", "document");
-    says("sec-fetch-site", "cross-site") && !follows_a_link
+fn is_cross_site(headers: &HeaderMap) -> bool {
+    let has_header = |name: &str, text: &str| headers.get(name).is_some_and(|value| value == text);
+    let follows_a_link = has_header("sec-fetch-mode", "navigate") && has_header("sec-fetch-dest", "document");
+    has_header("sec-fetch-site", "cross-site") && !follows_a_link
 }
 
 /// Lets requests through that may be answered, and has no answer do more than it should.
-pub(super) async fn only_who_may(State(site): State<Arc<Site>>, request: Request, next: Next) -> Response {
+pub(super) async fn authorize(State(site): State<Arc<Site>>, request: Request, next: Next) -> Response {
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
-        return Refusal(StatusCode::METHOD_NOT_ALLOWED, "here is only something to read".to_owned())
+        return HttpError(StatusCode::METHOD_NOT_ALLOWED, "here is only something to read".to_owned())
             .into_response();
     }
-    if is_foreign(request.headers()) || !site.guard.admits(&request) {
+    if is_cross_site(request.headers()) || !site.guard.admits(&request) {
         let help = match site.guard {
             Guard::Local => "this page is for this machine; ask for http://127.0.0.1 or http://localhost",
             Guard::Token(_) => "add ?token=… to the address, as `stormglass serve` has printed it",
         };
-        return Refusal(StatusCode::FORBIDDEN, help.to_owned()).into_response();
+        return HttpError(StatusCode::FORBIDDEN, help.to_owned()).into_response();
     }
     // A link with a wrong one must not take away the right one that the browser has.
     let shown = match &site.guard {
@@ -126,8 +126,8 @@ pub(super) async fn only_who_may(State(site): State<Arc<Site>>, request: Request
         }
         _ => None,
     };
-    let mut answer = next.run(request).await;
-    let headers = answer.headers_mut();
+    let mut response = next.run(request).await;
+    let headers = response.headers_mut();
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
     headers.insert(header::X_FRAME_OPTIONS, HeaderValue::from_static("DENY"));
@@ -137,30 +137,30 @@ pub(super) async fn only_who_may(State(site): State<Arc<Site>>, request: Request
     {
         headers.insert(header::SET_COOKIE, cookie);
     }
-    answer
+    response
 }
 
 /// The path of something below `root`; links that lead out of it lead nowhere.
-pub(super) fn below(root: &Path, asked: &str) -> Result<PathBuf, Refusal> {
-    let absent = || Refusal::absent(format!("there is no {asked}"));
-    let relative = Path::new(asked);
+pub(super) fn resolve(root: &Path, requested: &str) -> Result<PathBuf, HttpError> {
+    let not_found = || HttpError::not_found(format!("there is no {requested}"));
+    let relative = Path::new(requested);
     if !relative.components().all(|part| matches!(part, Component::Normal(_))) {
-        return Err(absent());
+        return Err(not_found());
     }
-    let found = root.join(relative).canonicalize().map_err(|_| absent())?;
-    if found.starts_with(root) { Ok(found) } else { Err(absent()) }
+    let found = root.join(relative).canonicalize().map_err(|_| not_found())?;
+    if found.starts_with(root) { Ok(found) } else { Err(not_found()) }
 }
 
 /// Opens a file, and nothing else that has a name: a pipe that a server has left would never answer.
-pub(super) async fn open(path: &Path) -> Result<File, Refusal> {
-    let absent = |error: &dyn std::fmt::Display| {
+pub(super) async fn open(path: &Path) -> Result<File, HttpError> {
+    let not_found = |error: &dyn std::fmt::Display| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        Refusal::absent(format!("{name}: {error}"))
+        HttpError::not_found(format!("{name}: {error}"))
     };
     let opened = tokio::fs::OpenOptions::new().read(true).custom_flags(libc::O_NONBLOCK).open(path).await;
-    let opened = opened.map_err(|error| absent(&error))?;
-    let about = opened.metadata().await.map_err(|error| absent(&error))?;
-    if about.is_file() { Ok(opened) } else { Err(absent(&"this is no file")) }
+    let opened = opened.map_err(|error| not_found(&error))?;
+    let metadata = opened.metadata().await.map_err(|error| not_found(&error))?;
+    if metadata.is_file() { Ok(opened) } else { Err(not_found(&"this is no file")) }
 }
 
 #[cfg(test)]
@@ -177,14 +177,14 @@ mod tests {
             Guard::new(address("10.0.0.1"), Some("short".to_owned())).unwrap_err(),
             GuardError::Short(5)
         );
-        for (host, ours) in [
+        for (host, is_local) in [
             ("localhost:7878", true),
             ("127.0.0.1", true),
             ("[::1]:80", true),
             ("evil.example:7878", false),
             ("10.0.0.1:7878", false),
         ] {
-            assert_eq!(is_this_machine(host), ours, "{host}");
+            assert_eq!(is_loopback_host(host), is_local, "{host}");
         }
     }
 
@@ -197,9 +197,9 @@ mod tests {
         std::fs::write(root.join("a/report.html"), "x").unwrap();
         std::os::unix::fs::symlink("../secret", root.join("out")).unwrap();
         std::os::unix::fs::symlink("a", root.join("latest")).unwrap();
-        assert!(below(&root, "latest/report.html").is_ok());
+        assert!(resolve(&root, "latest/report.html").is_ok());
         for path in ["out", "../secret", "a/../../secret", "/etc/passwd", "a/./report.html/..", "none", ""] {
-            let found = below(&root, path);
+            let found = resolve(&root, path);
             assert!(found.is_err() || found.is_ok_and(|found| found == root), "{path}");
         }
     }

@@ -16,31 +16,31 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncSeekExt};
 
-use super::guard::{below, open};
-use super::{Refusal, Site};
+use super::guard::{open, resolve};
+use super::{HttpError, Site};
 
 /// How often the history is looked at.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How much of it is read at once.
-const PIECE_BYTES: u64 = 8 << 20;
+const CHUNK_BYTES: u64 = 8 << 20;
 /// How often a history that does not grow is looked at, before nobody waits for it any more.
-const PATIENCE: usize = 240;
+const MAX_IDLE_POLLS: usize = 240;
 
 /// News of a run until it is over.
 pub(super) async fn live(
     State(site): State<Arc<Site>>,
     AxumPath(run): AxumPath<String>,
-) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, Refusal> {
+) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, HttpError> {
     // A link may lead out of the folder, and the history of a run is none.
-    let history = below(&site.root, &format!("{run}/{}", stored::HISTORY))?;
-    let folder = history.parent().unwrap_or(&site.root).to_owned();
-    let news = stream::unfold(Some(Reader::new(folder)), |reader| async move {
+    let history = resolve(&site.root, &format!("{run}/{}", stored::HISTORY))?;
+    let dir = history.parent().unwrap_or(&site.root).to_owned();
+    let update = stream::unfold(Some(Reader::new(dir)), |reader| async move {
         let mut reader = reader?;
-        let news = reader.next().await;
-        let over = news["done"] == true;
-        Some((Ok(Event::default().data(news.to_string())), (!over).then_some(reader)))
+        let update = reader.next().await;
+        let over = update["done"] == true;
+        Some((Ok(Event::default().data(update.to_string())), (!over).then_some(reader)))
     });
-    Ok(Sse::new(news).keep_alive(KeepAlive::default()))
+    Ok(Sse::new(update).keep_alive(KeepAlive::default()))
 }
 
 /// One line of a history, as much as is needed of it.
@@ -66,34 +66,34 @@ struct Second {
 }
 
 struct Reader {
-    folder: PathBuf,
+    dir: PathBuf,
     at: u64,
     rest: Vec<u8>,
     begun: HashMap<u64, u64>,
     seconds: BTreeMap<u64, Second>,
     changed: BTreeSet<u64>,
     totals: [u64; 3],
-    in_force: BTreeMap<String, String>,
+    active_faults: BTreeMap<String, String>,
     phase: String,
     time: u64,
-    told: bool,
+    has_sent: bool,
     idle: usize,
 }
 
 impl Reader {
-    fn new(folder: PathBuf) -> Self {
+    fn new(dir: PathBuf) -> Self {
         Reader {
-            folder,
+            dir,
             at: 0,
             rest: Vec::new(),
             begun: HashMap::new(),
             seconds: BTreeMap::new(),
             changed: BTreeSet::new(),
             totals: [0; 3],
-            in_force: BTreeMap::new(),
+            active_faults: BTreeMap::new(),
             phase: String::new(),
             time: 0,
-            told: false,
+            has_sent: false,
             idle: 0,
         }
     }
@@ -102,31 +102,31 @@ impl Reader {
     async fn next(&mut self) -> Value {
         loop {
             // Asked first: what is written before the results is in the history when it is read below.
-            let judged = self.folder.join(stored::RESULTS).exists();
+            let checked = self.dir.join(stored::RESULTS).exists();
             let read = self.read().await;
-            if read > 0 && read < PIECE_BYTES || !self.told || judged && read == 0 {
-                self.told = true;
-                return self.news(judged && read == 0);
+            if read > 0 && read < CHUNK_BYTES || !self.has_sent || checked && read == 0 {
+                self.has_sent = true;
+                return self.update(checked && read == 0);
             }
             self.idle = if read == 0 { self.idle + 1 } else { 0 };
-            if self.idle > PATIENCE {
-                return self.news(true);
+            if self.idle > MAX_IDLE_POLLS {
+                return self.update(true);
             }
-            if read < PIECE_BYTES {
-                tokio::time::sleep(LOOK_EVERY).await;
+            if read < CHUNK_BYTES {
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
     }
 
     /// Reads on, and returns how much there was.
     async fn read(&mut self) -> u64 {
-        let Ok(mut file) = open(&self.folder.join(stored::HISTORY)).await else { return 0 };
+        let Ok(mut file) = open(&self.dir.join(stored::HISTORY)).await else { return 0 };
         if file.seek(std::io::SeekFrom::Start(self.at)).await.is_err() {
             return 0;
         }
         let mut new = std::mem::take(&mut self.rest);
         let before = new.len();
-        if file.take(PIECE_BYTES).read_to_end(&mut new).await.is_err() {
+        if file.take(CHUNK_BYTES).read_to_end(&mut new).await.is_err() {
             new.truncate(before);
         }
         let read = (new.len() - before) as u64;
@@ -169,14 +169,14 @@ impl Reader {
         match (line.f.as_str(), text("action").as_str(), line.outcome.as_deref()) {
             ("phase", ..) => self.phase = text("phase"),
             (class, "install", Some("installed")) => {
-                self.in_force.insert(name(), format!("{class} {}", text("kind")).trim().to_owned());
+                self.active_faults.insert(name(), format!("{class} {}", text("kind")).trim().to_owned());
             }
-            (_, "heal", _) => drop(self.in_force.remove(&name())),
+            (_, "heal", _) => drop(self.active_faults.remove(&name())),
             _ => {}
         }
     }
 
-    fn news(&mut self, done: bool) -> Value {
+    fn update(&mut self, done: bool) -> Value {
         let changed = std::mem::take(&mut self.changed);
         let seconds = changed.iter().filter_map(|number| {
             let second = self.seconds.get_mut(number)?;
@@ -194,7 +194,7 @@ impl Reader {
         let [ok, fail, info] = self.totals;
         json!({
             "done": done, "time": self.time as f64 / 1e9, "phase": self.phase, "ok": ok, "fail": fail, "info": info,
-            "seconds": seconds, "faults": self.in_force.values().collect::<Vec<_>>(),
+            "seconds": seconds, "faults": self.active_faults.values().collect::<Vec<_>>(),
         })
     }
 }

@@ -58,7 +58,7 @@ pub async fn serve(
         .route("/files/{*path}", get(files::file))
         .route("/zip/{*run}", get(archive::zip))
         .route("/live/{*run}", get(live::live))
-        .layer(middleware::from_fn_with_state(Arc::clone(&site), guard::only_who_may))
+        .layer(middleware::from_fn_with_state(Arc::clone(&site), guard::authorize))
         .with_state(site);
     let app = app.into_make_service_with_connect_info::<SocketAddr>();
     tokio::select! {
@@ -68,42 +68,42 @@ pub async fn serve(
 }
 
 /// Why there is no answer, for a person.
-pub(crate) struct Refusal(StatusCode, String);
+pub(crate) struct HttpError(StatusCode, String);
 
-impl Refusal {
-    fn absent(what: impl ToString) -> Self {
-        Refusal(StatusCode::NOT_FOUND, what.to_string())
+impl HttpError {
+    fn not_found(what: impl ToString) -> Self {
+        HttpError(StatusCode::NOT_FOUND, what.to_string())
     }
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for HttpError {
     fn into_response(self) -> Response {
         (self.0, [(header::CONTENT_TYPE, "text/plain; charset=utf-8")], self.1 + "\n").into_response()
     }
 }
 
 /// All runs and suites.
-async fn runs(State(site): State<Arc<Site>>) -> Result<Json<Value>, Refusal> {
+async fn runs(State(site): State<Arc<Site>>) -> Result<Json<Value>, HttpError> {
     let listed = tokio::task::spawn_blocking(move || {
         let listing = site.catalog.lock().unwrap_or_else(PoisonError::into_inner).list();
         let suites = listing.suites.iter().map(|path| {
-            let folder = site.root.join(path);
-            let title = stored::read(&folder).map(|suite| suite.title).unwrap_or_default();
-            json!({"path": path, "title": title, "times": stored::times(&folder)})
+            let dir = site.root.join(path);
+            let title = stored::read(&dir).map(|suite| suite.title).unwrap_or_default();
+            json!({"path": path, "title": title, "times": stored::times(&dir)})
         });
         json!({"runs": listing.runs, "cut": listing.cut, "suites": suites.collect::<Vec<_>>()})
     });
-    listed.await.map(Json).map_err(|error| Refusal(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
+    listed.await.map(Json).map_err(|error| HttpError(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
 }
 
 /// The results of one run, whole.
 async fn run_results(
     State(site): State<Arc<Site>>,
     AxumPath(run): AxumPath<String>,
-) -> Result<Response, Refusal> {
-    let file = guard::below(&site.root, &format!("{run}/{}", results::store::file::RESULTS))?;
+) -> Result<Response, HttpError> {
+    let file = guard::resolve(&site.root, &format!("{run}/{}", results::store::file::RESULTS))?;
     let mut opened = guard::open(&file).await?;
     let mut text = Vec::new();
-    opened.read_to_end(&mut text).await.map_err(|error| Refusal::absent(format!("{run}: {error}")))?;
+    opened.read_to_end(&mut text).await.map_err(|error| HttpError::not_found(format!("{run}: {error}")))?;
     Ok(([(header::CONTENT_TYPE, "application/json")], text).into_response())
 }

@@ -14,17 +14,17 @@ use thiserror::Error;
 use toml::Spanned;
 
 use super::limits::{MAX_CASES, MAX_PATTERNS, MAX_RUNS, Size, within};
-use super::matrix::WrittenMatrix;
+use super::matrix::MatrixTable;
 use crate::cli::CommandLine;
 use crate::cli::args::{Command, RunArgs};
 use crate::plan::{Plan, PlanError};
 
 /// How many runs show a rate, if nothing is said.
-const RUNS: usize = 1;
+const DEFAULT_RUNS: usize = 1;
 /// About how long a run takes beside its load, s.
-const AROUND_THE_LOAD: f64 = 2.0;
+const OVERHEAD_SECONDS: f64 = 2.0;
 /// The same at most.
-const AT_MOST_AROUND: Duration = Duration::from_secs(10 * 60);
+const MAX_OVERHEAD: Duration = Duration::from_secs(10 * 60);
 
 /// Why there is no suite.
 #[derive(Debug, Error)]
@@ -99,21 +99,21 @@ pub struct Suite {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Written {
+struct SuiteFile {
     title: String,
     #[serde(default, rename = "case")]
-    cases: Vec<WrittenCase>,
+    cases: Vec<CaseTable>,
     #[serde(default)]
-    bugs: Vec<WrittenBugs>,
+    bugs: Vec<BugsTable>,
     #[serde(default)]
-    matrix: Vec<WrittenMatrix>,
+    matrix: Vec<MatrixTable>,
     #[serde(default)]
-    known: Vec<WrittenKnown>,
+    known: Vec<KnownTable>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct WrittenCase {
+struct CaseTable {
     name: Spanned<String>,
     #[serde(default)]
     precedent: String,
@@ -127,16 +127,16 @@ struct WrittenCase {
 }
 
 /// The seeds of a case, and how many of their runs must be as expected.
-pub(super) fn extent(
+pub(super) fn seeds_and_minimum(
     runs: Option<usize>,
     seeds: Option<&[u64]>,
     least: Option<usize>,
 ) -> Result<(Vec<u64>, usize), String> {
-    within(runs.unwrap_or(RUNS), MAX_RUNS, "runs")?;
+    within(runs.unwrap_or(DEFAULT_RUNS), MAX_RUNS, "runs")?;
     let seeds = match (seeds, runs) {
         (Some(_), Some(_)) => return Err("runs and seeds say the same; write one of them".to_owned()),
         (Some(seeds), None) => seeds.to_vec(),
-        (None, runs) => (1..=runs.unwrap_or(RUNS) as u64).collect(),
+        (None, runs) => (1..=runs.unwrap_or(DEFAULT_RUNS) as u64).collect(),
     };
     if seeds.iter().collect::<BTreeSet<_>>().len() < seeds.len() {
         return Err("a seed is there twice; to repeat runs, say --repeat".to_owned());
@@ -151,7 +151,7 @@ pub(super) fn extent(
 /// Bugs of the catalogue, which knows their runs.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct WrittenBugs {
+struct BugsTable {
     names: Vec<Spanned<String>>,
     runs: Option<usize>,
     least: Option<usize>,
@@ -160,7 +160,7 @@ struct WrittenBugs {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct WrittenKnown {
+struct KnownTable {
     case: Spanned<String>,
     anomaly: Spanned<String>,
     link: String,
@@ -198,27 +198,26 @@ impl Suite {
 
     fn parse(file: &Path, text: &str, now: SystemTime) -> Result<Self, SuiteError> {
         let source = Source { file, text };
-        let written: Written = toml::from_str(text)
+        let table: SuiteFile = toml::from_str(text)
             .map_err(|error| source.error(error.span().map_or(0, |span| span.start), error.message()))?;
-        within(written.known.len(), MAX_PATTERNS, "known issues")
-            .map_err(|reason| source.error(0, reason))?;
-        within(written.cases.len(), MAX_CASES, "cases").map_err(|reason| source.error(0, reason))?;
+        within(table.known.len(), MAX_PATTERNS, "known issues").map_err(|reason| source.error(0, reason))?;
+        within(table.cases.len(), MAX_CASES, "cases").map_err(|reason| source.error(0, reason))?;
         let (mut cases, mut size) = (Vec::new(), Size::default());
-        for bugs in &written.bugs {
-            cases.extend(of_catalogue(&source, bugs, &mut size)?);
+        for bugs in &table.bugs {
+            cases.extend(bug_cases(&source, bugs, &mut size)?);
         }
-        for matrix in &written.matrix {
+        for matrix in &table.matrix {
             cases.extend(matrix.cases(&source, &mut size)?);
         }
-        for case in &written.cases {
+        for case in &table.cases {
             let at = case.name.span().start;
-            let case = one(&source, case)?;
+            let case = parse_case(&source, case)?;
             size.add(1, case.runs(), case.controls).map_err(|reason| source.error(at, reason))?;
             cases.push(case);
         }
         let mut names = BTreeSet::new();
         if let Some(twice) = cases.iter().find(|case| !names.insert(case.name.as_str())) {
-            let at = written.cases.iter().rfind(|case| case.name.get_ref() == &twice.name);
+            let at = table.cases.iter().rfind(|case| case.name.get_ref() == &twice.name);
             let at = at.map_or(0, |case| case.name.span().start);
             return Err(
                 source.error(at, format!("two cases are called `{}`; give one another name", twice.name))
@@ -230,22 +229,22 @@ impl Suite {
                 "there is no case; write [[case]], [[matrix]], or [[bugs]] for those of the catalogue",
             ));
         }
-        for known in &written.known {
-            excuse(&source, known, &mut cases, &mut size, now)?;
+        for known in &table.known {
+            add_known_issue(&source, known, &mut cases, &mut size, now)?;
         }
-        Ok(Suite { title: written.title, cases })
+        Ok(Suite { title: table.title, cases })
     }
 }
 
 /// Gives a known issue to the cases that it is about.
-fn excuse(
+fn add_known_issue(
     source: &Source<'_>,
-    written: &WrittenKnown,
+    table: &KnownTable,
     cases: &mut [Case],
     size: &mut Size,
     now: SystemTime,
 ) -> Result<(), SuiteError> {
-    let (case, anomaly, until) = (&written.case, &written.anomaly, &written.until);
+    let (case, anomaly, until) = (&table.case, &table.anomaly, &table.until);
     let error = |at: &Spanned<String>, reason: String| source.error(at.span().start, reason);
     let pattern = Pattern::new(case.get_ref()).map_err(|reason| error(case, reason.to_string()))?;
     if let Err(reason) = format!("invalid:{}", anomaly.get_ref()).parse::<Expectation>() {
@@ -253,9 +252,9 @@ fn excuse(
     }
     let issue = KnownIssue {
         anomaly: anomaly.get_ref().clone(),
-        link: written.link.clone(),
+        link: table.link.clone(),
         until: until.get_ref().clone(),
-        always: written.always,
+        always: table.always,
         expired: false,
     };
     let issue = issue.at(now).map_err(|reason| error(until, reason))?;
@@ -276,20 +275,20 @@ fn excuse(
     if found { Ok(()) } else { Err(error(case, format!("no case is called `{}`", case.get_ref()))) }
 }
 
-fn one(source: &Source<'_>, written: &WrittenCase) -> Result<Case, SuiteError> {
-    let expect = &written.expect;
+fn parse_case(source: &Source<'_>, table: &CaseTable) -> Result<Case, SuiteError> {
+    let expect = &table.expect;
     let expected = expect.get_ref().parse();
     let expected: Expectation = expected.map_err(|error: String| source.error(expect.span().start, error))?;
-    let (run, Checked { missing, seconds, longest }) = words(source, &written.run)?;
-    let control = written.control.as_ref().map(|control| words(source, control)).transpose()?;
-    let (control, lacks) = control.map(|(words, checked)| (words, checked.missing)).unwrap_or_default();
-    let (seeds, least) = extent(written.runs, written.seeds.as_deref(), written.least)
-        .map_err(|reason| source.error(written.name.span().start, reason))?;
+    let (run, Estimate { missing, seconds, longest }) = words(source, &table.run)?;
+    let control = table.control.as_ref().map(|control| words(source, control)).transpose()?;
+    let (control, lacks) = control.map(|(words, estimate)| (words, estimate.missing)).unwrap_or_default();
+    let (seeds, least) = seeds_and_minimum(table.runs, table.seeds.as_deref(), table.least)
+        .map_err(|reason| source.error(table.name.span().start, reason))?;
     Ok(Case {
-        name: written.name.get_ref().clone(),
-        precedent: written.precedent.clone(),
+        name: table.name.get_ref().clone(),
+        precedent: table.precedent.clone(),
         expected,
-        controls: if control.is_empty() { 0 } else { written.controls.unwrap_or(seeds.len()) },
+        controls: if control.is_empty() { 0 } else { table.controls.unwrap_or(seeds.len()) },
         seeds,
         repeat: 1,
         least,
@@ -304,7 +303,7 @@ fn one(source: &Source<'_>, written: &WrittenCase) -> Result<Case, SuiteError> {
 
 /// What is known of a command that can be planned.
 #[derive(Default)]
-pub(super) struct Checked {
+pub(super) struct Estimate {
     /// Why it cannot run here.
     pub(super) missing: Option<String>,
     /// About how long it takes, s.
@@ -314,15 +313,15 @@ pub(super) struct Checked {
 }
 
 /// The words of a command, and what is known of it.
-fn words(source: &Source<'_>, text: &Spanned<String>) -> Result<(Vec<String>, Checked), SuiteError> {
+fn words(source: &Source<'_>, text: &Spanned<String>) -> Result<(Vec<String>, Estimate), SuiteError> {
     let at = text.span().start;
     let words = shlex::split(text.get_ref()).ok_or_else(|| source.error(at, "a quote is not closed"))?;
-    let checked = check(&words).map_err(|error| source.error(at, error))?;
-    Ok((words, checked))
+    let estimate = check(&words).map_err(|error| source.error(at, error))?;
+    Ok((words, estimate))
 }
 
 /// Plans a run as it will be planned, and says what is missing for it.
-pub(super) fn check(words: &[String]) -> Result<Checked, PlanError> {
+pub(super) fn check(words: &[String]) -> Result<Estimate, PlanError> {
     let typed = ["stormglass", "run"].into_iter().chain(words.iter().map(String::as_str));
     let (args, options) = match CommandLine::try_parse_from(typed) {
         Ok(CommandLine { command: Command::Run(args), run, .. }) => (args, run),
@@ -335,30 +334,26 @@ pub(super) fn check(words: &[String]) -> Result<Checked, PlanError> {
     };
     let RunArgs { seed, json, quiet, verbose, out, .. } = &*args;
     if seed.is_some() || *json || *quiet || *verbose || out != Path::new("runs") {
-        let sentence = "--seed, --out, --json, --quiet and --verbose are the suite's to say";
-        return Err(PlanError::Bad(sentence.to_owned()));
+        let message = "--seed, --out, --json, --quiet and --verbose are the suite's to say";
+        return Err(PlanError::Bad(message.to_owned()));
     }
     // Each part bounds itself; this is for a run that does not.
-    let longest = args.time_limit * 2 + args.recovery_limit + args.check_limit + AT_MOST_AROUND;
-    let seconds = args.time_limit.as_secs_f64() + AROUND_THE_LOAD;
+    let longest = args.time_limit * 2 + args.recovery_limit + args.check_limit + MAX_OVERHEAD;
+    let seconds = args.time_limit.as_secs_f64() + OVERHEAD_SECONDS;
     match Plan::new(&args, "stormglass", 1).and_then(|plan| plan.with_options(&args, &options)) {
-        Ok(_) => Ok(Checked { missing: None, seconds, longest }),
-        Err(PlanError::Missing(reason)) => Ok(Checked { missing: Some(reason), seconds, longest }),
+        Ok(_) => Ok(Estimate { missing: None, seconds, longest }),
+        Err(PlanError::Missing(reason)) => Ok(Estimate { missing: Some(reason), seconds, longest }),
         Err(error) => Err(error),
     }
 }
 
-fn of_catalogue(
-    source: &Source<'_>,
-    written: &WrittenBugs,
-    size: &mut Size,
-) -> Result<Vec<Case>, SuiteError> {
+fn bug_cases(source: &Source<'_>, table: &BugsTable, size: &mut Size) -> Result<Vec<Case>, SuiteError> {
     let catalogue: Vec<(String, Bug)> = targets::all()
         .iter()
         .flat_map(|target| target.bugs().into_iter().map(|bug| (target.name().to_owned(), bug)))
         .collect();
     let mut cases = Vec::new();
-    for name in &written.names {
+    for name in &table.names {
         let at = name.span().start;
         let pattern = Pattern::new(name.get_ref()).map_err(|error| source.error(at, error))?;
         let found = catalogue.iter().filter(|(_, bug)| pattern.matches(bug.name));
@@ -369,11 +364,11 @@ fn of_catalogue(
                 .map(str::to_owned)
                 .collect();
             let run = [&control[..], &["--bug".to_owned(), bug.name.to_owned()]].concat();
-            let Checked { missing, seconds, longest } =
+            let Estimate { missing, seconds, longest } =
                 check(&run).map_err(|reason| source.error(at, reason))?;
-            let (seeds, least) =
-                extent(written.runs, None, written.least).map_err(|reason| source.error(at, reason))?;
-            let controls = written.controls.unwrap_or(seeds.len());
+            let (seeds, least) = seeds_and_minimum(table.runs, None, table.least)
+                .map_err(|reason| source.error(at, reason))?;
+            let controls = table.controls.unwrap_or(seeds.len());
             size.add(1, seeds.len(), controls).map_err(|reason| source.error(at, reason))?;
             cases.push(Case {
                 name: bug.name.to_owned(),

@@ -5,16 +5,16 @@ use results::suite::Expectation;
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::file::{Case, Checked, Source, SuiteError, check, extent};
+use super::file::{Case, Estimate, Source, SuiteError, check, seeds_and_minimum};
 use super::limits::{MAX_PATTERNS, Size, within};
 use crate::plan::PlanError;
 
 /// What `Plan` says of a workload that a target does not have.
-const NOT_OF_THIS_TARGET: &str = "workload of this target";
+const UNSUPPORTED_WORKLOAD: &str = "workload of this target";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct WrittenMatrix {
+pub(super) struct MatrixTable {
     /// Stands before the names of its cases.
     #[serde(default)]
     name: String,
@@ -32,7 +32,7 @@ pub(super) struct WrittenMatrix {
     expect: Option<Spanned<String>>,
     /// Cases of which something else is expected.
     #[serde(default, rename = "but")]
-    others: Vec<Other>,
+    exceptions: Vec<Exception>,
     runs: Option<usize>,
     seeds: Option<Vec<u64>>,
     least: Option<usize>,
@@ -40,7 +40,7 @@ pub(super) struct WrittenMatrix {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Other {
+struct Exception {
     case: Spanned<String>,
     expect: Option<Spanned<String>>,
     /// Why there shall be no such case.
@@ -53,38 +53,38 @@ type Axis<'a> = (&'a [String], &'a dyn Fn(&str) -> Result<Vec<String>, String>);
 /// What is written of one case: its name and its words.
 type Cell = (String, Vec<String>);
 
-impl WrittenMatrix {
+impl MatrixTable {
     /// Its cases. A target is left out of workloads that it does not have, if others have them.
     pub(super) fn cases(&self, source: &Source<'_>, size: &mut Size) -> Result<Vec<Case>, SuiteError> {
         let at = self.targets.span().start;
         let fail = |reason: String| source.error(at, reason);
         let expected = expectation(source, self.expect.as_ref())?;
-        let (seeds, least) = extent(self.runs, self.seeds.as_deref(), self.least).map_err(fail)?;
+        let (seeds, least) = seeds_and_minimum(self.runs, self.seeds.as_deref(), self.least).map_err(fail)?;
         self.count(seeds.len(), size).map_err(fail)?;
-        let mut others = Vec::new();
-        for other in &self.others {
-            let pattern = Pattern::new(other.case.get_ref());
-            let pattern = pattern.map_err(|error| source.error(other.case.span().start, error))?;
-            others.push((pattern, expectation(source, other.expect.as_ref())?, other, false));
+        let mut exceptions = Vec::new();
+        for exception in &self.exceptions {
+            let pattern = Pattern::new(exception.case.get_ref());
+            let pattern = pattern.map_err(|error| source.error(exception.case.span().start, error))?;
+            exceptions.push((pattern, expectation(source, exception.expect.as_ref())?, exception, false));
         }
-        let (mut cases, mut impossible) = (Vec::new(), Vec::new());
+        let (mut cases, mut unsupported) = (Vec::new(), Vec::new());
         for (name, words) in self.cells().map_err(fail)? {
             let mut expected = expected.clone();
             let mut skipped = false;
-            for (pattern, instead, other, met) in &mut others {
+            for (pattern, instead, exception, met) in &mut exceptions {
                 if pattern.matches(&name) {
                     *met = true;
                     expected = instead.clone();
-                    skipped |= other.skip.is_some();
+                    skipped |= exception.skip.is_some();
                 }
             }
             if skipped {
                 continue;
             }
-            let Checked { missing, seconds, longest } = match check(&words) {
-                Ok(checked) => checked,
-                Err(PlanError::Unknown { what: NOT_OF_THIS_TARGET, .. }) => {
-                    impossible.push(words);
+            let Estimate { missing, seconds, longest } = match check(&words) {
+                Ok(estimate) => estimate,
+                Err(PlanError::Unknown { what: UNSUPPORTED_WORKLOAD, .. }) => {
+                    unsupported.push(words);
                     continue;
                 }
                 Err(error) => return Err(fail(format!("`{name}`: {error}"))),
@@ -108,25 +108,26 @@ impl WrittenMatrix {
         // Whoever has no case at all was not meant to be left out.
         for name in self.targets.get_ref().iter().chain(&self.workloads) {
             let has = |words: &Vec<String>| words.contains(name);
-            if impossible.iter().any(has) && !cases.iter().any(|case| has(&case.run)) {
+            if unsupported.iter().any(has) && !cases.iter().any(|case| has(&case.run)) {
                 return Err(fail(format!("`{name}` fits to nothing here; see `stormglass list targets`")));
             }
         }
-        if let Some((.., other, _)) = others.iter().find(|(.., met)| !met) {
-            let name = other.case.get_ref();
-            return Err(source.error(other.case.span().start, format!("no case is called `{name}`")));
+        if let Some((.., exception, _)) = exceptions.iter().find(|(.., met)| !met) {
+            let name = exception.case.get_ref();
+            return Err(source.error(exception.case.span().start, format!("no case is called `{name}`")));
         }
         Ok(cases)
     }
 
     /// Adds the combinations to `size` without building them.
     fn count(&self, runs_each: usize, size: &mut Size) -> Result<(), String> {
-        within(self.others.len(), MAX_PATTERNS, "`but` entries")?;
+        within(self.exceptions.len(), MAX_PATTERNS, "`but` entries")?;
         let axes = [self.targets.get_ref(), &self.workloads, &self.faults, &self.options];
         let cases = axes.iter().map(|values| values.len().max(1)).fold(1, usize::saturating_mul);
         size.add(cases, runs_each, 0)?;
         let values: usize = axes.iter().filter_map(|values| values.iter().map(String::len).max()).sum();
-        let expectations = self.others.iter().map(|other| &other.expect).chain([&self.expect]).flatten();
+        let expectations =
+            self.exceptions.iter().map(|exception| &exception.expect).chain([&self.expect]).flatten();
         let expectation = expectations.map(|text| text.get_ref().len()).max().unwrap_or(0);
         size.add_text(cases.saturating_mul(self.name.len() + self.run.len() + values + expectation))
     }
@@ -164,7 +165,7 @@ impl WrittenMatrix {
     }
 }
 
-fn expectation(source: &Source<'_>, written: Option<&Spanned<String>>) -> Result<Expectation, SuiteError> {
-    let Some(written) = written else { return Ok(Expectation::Valid) };
-    written.get_ref().parse().map_err(|error: String| source.error(written.span().start, error))
+fn expectation(source: &Source<'_>, table: Option<&Spanned<String>>) -> Result<Expectation, SuiteError> {
+    let Some(table) = table else { return Ok(Expectation::Valid) };
+    table.get_ref().parse().map_err(|error: String| source.error(table.span().start, error))
 }

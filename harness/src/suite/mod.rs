@@ -18,4 +18,7 @@ pub mod runner;
 pub mod stored;
 
 pub use file::{Case, Suite, SuiteError};
-pub use runner::{Keep, Runner, Seen};
+pub use runner::{Keep, Runner, SuiteEvent};
+
+#[doc(hidden)]
+pub use crate::compat::commands::suite::*;

@@ -6,6 +6,9 @@ use results::suite::Shard;
 
 use super::{Case, Suite};
 
+#[doc(hidden)]
+pub use crate::compat::commands::order::*;
+
 /// A run that is still to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Job {
@@ -27,10 +30,10 @@ pub fn by_case(suite: &Suite) -> VecDeque<Job> {
 
 /// The same with what tells most first, for whoever has no time for all: first a run of each case, beginning with those
 /// that were not as expected the last time and with the short ones, then a second of each, and so on.
-pub fn by_worth(suite: &Suite, odd: &BTreeSet<String>) -> VecDeque<Job> {
+pub fn by_priority(suite: &Suite, previously_failed: &BTreeSet<String>) -> VecDeque<Job> {
     let mut jobs: Vec<((usize, bool, u64, usize), Job)> = Vec::new();
     for (number, case) in suite.cases.iter().enumerate().filter(|(_, case)| case.missing.is_none()) {
-        let was_fine = !odd.contains(&case.name);
+        let was_fine = !previously_failed.contains(&case.name);
         let (controls, runs): (Vec<Job>, Vec<Job>) = of_case(number, case).partition(|job| job.control);
         for (round, job) in runs.into_iter().enumerate().chain(controls.into_iter().enumerate()) {
             jobs.push(((round, was_fine, case.seconds as u64, number), job));
@@ -60,19 +63,19 @@ pub fn keep_shard(suite: &mut Suite, shard: Shard) {
     let mut order: Vec<usize> = (0..suite.cases.len()).collect();
     order.sort_by(|a, b| cost(&suite.cases[*b]).total_cmp(&cost(&suite.cases[*a])).then(a.cmp(b)));
     let mut loads = vec![0.0; shard.count];
-    let mut mine = BTreeSet::new();
+    let mut selected = BTreeSet::new();
     for case in order {
         let lightest = (0..loads.len()).min_by(|a, b| f64::total_cmp(&loads[*a], &loads[*b])).unwrap_or(0);
         // Cases that cost nothing are spread as well.
         loads[lightest] += cost(&suite.cases[case]).max(0.001);
         if lightest + 1 == shard.index {
-            mine.insert(case);
+            selected.insert(case);
         }
     }
     let mut number = 0;
     suite.cases.retain(|_| {
         number += 1;
-        mine.contains(&(number - 1))
+        selected.contains(&(number - 1))
     });
 }
 
@@ -117,11 +120,11 @@ mod tests {
     #[test]
     fn what_tells_most_comes_first() {
         let suite = suite(&[9.0, 1.0, 5.0]);
-        let order = by_worth(&suite, &BTreeSet::from(["2".to_owned()]));
-        let told: Vec<(usize, bool, u64)> =
+        let order = by_priority(&suite, &BTreeSet::from(["2".to_owned()]));
+        let actual: Vec<(usize, bool, u64)> =
             order.iter().map(|job| (job.case, job.control, job.seed)).collect();
         assert_eq!(
-            told,
+            actual,
             [
                 (2, false, 1),
                 (2, true, 1),

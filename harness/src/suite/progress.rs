@@ -7,13 +7,13 @@ use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use results::suite::SuiteRun;
 use results::text::{shorten, visible};
 
-use super::{Case, Seen};
+use super::{Case, SuiteEvent};
 use crate::output;
 
 /// How long a line may be about one run.
 const LINE_CHARS: usize = 500;
 /// How often times are drawn anew.
-const DRAW_EVERY: Duration = Duration::from_millis(250);
+const DRAW_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Says on standard error how far a suite is.
 pub struct SuiteProgress {
@@ -39,37 +39,37 @@ impl SuiteProgress {
         let whole = ProgressBar::new(0)
             .with_style(style("{bar:30} {pos} of {len} runs, {elapsed}, about {eta} left"));
         let whole = all.add(whole);
-        whole.enable_steady_tick(DRAW_EVERY);
+        whole.enable_steady_tick(DRAW_INTERVAL);
         SuiteProgress { lines: Some((all, whole, workers)) }
     }
 
     /// Takes note.
-    pub fn see(&self, seen: &Seen<'_>) {
-        match (&self.lines, seen) {
-            (Some((_, whole, _)), Seen::Planned(all, done)) => {
+    pub fn update(&self, event: &SuiteEvent<'_>) {
+        match (&self.lines, event) {
+            (Some((_, whole, _)), SuiteEvent::Planned(all, done)) => {
                 whole.set_length(*all as u64);
                 whole.set_position(*done as u64);
                 whole.reset_eta();
             }
-            (_, Seen::Anew) => {
+            (_, SuiteEvent::Anew) => {
                 output::err("nothing was cut off that this program had begun; the suite begins anew")
             }
-            (None, Seen::Planned(_, 0)) => {}
-            (None, Seen::Planned(all, done)) => {
+            (None, SuiteEvent::Planned(_, 0)) => {}
+            (None, SuiteEvent::Planned(all, done)) => {
                 output::err(format_args!("{done} of {all} runs were done before"))
             }
-            (Some((_, _, workers)), Seen::Began(worker, case, job)) => {
+            (Some((_, _, workers)), SuiteEvent::Began(worker, case, job)) => {
                 if let Some(line) = workers.get(*worker) {
                     line.reset();
-                    line.enable_steady_tick(DRAW_EVERY);
+                    line.enable_steady_tick(DRAW_INTERVAL);
                     line.set_message(
-                        visible(&format!("{}{}, seed {}", case.name, without(job.control), job.seed))
+                        visible(&format!("{}{}, seed {}", case.name, control_suffix(job.control), job.seed))
                             .into_owned(),
                     );
                 }
             }
-            (None, Seen::Began(..)) => {}
-            (lines, Seen::Ended(worker, case, job, run)) => {
+            (None, SuiteEvent::Began(..)) => {}
+            (lines, SuiteEvent::Ended(worker, case, job, run)) => {
                 let expected = if job.control { run.exit_code == 0 } else { run.meets(&case.expected) };
                 let line = ended(case, job.control, expected, run);
                 match lines {
@@ -99,7 +99,7 @@ impl SuiteProgress {
     }
 }
 
-fn without(control: bool) -> &'static str {
+fn control_suffix(control: bool) -> &'static str {
     if control { " without it" } else { "" }
 }
 
@@ -107,7 +107,7 @@ fn ended(case: &Case, control: bool, expected: bool, run: &SuiteRun) -> String {
     let sign = if expected { '✓' } else { '✕' };
     let found = run.anomalies.first().map_or_else(String::new, |name| format!(", {name}"));
     let SuiteRun { exit_code, reason, .. } = run;
-    let case = format!("{}{}, {}", case.name, without(control), run.name());
+    let case = format!("{}{}, {}", case.name, control_suffix(control), run.name());
     let line = format!("{sign} {case}: exit code {exit_code}{found}: {reason}");
     visible(&shorten(&line, LINE_CHARS)).into_owned()
 }

@@ -15,13 +15,16 @@ use results::run_results::{FORMAT, RunResults};
 use results::suite::{CaseResult, Expectation, Shard, Skipped, SuiteResults, SuiteRun};
 use serde_json::Value as Json;
 
-use super::order::{Job, by_case, by_worth};
+use super::order::{Job, by_case, by_priority};
 use super::stored::{self, Finished, FinishedRuns, StoredError};
 use super::{Case, Suite};
 use crate::plan::{shell_words, without_secrets};
 
+#[doc(hidden)]
+pub use crate::compat::commands::suite::*;
+
 /// How often a run is looked at.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Whose files are kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -35,7 +38,7 @@ pub enum Keep {
 }
 
 /// What whoever watches is told.
-pub enum Seen<'a> {
+pub enum SuiteEvent<'a> {
     /// How many runs there will be, and how many there were before.
     Planned(usize, usize),
     /// There is nothing to go on with: the last time came to its end, or another build of the program ran it.
@@ -47,7 +50,7 @@ pub enum Seen<'a> {
 }
 
 /// Told of what happens, from several threads.
-pub type Watcher<'w> = dyn Fn(Seen<'_>) + Sync + 'w;
+pub type Watcher<'w> = dyn Fn(SuiteEvent<'_>) + Sync + 'w;
 
 /// How a suite is carried out.
 pub struct Runner<'a> {
@@ -72,7 +75,7 @@ pub struct Runner<'a> {
 }
 
 /// What came of controls, by their words and seed.
-type Known = Mutex<HashMap<(Vec<String>, u64, usize), SuiteRun>>;
+type ControlCache = Mutex<HashMap<(Vec<String>, u64, usize), SuiteRun>>;
 
 /// What the workers share.
 struct Shared<'s> {
@@ -81,9 +84,9 @@ struct Shared<'s> {
     jobs: Mutex<VecDeque<Job>>,
     finished: Mutex<FinishedRuns>,
     results: Mutex<SuiteResults>,
-    known: Known,
+    known: ControlCache,
     /// How long runs took the last time, s, by case.
-    usual: HashMap<String, f64>,
+    previous_durations: HashMap<String, f64>,
 }
 
 impl Runner<'_> {
@@ -95,27 +98,27 @@ impl Runner<'_> {
         let blank = self.blank(suite);
         let mut results = blank.clone();
         let mut jobs = match self.budget {
-            Some(_) => by_worth(suite, &odd(&self.out)),
+            Some(_) => by_priority(suite, &previously_failed(&self.out)),
             None => by_case(suite),
         };
         let planned = jobs.len();
-        let before = if self.resume { stored::cut_off(&self.out, &blank) } else { None };
-        let goes_on = before.is_some();
-        if self.resume && !goes_on {
-            (self.watcher)(Seen::Anew);
+        let before = if self.resume { stored::resumable_runs(&self.out, &blank) } else { None };
+        let resumes = before.is_some();
+        if self.resume && !resumes {
+            (self.watcher)(SuiteEvent::Anew);
         }
-        take_up(&mut results, &mut jobs, before.unwrap_or_default());
-        (self.watcher)(Seen::Planned(planned, planned - jobs.len()));
-        let usual = usual(&self.out);
-        let finished = stored::begin(&self.out, &blank, goes_on)?;
+        restore_finished(&mut results, &mut jobs, before.unwrap_or_default());
+        (self.watcher)(SuiteEvent::Planned(planned, planned - jobs.len()));
+        let previous_durations = previous_durations(&self.out);
+        let finished = stored::begin(&self.out, &blank, resumes)?;
         let shared = Shared {
             suite,
             began: Instant::now(),
             jobs: Mutex::new(jobs),
             finished: Mutex::new(finished),
             results: Mutex::new(results),
-            known: Known::default(),
-            usual,
+            known: ControlCache::default(),
+            previous_durations,
         };
         std::thread::scope(|scope| {
             for worker in 0..self.jobs.max(1) {
@@ -142,9 +145,9 @@ impl Runner<'_> {
     fn work(&self, worker: usize, shared: &Shared<'_>) {
         while let Some(job) = self.next(shared) {
             let case = &shared.suite.cases[job.case];
-            (self.watcher)(Seen::Began(worker, case, job));
-            let run = self.one(case, job, &shared.known);
-            (self.watcher)(Seen::Ended(worker, case, job, &run));
+            (self.watcher)(SuiteEvent::Began(worker, case, job));
+            let run = self.run_job(case, job, &shared.known);
+            (self.watcher)(SuiteEvent::Ended(worker, case, job, &run));
             let command = command(if job.control { &case.control } else { &case.run });
             let line = Finished { case: case.name.clone(), command, control: job.control, run };
             if !lock(&shared.finished).add(&line) {
@@ -161,13 +164,14 @@ impl Runner<'_> {
     fn next(&self, shared: &Shared<'_>) -> Option<Job> {
         let mut jobs = lock(&shared.jobs);
         let left = self.budget.map(|budget| budget.saturating_sub(shared.began.elapsed()).as_secs_f64());
-        let seconds = |case: &Case| case.seconds.max(shared.usual.get(&case.name).copied().unwrap_or(0.0));
+        let seconds =
+            |case: &Case| case.seconds.max(shared.previous_durations.get(&case.name).copied().unwrap_or(0.0));
         let fits = |job: &Job| left.is_none_or(|left| seconds(&shared.suite.cases[job.case]) <= left);
         let at = jobs.iter().position(fits)?;
         jobs.remove(at)
     }
 
-    fn one(&self, case: &Case, job: Job, known: &Known) -> SuiteRun {
+    fn run_job(&self, case: &Case, job: Job, known: &ControlCache) -> SuiteRun {
         let (words, expected) =
             if job.control { (&case.control, &Expectation::Valid) } else { (&case.run, &case.expected) };
         // Several bugs have one control.
@@ -176,18 +180,18 @@ impl Runner<'_> {
             return run.clone();
         }
         let mut failures = Vec::new();
-        let (mut run, folder) = loop {
+        let (mut run, dir) = loop {
             let began = Instant::now();
-            let (mut run, folder) = match self.start(words, job.seed, case.longest) {
-                Ok((run, folder)) => (run, folder),
+            let (mut run, dir) = match self.start(words, job.seed, case.longest) {
+                Ok((run, dir)) => (run, dir),
                 Err(reason) => (SuiteRun::failed(job.seed, reason), None),
             };
             run.took = began.elapsed().as_secs_f64();
-            if is_settled(&run) || failures.len() >= self.retry_harness {
-                break (run, folder);
+            if is_final(&run) || failures.len() >= self.retry_harness {
+                break (run, dir);
             }
             failures.push(run.reason);
-            folder.map(std::fs::remove_dir_all);
+            dir.map(std::fs::remove_dir_all);
         };
         (run.attempt, run.harness_failures) = (job.attempt, failures);
         let keeps = match self.keep {
@@ -195,10 +199,10 @@ impl Runner<'_> {
             Keep::OnFailure => !run.meets(expected),
             Keep::Never => false,
         };
-        match folder {
-            Some(folder) if keeps => run.folder = Some(below(&folder)),
+        match dir {
+            Some(dir) if keeps => run.folder = Some(relative_run_dir(&dir)),
             // What is left of it does no harm.
-            Some(folder) => drop(std::fs::remove_dir_all(folder)),
+            Some(dir) => drop(std::fs::remove_dir_all(dir)),
             None => {}
         }
         if job.control && run.exit_code <= 3 {
@@ -214,15 +218,15 @@ impl Runner<'_> {
         seed: u64,
         longest: Duration,
     ) -> Result<(SuiteRun, Option<PathBuf>), String> {
-        let mut printed = tempfile::tempfile().map_err(|error| error.to_string())?;
-        let mut said = tempfile::tempfile().map_err(|error| error.to_string())?;
+        let mut stdout = tempfile::tempfile().map_err(|error| error.to_string())?;
+        let mut stderr = tempfile::tempfile().map_err(|error| error.to_string())?;
         let copy = |file: &File| file.try_clone().map(Stdio::from).map_err(|error| error.to_string());
         // The file may be another one by now: this is the program that runs.
         let mut command = Command::new("/proc/self/exe");
         command.arg0(&self.program);
         command.arg("run").args(words).args(["--seed", &seed.to_string(), "--json", "--quiet", "--out"]);
         command.arg(self.out.join(RUNS));
-        command.stdin(Stdio::null()).stdout(copy(&printed)?).stderr(copy(&said)?);
+        command.stdin(Stdio::null()).stdout(copy(&stdout)?).stderr(copy(&stderr)?);
         // A suite that is killed takes its runs along, which tidy up.
         // SAFETY: between fork and exec there is one system call, and no memory is asked for.
         unsafe {
@@ -239,7 +243,7 @@ impl Runner<'_> {
                     let _ = child.wait();
                     return Err(format!("the run did not end within {} s", longest.as_secs()));
                 }
-                None => std::thread::sleep(LOOK_EVERY),
+                None => std::thread::sleep(POLL_INTERVAL),
             }
         };
         let read = |file: &mut File| {
@@ -248,13 +252,13 @@ impl Runner<'_> {
             file.rewind().and_then(|()| file.read_to_end(&mut text)).map_err(|error| error.to_string())?;
             Ok::<_, String>(text)
         };
-        let printed: Json = serde_json::from_slice(&read(&mut printed)?).unwrap_or_default();
-        let folder = printed["run"].as_str().map(PathBuf::from);
-        match serde_json::from_value::<RunResults>(printed).ok() {
-            Some(results) => Ok((SuiteRun::from(&results), folder)),
+        let stdout: Json = serde_json::from_slice(&read(&mut stdout)?).unwrap_or_default();
+        let dir = stdout["run"].as_str().map(PathBuf::from);
+        match serde_json::from_value::<RunResults>(stdout).ok() {
+            Some(results) => Ok((SuiteRun::from(&results), dir)),
             None => {
-                let said = String::from_utf8_lossy(&read(&mut said)?).into_owned();
-                let last = said.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("it said nothing");
+                let stderr = String::from_utf8_lossy(&read(&mut stderr)?).into_owned();
+                let last = stderr.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("it said nothing");
                 Err(format!("{status}: {last}"))
             }
         }
@@ -265,9 +269,9 @@ impl Runner<'_> {
 const RUNS: &str = "runs";
 
 /// The folder of a run as seen from that of the suite.
-fn below(folder: &Path) -> String {
+fn relative_run_dir(dir: &Path) -> String {
     let parts: Vec<_> =
-        folder.components().rev().take(2).map(|part| part.as_os_str().to_string_lossy()).collect();
+        dir.components().rev().take(2).map(|part| part.as_os_str().to_string_lossy()).collect();
     let named = parts.iter().rev().map(AsRef::as_ref);
     std::iter::once(RUNS).chain(named).collect::<Vec<&str>>().join("/")
 }
@@ -279,12 +283,12 @@ fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// Whether a run need not be tried again. What broke a promise has broken it, however often it is tried; also when the
 /// harness failed afterwards.
-fn is_settled(run: &SuiteRun) -> bool {
+fn is_final(run: &SuiteRun) -> bool {
     run.exit_code <= 3 || !run.anomalies.is_empty()
 }
 
 /// Puts what is done already where it belongs, and leaves the rest to do. What ended in a failure of ours is done again.
-fn take_up(results: &mut SuiteResults, jobs: &mut VecDeque<Job>, finished: Vec<Finished>) {
+fn restore_finished(results: &mut SuiteResults, jobs: &mut VecDeque<Job>, finished: Vec<Finished>) {
     for Finished { case, command, control, run } in finished {
         let Some(number) = results.cases.iter().position(|known| known.name == case) else { continue };
         let known = &mut results.cases[number];
@@ -293,8 +297,7 @@ fn take_up(results: &mut SuiteResults, jobs: &mut VecDeque<Job>, finished: Vec<F
             false => (known.command == command, &mut known.runs),
         };
         let job = Job { case: number, control, seed: run.seed, attempt: run.attempt };
-        if let Some(at) = jobs.iter().position(|planned| *planned == job).filter(|_| same && is_settled(&run))
-        {
+        if let Some(at) = jobs.iter().position(|planned| *planned == job).filter(|_| same && is_final(&run)) {
             jobs.remove(at);
             runs.push(run);
         }
@@ -302,28 +305,31 @@ fn take_up(results: &mut SuiteResults, jobs: &mut VecDeque<Job>, finished: Vec<F
 }
 
 /// The cases that were not as expected the last time.
-fn odd(out: &Path) -> BTreeSet<String> {
+fn previously_failed(out: &Path) -> BTreeSet<String> {
     let before = stored::read(out).unwrap_or_default();
-    let odd = before.cases.into_iter().filter(|case| !case.runs.is_empty() && case.exit_code() != 0);
-    odd.map(|case| case.name).collect()
+    let previously_failed =
+        before.cases.into_iter().filter(|case| !case.runs.is_empty() && case.exit_code() != 0);
+    previously_failed.map(|case| case.name).collect()
 }
 
 /// How long the longest run of each case took the last time, s.
-fn usual(out: &Path) -> HashMap<String, f64> {
-    let mut usual = HashMap::new();
+fn previous_durations(out: &Path) -> HashMap<String, f64> {
+    let mut previous_durations = HashMap::new();
     for finished in stored::finished(out).into_iter().filter(|finished| !finished.control) {
-        let longest: &mut f64 = usual.entry(finished.case).or_default();
+        let longest: &mut f64 = previous_durations.entry(finished.case).or_default();
         *longest = longest.max(finished.run.took);
     }
-    usual
+    previous_durations
 }
 
 /// What tells a program from another build of it.
-fn mark(program: &Path) -> String {
-    let about = std::fs::metadata(program).ok();
-    let changed = about.as_ref().and_then(|about| about.modified().ok()?.duration_since(UNIX_EPOCH).ok());
-    about
-        .map_or(String::new(), |about| format!("{}-{}", about.len(), changed.unwrap_or_default().as_millis()))
+fn build_id(program: &Path) -> String {
+    let metadata = std::fs::metadata(program).ok();
+    let changed =
+        metadata.as_ref().and_then(|metadata| metadata.modified().ok()?.duration_since(UNIX_EPOCH).ok());
+    metadata.map_or(String::new(), |metadata| {
+        format!("{}-{}", metadata.len(), changed.unwrap_or_default().as_millis())
+    })
 }
 
 impl Runner<'_> {
@@ -347,7 +353,7 @@ impl Runner<'_> {
             title: suite.title.clone(),
             shard: self.shard,
             shards: None,
-            program: mark(Path::new("/proc/self/exe")),
+            program: build_id(Path::new("/proc/self/exe")),
             missing_shards: Vec::new(),
             cases: suite.cases.iter().map(case).collect(),
         }

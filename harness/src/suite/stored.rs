@@ -23,9 +23,12 @@ const SUMMARY: &str = "summary.md";
 const PAGE: &str = "index.html";
 const TIMES: &str = "times.jsonl";
 /// How many of them are told.
-const TIMES_TOLD: usize = 200;
+const MAX_TIMES: usize = 200;
 
 use super::limits::{MAX_CASES, within};
+
+#[doc(hidden)]
+pub use crate::compat::commands::stored::*;
 
 /// Why stored results cannot be used.
 #[derive(Debug, Error)]
@@ -105,7 +108,7 @@ impl FinishedRuns {
 }
 
 /// Where the results of a suite are, by the name of its file.
-pub fn folder(out: &Path, file: &Path) -> PathBuf {
+pub fn result_dir(out: &Path, file: &Path) -> PathBuf {
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
     out.join(format!("suite-{stem}"))
 }
@@ -145,7 +148,7 @@ pub fn write(out: &Path, results: &SuiteResults) -> Result<(), StoredError> {
     let fail = |error: &dyn std::fmt::Display| StoredError::new(out, error);
     let json = serde_json::to_vec_pretty(results).map_err(|error| fail(&error))?;
     let junit = results.junit().map_err(|error| fail(&error))?;
-    note(out, results).map_err(|error| fail(&error))?;
+    append_time(out, results).map_err(|error| fail(&error))?;
     for (name, contents) in [
         (RESULTS, json),
         (JUNIT, junit.into_bytes()),
@@ -158,7 +161,7 @@ pub fn write(out: &Path, results: &SuiteResults) -> Result<(), StoredError> {
 }
 
 /// What is remembered of each time that a suite ran.
-fn note(out: &Path, results: &SuiteResults) -> std::io::Result<()> {
+fn append_time(out: &Path, results: &SuiteResults) -> std::io::Result<()> {
     let seconds: Vec<f64> = results.cases.iter().filter_map(CaseResult::median_seconds).collect();
     let line = json!({
         "at": SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs(),
@@ -176,12 +179,12 @@ fn note(out: &Path, results: &SuiteResults) -> std::io::Result<()> {
 pub fn times(out: &Path) -> Vec<Json> {
     let text = String::from_utf8(read_file(&out.join(TIMES)).unwrap_or_default()).unwrap_or_default();
     let times: Vec<Json> = text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
-    times[times.len().saturating_sub(TIMES_TOLD)..].to_vec()
+    times[times.len().saturating_sub(MAX_TIMES)..].to_vec()
 }
 
 /// What an earlier time has left that did not come to its end, if the same program ran the same; nothing else can be
 /// gone on with.
-pub fn cut_off(out: &Path, planned: &SuiteResults) -> Option<Vec<Finished>> {
+pub fn resumable_runs(out: &Path, planned: &SuiteResults) -> Option<Vec<Finished>> {
     let before = parse(&out.join(PLANNED)).ok()?;
     let same = before.program == planned.program && !out.join(RESULTS).exists();
     same.then(|| finished(out))

@@ -1,47 +1,47 @@
 //! What is typed wrong is explained, and nothing is begun.
 
-use crate::program::{Home, finish, schedule};
+use crate::program::{TestDir, finish, schedule};
 use serde_json::json;
 
 /// Types this after `run`; the first line on standard error must say all of that.
 #[track_caller]
-fn refused(args: &[&str], said: &[&str]) {
-    let home = Home::new();
+fn assert_rejected(args: &[&str], expected: &[&str]) {
+    let dir = TestDir::new();
     let mut command = crate::program::stormglass(["run"]);
-    command.args(args).arg("--out").arg(home.out());
+    command.args(args).arg("--out").arg(dir.out());
     let ended = finish(command).with_code(254);
-    let sentence = ended.stderr.lines().next().unwrap_or_default();
-    for part in said {
-        assert!(sentence.contains(part), "{args:?}: `{part}` is missing in\n{}", ended.stderr);
+    let message = ended.stderr.lines().next().unwrap_or_default();
+    for part in expected {
+        assert!(message.contains(part), "{args:?}: `{part}` is missing in\n{}", ended.stderr);
     }
     assert_eq!(ended.stdout, "", "{args:?}");
-    assert!(!home.out().exists(), "{args:?} began something");
+    assert!(!dir.out().exists(), "{args:?} began something");
 }
 
 #[test]
 fn an_unknown_name_is_answered_with_the_names_there_are_and_the_nearest() {
-    refused(&["raft-kw"], &["target `raft-kw`", "did you mean `raft-kv`?", "there are: etcd"]);
-    refused(
+    assert_rejected(&["raft-kw"], &["target `raft-kw`", "did you mean `raft-kv`?", "there are: etcd"]);
+    assert_rejected(
         &["raft-kv", "--workload", "regster"],
         &["workload `regster`", "did you mean `register`?", "there are: append, convergence"],
     );
-    refused(
+    assert_rejected(
         &["raft-kv", "--faults", "kill,partion"],
         &["--faults", "fault `partion`", "did you mean `partition`?", "there are: partition, kill, pause"],
     );
-    refused(
+    assert_rejected(
         &["raft-kv", "--faults", "kill:primries"],
         &["aim of kill `primries`", "did you mean `primaries`?", "there are: one, minority, majority"],
     );
-    refused(
+    assert_rejected(
         &["raft-kv", "--faults", "partition:halvs"],
         &["shape of partition `halvs`", "did you mean `halves`?", "there are: one, halves, majority"],
     );
-    refused(
+    assert_rejected(
         &["raft-kv", "--bug", "raft.vote"],
         &["bug `raft.vote`", "did you mean `raft.vote-not-persisted`?", "raft.leader-reads-locally"],
     );
-    refused(
+    assert_rejected(
         &["raft-kv", "--opt", "rad-mode=any-node"],
         &["option of this target `rad-mode`", "did you mean `read-mode`?", "there are: read-mode"],
     );
@@ -49,7 +49,7 @@ fn an_unknown_name_is_answered_with_the_names_there_are_and_the_nearest() {
 
 #[test]
 fn a_name_that_resembles_nothing_gets_no_guess() {
-    refused(&["xyzzy"], &["unknown target `xyzzy`; there are: ", "raft-kv"]);
+    assert_rejected(&["xyzzy"], &["unknown target `xyzzy`; there are: ", "raft-kv"]);
 }
 
 #[test]
@@ -72,16 +72,16 @@ fn a_value_that_makes_no_sense_is_answered_with_its_option_and_what_would() {
         (&["--opt", "read-mode"], &["--opt read-mode", "name=value"]),
         (&["--opt", "read-mode=wrong"], &["--opt", "read-mode", "wrong", "leader-local"]),
     ];
-    for (args, said) in cases {
-        refused(&[&["raft-kv"], args].concat(), said);
+    for (args, expected) in cases {
+        assert_rejected(&[&["raft-kv"], args].concat(), expected);
     }
     // A value is never taken for a flag of the server.
-    refused(&["raft-kv", "--opt", "election-timeout=--join"], &["--opt", "'--election-timeout"]);
+    assert_rejected(&["raft-kv", "--opt", "election-timeout=--join"], &["--opt", "'--election-timeout"]);
 }
 
 #[test]
 fn a_schedule_that_cannot_be_carried_out_is_answered_with_file_and_reason() {
-    let home = Home::new();
+    let dir = TestDir::new();
     let step = |fault| schedule(&[json!({"id": 4, "at_ms": 1, "for_ms": 1, "fault": fault})]);
     let cases = [
         ("cut-off.json", r#"{"format":1,"#.to_owned(), "line 1 column"),
@@ -99,8 +99,11 @@ fn a_schedule_that_cannot_be_carried_out_is_answered_with_file_and_reason() {
         ),
     ];
     for (name, text, reason) in cases {
-        let path = home.file(name, &text);
-        refused(&["raft-kv", "--schedule", &path], &["--schedule", name, reason]);
+        let path = dir.file(name, &text);
+        assert_rejected(&["raft-kv", "--schedule", &path], &["--schedule", name, reason]);
     }
-    refused(&["raft-kv", "--schedule", "/nowhere.json"], &["--schedule", "/nowhere.json", "No such file"]);
+    assert_rejected(
+        &["raft-kv", "--schedule", "/nowhere.json"],
+        &["--schedule", "/nowhere.json", "No such file"],
+    );
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::program::{Ended, Home, finish, stormglass};
+use crate::program::{Ended, TestDir, finish, stormglass};
 
 const VALID: &str = r#"{"index":0,"time":1,"process":0,"type":"invoke","f":"write","value":1}
 {"index":1,"time":2,"process":0,"type":"ok","f":"write","value":1}
@@ -11,17 +11,17 @@ const VALID: &str = r#"{"index":0,"time":1,"process":0,"type":"invoke","f":"writ
 "#;
 
 fn check(history: &str, args: &[&str]) -> Ended {
-    let home = Home::new();
-    let path = home.file("history.jsonl", history);
+    let dir = TestDir::new();
+    let path = dir.file("history.jsonl", history);
     let mut command = stormglass(["check"]);
     command.args(args).arg(path);
     finish(command)
 }
 
 #[track_caller]
-fn refused(history: &str, said: &[&str]) {
+fn assert_rejected(history: &str, expected: &[&str]) {
     let ended = check(history, &["--model", "register"]).with_code(254);
-    for part in [&["history.jsonl"], said].concat() {
+    for part in [&["history.jsonl"], expected].concat() {
         assert!(ended.stderr.contains(part), "`{part}` is missing in\n{}", ended.stderr);
     }
     assert_eq!(ended.stdout, "");
@@ -45,13 +45,13 @@ fn a_history_that_breaks_the_promise_is_invalid_with_evidence() {
     let evidence = &result["checkers"]["linearizable"]["evidence"][0];
     assert_eq!(evidence["operations"][0]["call"], 2, "{evidence}");
     assert!(evidence["sentence"].as_str().unwrap().contains("read 2"), "{evidence}");
-    let spoken = check(&stale, &["--model", "register"]).with_code(1).stdout;
-    assert!(spoken.contains("INVALID") && spoken.contains("read 2"), "{spoken}");
+    let text = check(&stale, &["--model", "register"]).with_code(1).stdout;
+    assert!(text.contains("INVALID") && text.contains("read 2"), "{text}");
 }
 
 #[test]
 fn the_smallest_counterexample_is_a_violation_by_itself() {
-    let home = Home::new();
+    let dir = TestDir::new();
     let noise: String = (4..400)
         .map(|n| {
             format!(
@@ -63,8 +63,8 @@ fn the_smallest_counterexample_is_a_violation_by_itself() {
         .collect();
     let stale = "{\"time\":6,\"process\":1,\"type\":\"invoke\",\"f\":\"read\",\"value\":null}\n\
                  {\"time\":7,\"process\":1,\"type\":\"ok\",\"f\":\"read\",\"value\":1}\n";
-    let file = home.file("history.jsonl", &format!("{VALID}{noise}{stale}"));
-    let small = home.path().join("small.jsonl").to_str().unwrap().to_owned();
+    let file = dir.file("history.jsonl", &format!("{VALID}{noise}{stale}"));
+    let small = dir.path().join("small.jsonl").to_str().unwrap().to_owned();
     let ended =
         finish(stormglass(["check", &file, "--model", "register", "--json", "--counterexample", &small]));
     let smallest = &ended.with_code(1).json()["checkers"]["linearizable"]["smallest"];
@@ -75,7 +75,7 @@ fn the_smallest_counterexample_is_a_violation_by_itself() {
 
 #[test]
 fn one_key_of_somebodys_history_is_written_whose_clock_stepped_back() {
-    let home = Home::new();
+    let dir = TestDir::new();
     let event = |index: usize, kind: &str, key: &str, time: usize| {
         format!(
             "{{:index {index}, :type {kind}, :process 0, :f :write, :value [{key} {}], :time {time}}}\n",
@@ -90,13 +90,13 @@ fn one_key_of_somebodys_history_is_written_whose_clock_stepped_back() {
         event(4, ":invoke", "2", 70),
         event(5, ":ok", "2", 71),
     ];
-    let file = home.file("history.edn", &edn.concat());
+    let file = dir.file("history.edn", &edn.concat());
     let convert = |args: &[&str]| {
         let mut command = stormglass(["convert", &file, "--to", "jsonl"]);
         command.args(args);
         finish(command)
     };
-    let whole = home.file("whole.jsonl", &convert(&[]).with_code(0).stdout);
+    let whole = dir.file("whole.jsonl", &convert(&[]).with_code(0).stdout);
     let _ = finish(stormglass(["check", &whole, "--model", "per-key-register"])).with_code(2);
     assert_eq!(convert(&["--key", "2"]).with_code(0).stdout.lines().count(), 2);
     let text = convert(&["--key", "1"]).with_code(0).stdout;
@@ -111,15 +111,21 @@ fn one_key_of_somebodys_history_is_written_whose_clock_stepped_back() {
 #[test]
 fn a_broken_history_is_refused_with_file_line_and_reason() {
     let line = |n: usize| VALID.lines().nth(n).unwrap().to_owned() + "\n";
-    refused("hello\n", &["line 1, column 1", "expected value"]);
-    refused(&VALID.replace(r#""type":"ok","f":"read""#, r#""type":"yes","f":"read""#), &["line 4", "yes"]);
-    refused(&VALID[..VALID.len() - 20], &["line 4", "cut off"]);
-    refused(&VALID.replace(r#""index":2"#, r#""index":7"#), &["line 3", "index 7 where 2 was expected"]);
-    refused(&VALID.replace(r#""time":3"#, r#""time":0"#), &["line 3", "time 0 is before"]);
+    assert_rejected("hello\n", &["line 1, column 1", "expected value"]);
+    assert_rejected(
+        &VALID.replace(r#""type":"ok","f":"read""#, r#""type":"yes","f":"read""#),
+        &["line 4", "yes"],
+    );
+    assert_rejected(&VALID[..VALID.len() - 20], &["line 4", "cut off"]);
+    assert_rejected(
+        &VALID.replace(r#""index":2"#, r#""index":7"#),
+        &["line 3", "index 7 where 2 was expected"],
+    );
+    assert_rejected(&VALID.replace(r#""time":3"#, r#""time":0"#), &["line 3", "time 0 is before"]);
     let completion = line(3).replace(r#""index":3"#, r#""index":0"#);
-    refused(&completion, &["line 1", "process 1 completes an operation that it has not invoked"]);
+    assert_rejected(&completion, &["line 1", "process 1 completes an operation that it has not invoked"]);
     let twice = line(0) + &line(0).replace(r#""index":0"#, r#""index":1"#);
-    refused(&twice, &["line 2", "process 0 invokes again"]);
+    assert_rejected(&twice, &["line 2", "process 0 invokes again"]);
 }
 
 #[test]
@@ -154,8 +160,8 @@ fn what_to_judge_and_by_whom_must_be_known() {
     assert!(ended.stderr.contains("did you mean `register`?"), "{}", ended.stderr);
     let ended = finish(stormglass(["check", "--model", "register", "/nowhere"])).with_code(254);
     assert!(ended.stderr.contains("/nowhere: No such file"), "{}", ended.stderr);
-    let home = Home::new();
-    let ended = finish(stormglass(["check", home.path().to_str().unwrap()])).with_code(254);
+    let dir = TestDir::new();
+    let ended = finish(stormglass(["check", dir.path().to_str().unwrap()])).with_code(254);
     assert!(ended.stderr.contains("is a directory with neither history.jsonl"), "{}", ended.stderr);
 }
 
@@ -197,7 +203,7 @@ fn a_model_may_be_promised_less_than_linearizability() {
 
 #[test]
 fn what_is_asked_for_and_does_not_exist_is_refused_with_what_does() {
-    for (args, said) in [
+    for (args, expected) in [
         (&["--model", "regster"][..], "did you mean `register`?"),
         (&["--checker", "bnak"], "did you mean `bank`?"),
         (&["--workload", "list-apend"], "unknown workload"),
@@ -208,18 +214,18 @@ fn what_is_asked_for_and_does_not_exist_is_refused_with_what_does() {
         (&["--model", "register", "--format", "eden"], "there is no format `eden`"),
     ] {
         let ended = check(STALE_EDN, args).with_code(254);
-        assert!(ended.stderr.contains(said), "{}\nshould say\n{said}", ended.stderr);
+        assert!(ended.stderr.contains(expected), "{}\nshould say\n{expected}", ended.stderr);
     }
 }
 
 #[test]
 fn a_store_of_jepsens_is_checked_and_a_directory_of_neither_is_refused() {
-    let home = Home::new();
-    let file = home.file("history.edn", STALE_EDN);
+    let dir = TestDir::new();
+    let file = dir.file("history.edn", STALE_EDN);
     let mut command = stormglass(["check", "--workload", "list-append", "-c", "serializable"]);
     command.arg(Path::new(&file).parent().unwrap());
     let _ = finish(command).with_code(0);
-    let empty = Home::new();
+    let empty = TestDir::new();
     let mut command = stormglass(["check", "--workload", "list-append"]);
     command.arg(Path::new(&empty.file("other.txt", "")).parent().unwrap());
     let ended = finish(command).with_code(254);
@@ -229,7 +235,7 @@ fn a_store_of_jepsens_is_checked_and_a_directory_of_neither_is_refused() {
 /// Two reads at a time see one add each: no order of a set, and no matter where each element is by itself.
 #[test]
 fn a_run_is_judged_again_by_what_it_was_held_to() {
-    let home = Home::new();
+    let dir = TestDir::new();
     let events = [
         (0, "invoke", "add", "0"),
         (1, "invoke", "add", "1"),
@@ -245,22 +251,22 @@ fn a_run_is_judged_again_by_what_it_was_held_to() {
     let line = |(time, (process, kind, f, value)): (usize, &(u32, &str, &str, &str))| {
         format!(r#"{{"time":{time},"process":{process},"type":"{kind}","f":"{f}","value":{value}}}"#) + "\n"
     };
-    home.file("history.jsonl", &events.iter().enumerate().map(line).collect::<String>());
+    dir.file("history.jsonl", &events.iter().enumerate().map(line).collect::<String>());
     for (options, checker, verdict) in [
         ("[]", "set-full-linearizable", "invalid"),
         (r#"["promise=per-element"]"#, "set-full-per-element", "valid"),
     ] {
-        home.file("plan.json", &format!(r#"{{"format":1,"workload":"set","workload_options":{options}}}"#));
+        dir.file("plan.json", &format!(r#"{{"format":1,"workload":"set","workload_options":{options}}}"#));
         let mut command = stormglass(["check", "--json"]);
-        command.arg(home.path());
+        command.arg(dir.path());
         assert_eq!(finish(command).json()["checkers"][checker]["verdict"], verdict);
     }
 }
 
 #[test]
 fn a_report_of_a_file_is_written_where_it_is_asked_for() {
-    let home = Home::new();
-    let page = home.file("page.html", "");
+    let dir = TestDir::new();
+    let page = dir.file("page.html", "");
     let ended = check(STALE_EDN, &["--workload", "list-append", "--report", &page]).with_code(1);
     assert!(ended.stdout.contains("page.html"), "{}", ended.stdout);
     let text = std::fs::read_to_string(page).unwrap();
@@ -272,9 +278,9 @@ fn a_report_of_a_file_is_written_where_it_is_asked_for() {
 
 #[test]
 fn a_history_is_converted_there_and_back() {
-    let home = Home::new();
-    let edn = home.file("history.edn", STALE_EDN);
-    let jsonl = home.file("history.jsonl", "");
+    let dir = TestDir::new();
+    let edn = dir.file("history.edn", STALE_EDN);
+    let jsonl = dir.file("history.jsonl", "");
     let mut command = stormglass(["convert", "--to", "jsonl", "--out"]);
     command.arg(&jsonl).arg(edn);
     let _ = finish(command).with_code(0);
@@ -296,8 +302,8 @@ fn a_small_history_that_an_inference_lets_pass_is_looked_at_twice() {
 {"index":5,"time":5,"process":2,"type":"ok","f":"txn","value":[["append",0,4],["append",1,5],["r",1,[5]]]}
 "#;
     let args = ["--workload", "list-append", "--consistency", "snapshot-isolation", "--json"];
-    let judged = check(history, &args).with_code(1).json();
-    assert_eq!(judged["checkers"]["list-append"]["algorithm"], "polygraph-search");
+    let results = check(history, &args).with_code(1).json();
+    assert_eq!(results["checkers"]["list-append"]["algorithm"], "polygraph-search");
     // What passes is proved, or says that it is not.
     let passes = check(STALE_EDN, &["--workload", "list-append", "-c", "serializable", "--json"]);
     assert_eq!(passes.with_code(0).json()["checkers"]["list-append"]["details"]["proved"], true);

@@ -4,7 +4,7 @@ use std::os::unix::process::CommandExt;
 
 use nix::sys::resource::{Resource, setrlimit};
 
-use crate::program::{Home, finish, stormglass};
+use crate::program::{TestDir, finish, stormglass};
 
 fn operation(f: &str, request: &str, answer: &str) -> String {
     let event = |kind, value| format!("{{:process 0, :type :{kind}, :f :{f}, :value {value}, :time 1}}\n");
@@ -18,8 +18,8 @@ fn running_out_of_memory_is_unknown() {
     let pushes = (1..30).map(|n| format!("{{:process {n}, :type :invoke, :f :push, :value {n}, :time 1}}\n"));
     let hard = pushes.collect::<String>() + &operation("pop", "nil", "1").repeat(2);
     for (model, history) in [("register", large), ("stack", hard)] {
-        let home = Home::new();
-        let mut command = stormglass(["check", &home.file("h.edn", &history), "--model", model, "--json"]);
+        let dir = TestDir::new();
+        let mut command = stormglass(["check", &dir.file("h.edn", &history), "--model", model, "--json"]);
         // Unlike the address space, the data limit does not depend on the size of the binary.
         // SAFETY: `setrlimit` is one system call and allocates nothing.
         unsafe { command.pre_exec(|| Ok(setrlimit(Resource::RLIMIT_DATA, 24 << 20, 24 << 20)?)) };
@@ -47,12 +47,12 @@ fn a_value_that_was_never_written_comes_with_its_likely_cause() {
             let (write, read) =
                 if model == "fifo-queue" { ("enqueue", "dequeue") } else { ("write", "read") };
             let history = operation(write, written, written).repeat(writes) + &operation(read, "nil", found);
-            let home = Home::new();
-            let file = home.file("h.edn", &history);
+            let dir = TestDir::new();
+            let file = dir.file("h.edn", &history);
             let ended =
                 finish(stormglass(["check", &file, "--model", model, "-c", consistency])).with_code(1);
-            let said = ended.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-            assert!(said.contains(hint), "{model}, {consistency}: {said}");
+            let output = ended.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+            assert!(output.contains(hint), "{model}, {consistency}: {output}");
         }
     }
 }

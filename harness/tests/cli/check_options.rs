@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::json;
 
-use crate::program::{Ended, Home, finish, stormglass};
+use crate::program::{Ended, TestDir, finish, stormglass};
 
 /// One client's operations `f request answer; …` as JSON lines.
 fn serial(operations: &str) -> String {
@@ -18,33 +18,33 @@ fn serial(operations: &str) -> String {
     lines.collect::<Vec<_>>().join("\n") + "\n"
 }
 
-fn check(home: &Home, words: &str) -> Ended {
+fn check(dir: &TestDir, words: &str) -> Ended {
     let mut command = stormglass(["check"].into_iter().chain(words.split(' ')));
-    command.current_dir(home.path());
+    command.current_dir(dir.path());
     finish(command)
 }
 
 #[track_caller]
-fn assert_says(ended: Ended, code: i32, text: &str) {
+fn assert_output(ended: Ended, code: i32, text: &str) {
     let Ended { stdout, stderr, .. } = ended.with_code(code);
-    let said = format!("{stdout} {stderr}").split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains(text), "{said}\nshould contain\n{text}");
+    let output = format!("{stdout} {stderr}").split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(output.contains(text), "{output}\nshould contain\n{text}");
 }
 
 #[test]
 fn an_answer_that_lacks_a_requested_write_is_refused_with_its_line() {
-    let home = Home::new();
+    let dir = TestDir::new();
     let lines = "; a comment\n{:process 0 :type :invoke :f :txn :value [[:r :k nil] [:w :k 4]]}\n\n\
                  {:process 0 :type :ok :f :txn :value [[:r :k nil]]}\n";
-    home.file("h.edn", lines);
+    dir.file("h.edn", lines);
     let expected = r#"line 4, event 1: the answer to `txn` lacks the requested ["w","k",4]"#;
-    assert_says(check(&home, "h.edn --workload rw-register"), 254, expected);
+    assert_output(check(&dir, "h.edn --workload rw-register"), 254, expected);
 }
 
 #[test]
 fn an_option_that_does_not_fit_is_refused() {
-    let home = Home::new();
-    home.file("h", &serial(r#"txn [["r",1,null]] [["r",1,null]]"#));
+    let dir = TestDir::new();
+    dir.file("h", &serial(r#"txn [["r",1,null]] [["r",1,null]]"#));
     for (words, text) in [
         ("-w list-append -c serializable --linearizable-keys", "--linearizable-keys does not apply"),
         ("--model set -c staleness", "registers"),
@@ -55,87 +55,87 @@ fn an_option_that_does_not_fit_is_refused() {
         ("-w list-append --save", "use --out"),
         ("-w list-append --report h", "belongs to what is being checked"),
     ] {
-        assert_says(check(&home, &format!("h {words}")), 254, text);
+        assert_output(check(&dir, &format!("h {words}")), 254, text);
     }
 }
 
 #[test]
 fn options_reach_workloads_and_checkers_per_key() {
-    let home = Home::new();
-    home.file("bank", &serial(r#"read [1,null] [1,{"a":4,"b":6}]"#));
-    check(&home, "bank --checker per-key-bank --total-amount 10").with_code(0);
-    check(&home, "bank --checker per-key-bank --total-amount 11").with_code(1);
-    home.file("set", &serial("add 1 1; read null []; read null [1]"));
-    check(&home, "set -w set").with_code(1);
-    check(&home, "set -w set --opt promise=durable").with_code(0);
+    let dir = TestDir::new();
+    dir.file("bank", &serial(r#"read [1,null] [1,{"a":4,"b":6}]"#));
+    check(&dir, "bank --checker per-key-bank --total-amount 10").with_code(0);
+    check(&dir, "bank --checker per-key-bank --total-amount 11").with_code(1);
+    dir.file("set", &serial("add 1 1; read null []; read null [1]"));
+    check(&dir, "set -w set").with_code(1);
+    check(&dir, "set -w set --opt promise=durable").with_code(0);
 }
 
 #[test]
 fn a_register_may_start_with_a_value() {
-    let home = Home::new();
-    home.file("h", &serial("read null 0; write 1 1; read null 1"));
+    let dir = TestDir::new();
+    dir.file("h", &serial("read null 0; write 1 1; read null 1"));
     for model in ["register", "cas-register"] {
-        assert_says(check(&home, &format!("h --model {model}")), 1, "--initial");
-        check(&home, &format!("h --model {model} --initial 0 -c linearizable,sequential,staleness"))
+        assert_output(check(&dir, &format!("h --model {model}")), 1, "--initial");
+        check(&dir, &format!("h --model {model} --initial 0 -c linearizable,sequential,staleness"))
             .with_code(0);
     }
-    home.file("keys", &serial(r#"read ["a",null] ["a",-1]; read [2,null] [2,5]"#));
-    assert_says(check(&home, "keys -w register --initial -1 --initial 2=5 --initial b=1"), 0, "key `b`");
+    dir.file("keys", &serial(r#"read ["a",null] ["a",-1]; read [2,null] [2,5]"#));
+    assert_output(check(&dir, "keys -w register --initial -1 --initial 2=5 --initial b=1"), 0, "key `b`");
 
-    home.file("stale", &serial("write 1 1; read null 0"));
+    dir.file("stale", &serial("write 1 1; read null 0"));
     let results =
-        check(&home, "stale --model register --initial 0 --json --counterexample small").with_code(1).json();
+        check(&dir, "stale --model register --initial 0 --json --counterexample small").with_code(1).json();
     assert_eq!(results["headline"]["anomaly"], "stale-read");
     assert_eq!(results["headline"]["position"], 3);
     assert_eq!(results["checkers"]["linearizable"]["smallest"]["needed"], json!([0, 2]));
-    let again = check(&home, "small --model register --json").with_code(1).json();
+    let again = check(&dir, "small --model register --json").with_code(1).json();
     assert_eq!(again["headline"]["anomaly"], "stale-read");
 }
 
 #[test]
 fn the_hint_at_an_initial_state_fits_the_model_and_the_flags() {
-    let home = Home::new();
-    home.file("h", &serial("read null 5"));
-    assert_says(check(&home, "h --model counter"), 1, "say so with --initial");
-    assert_says(check(&home, "h --model register --initial 4"), 1, "correct the value of --initial");
-    home.file("later", &serial("read null 0; read null 5"));
-    assert!(!check(&home, "later --model counter").with_code(1).stdout.contains("--initial"));
+    let dir = TestDir::new();
+    dir.file("h", &serial("read null 5"));
+    assert_output(check(&dir, "h --model counter"), 1, "say so with --initial");
+    assert_output(check(&dir, "h --model register --initial 4"), 1, "correct the value of --initial");
+    dir.file("later", &serial("read null 0; read null 5"));
+    assert!(!check(&dir, "later --model counter").with_code(1).stdout.contains("--initial"));
 }
 
 #[test]
 fn a_format_that_starts_at_zero_takes_only_other_initial_values() {
-    let home = Home::new();
-    home.file("plume", "r(1,0,1,1)\nr(2,7,1,1)\nw(1,1,1,1)\nr(1,1,2,2)\n");
-    assert_says(check(&home, "plume -w rw-register --initial 0"), 254, "already starts at 0");
-    check(&home, "plume -w rw-register -c read-committed --initial 2=7").with_code(0);
+    let dir = TestDir::new();
+    dir.file("plume", "r(1,0,1,1)\nr(2,7,1,1)\nw(1,1,1,1)\nr(1,1,2,2)\n");
+    assert_output(check(&dir, "plume -w rw-register --initial 0"), 254, "already starts at 0");
+    check(&dir, "plume -w rw-register -c read-committed --initial 2=7").with_code(0);
 }
 
 #[test]
 fn staleness_per_key_refuses_an_operation_without_a_key() {
-    let home = Home::new();
+    let dir = TestDir::new();
     for operations in ["read null [1,null]; write [1,2] [1,2]", "write 2 2; read [1,null] [1,2]"] {
-        home.file("h", &serial(operations));
-        assert_says(check(&home, "h --model per-key-register -c staleness"), 254, "has no key");
+        dir.file("h", &serial(operations));
+        assert_output(check(&dir, "h --model per-key-register -c staleness"), 254, "has no key");
     }
 }
 
 #[test]
 fn a_key_that_the_value_names_is_not_added_twice() {
-    let home = Home::new();
+    let dir = TestDir::new();
     for (model, operations, code) in [
         ("per-key-register", "read null [1,null]; write [1,2] [1,2]; read null [1,2]", 0),
         ("per-key-register", "write [1,2] null; read null [1,null]", 1),
         ("per-key-set", "add [1,2] [1,2]; read null [[1,2]]", 0),
         ("versioned-kv", r#"put [1,2] {"revision":2}; get 1 [1,2]"#, 0),
     ] {
-        home.file("h", &serial(operations).replace(r#""value""#, r#""key":1,"value""#));
-        check(&home, &format!("h --model {model}")).with_code(code);
+        dir.file("h", &serial(operations).replace(r#""value""#, r#""key":1,"value""#));
+        check(&dir, &format!("h --model {model}")).with_code(code);
     }
 }
 
 #[test]
 fn answers_that_do_not_contradict_their_requests_are_judged() {
-    let home = Home::new();
+    let dir = TestDir::new();
     let messages = r#"send [["send",1,5]] [["send",1,[0,5]]]; poll [["poll"]] [["poll",{"1":[[0,5]]}]]"#;
     for (checker, operations, code) in [
         ("set", "read null null; add 1 1; read null [1]", 0),
@@ -145,74 +145,74 @@ fn answers_that_do_not_contradict_their_requests_are_judged() {
         ("kafka", &format!("assign [2,1] [1,2]; {messages}"), 0),
         ("kafka", &format!("assign [2,1] [1,3]; {messages}"), 254),
     ] {
-        home.file("h", &serial(operations));
-        check(&home, &format!("h --checker {checker}")).with_code(code);
+        dir.file("h", &serial(operations));
+        check(&dir, &format!("h --checker {checker}")).with_code(code);
     }
 }
 
 #[test]
 fn warnings_about_the_file_are_part_of_the_results() {
-    let home = Home::new();
-    home.file("h", &serial("write 1 1; read null 1").replace("time", "t"));
-    let results = check(&home, "h --model register --json").with_code(0).json();
+    let dir = TestDir::new();
+    dir.file("h", &serial("write 1 1; read null 1").replace("time", "t"));
+    let results = check(&dir, "h --model register --json").with_code(0).json();
     assert!(results["plan"]["warnings"][0].as_str().unwrap().contains("`t` (if it means `time`"));
 }
 
 /// The folder `run` with a stale read, judged.
-fn invalid_run() -> Home {
-    let home = Home::new();
-    fs::create_dir(home.path().join("run")).unwrap();
-    home.file("run/plan.json", r#"{"format":1,"target":"store","workload":"register"}"#);
-    home.file("run/history.jsonl", &serial("write [0,1] [0,1]; write [0,2] [0,2]; read [0,null] [0,1]"));
-    check(&home, "run").with_code(1);
-    home
+fn invalid_run() -> TestDir {
+    let dir = TestDir::new();
+    fs::create_dir(dir.path().join("run")).unwrap();
+    dir.file("run/plan.json", r#"{"format":1,"target":"store","workload":"register"}"#);
+    dir.file("run/history.jsonl", &serial("write [0,1] [0,1]; write [0,2] [0,2]; read [0,null] [0,1]"));
+    check(&dir, "run").with_code(1);
+    dir
 }
 
-fn judgement(folder: &Path) -> [Vec<u8>; 4] {
+fn result_files(directory: &Path) -> [Vec<u8>; 4] {
     ["results.json", "report.html", "summary.md", "counterexample.jsonl"]
-        .map(|name| fs::read(folder.join(name)).expect(name))
+        .map(|name| fs::read(directory.join(name)).expect(name))
 }
 
 #[test]
 fn another_question_leaves_the_run_as_it_was() {
-    let home = invalid_run();
-    let run = home.path().join("run");
-    let before = judgement(&run);
-    assert_says(check(&home, "run --checker stats"), 2, "unchanged (its verdict is `invalid`)");
-    check(&home, "run --check-limit 1ms");
+    let dir = invalid_run();
+    let run = dir.path().join("run");
+    let before = result_files(&run);
+    assert_output(check(&dir, "run --checker stats"), 2, "unchanged (its verdict is `invalid`)");
+    check(&dir, "run --check-limit 1ms");
     for _ in 0..2 {
-        let saved = check(&home, "run --checker stats --save --json").with_code(2).json();
+        let saved = check(&dir, "run --checker stats --save --json").with_code(2).json();
         assert_eq!(saved["plan"]["check"], json!(["--checker=stats"]));
         assert!(Path::new(saved["report"].as_str().unwrap()).exists());
-        check(&home, "run --out other --report page --counterexample small").with_code(1);
+        check(&dir, "run --out other --report page --counterexample small").with_code(1);
     }
     assert_eq!(fs::read_dir(run.join("checks")).unwrap().count(), 2);
-    assert_eq!(judgement(&home.path().join("other"))[3], fs::read(home.path().join("small")).unwrap());
-    assert!(fs::read_to_string(home.path().join("page")).unwrap().contains("stale-read"));
+    assert_eq!(result_files(&dir.path().join("other"))[3], fs::read(dir.path().join("small")).unwrap());
+    assert!(fs::read_to_string(dir.path().join("page")).unwrap().contains("stale-read"));
     for words in
         ["--out run", "--report run/report.html", "--counterexample run/history.jsonl", "--format edn"]
     {
-        check(&home, &format!("run --checker stats {words}")).with_code(254);
+        check(&dir, &format!("run --checker stats {words}")).with_code(254);
     }
-    assert!(judgement(&run) == before);
-    let listed = results::catalog::Catalog::new(home.path()).list().runs;
+    assert!(result_files(&run) == before);
+    let listed = results::catalog::Catalog::new(dir.path()).list().runs;
     assert_eq!(listed.iter().map(|run| run.exit_code).collect::<Vec<_>>(), [Some(1)]);
 }
 
 #[test]
 fn damaged_or_unwritable_results_do_not_prevent_a_verdict() {
-    let home = invalid_run();
-    home.file("run/results.json", r#"{"format":1,"verd"#);
-    assert_says(check(&home, "run"), 1, "results.json is damaged");
-    assert!(!check(&home, "run").stderr.contains("damaged"));
-    home.file("run/results.json", r#"{"format":99}"#);
-    check(&home, "run").with_code(254);
+    let dir = invalid_run();
+    dir.file("run/results.json", r#"{"format":1,"verd"#);
+    assert_output(check(&dir, "run"), 1, "results.json is damaged");
+    assert!(!check(&dir, "run").stderr.contains("damaged"));
+    dir.file("run/results.json", r#"{"format":99}"#);
+    check(&dir, "run").with_code(254);
     // Permissions would not stop root.
-    fs::remove_file(home.path().join("run/results.json")).unwrap();
-    fs::create_dir(home.path().join("run/results.json")).unwrap();
-    assert_says(check(&home, "run"), 1, "not stored");
-    home.file("run/checks", "");
-    assert_eq!(check(&home, "run --save --json").with_code(1).json()["verdict"], "invalid");
+    fs::remove_file(dir.path().join("run/results.json")).unwrap();
+    fs::create_dir(dir.path().join("run/results.json")).unwrap();
+    assert_output(check(&dir, "run"), 1, "not stored");
+    dir.file("run/checks", "");
+    assert_eq!(check(&dir, "run --save --json").with_code(1).json()["verdict"], "invalid");
 }
 
 const COUNTERS: &str = r#"
@@ -244,16 +244,16 @@ command = ["python3", "client.py"]
 
 #[test]
 fn a_run_records_its_initial_state_for_later_checks() {
-    let home = Home::new();
-    home.file("client.py", COUNTERS);
-    home.file("target.toml", TARGET);
+    let dir = TestDir::new();
+    dir.file("client.py", COUNTERS);
+    dir.file("target.toml", TARGET);
     let words =
         "run ./target.toml -c 1 -t 2s --op-timeout 30s --faults none --initial 100 --out stored --json";
     let mut run = stormglass(words.split(' '));
-    run.current_dir(home.path());
+    run.current_dir(dir.path());
     let results = finish(run).with_code(0).json();
     assert!(results["plan"]["rerun"].as_str().unwrap().contains("--initial=100"));
-    check(&home, "stored/latest --initial null").with_code(1);
-    check(&home, "stored/latest").with_code(0);
-    assert_says(finish(stormglass(["run", "raft-kv", "--initial", "1"])), 254, "always starts empty");
+    check(&dir, "stored/latest --initial null").with_code(1);
+    check(&dir, "stored/latest").with_code(0);
+    assert_output(finish(stormglass(["run", "raft-kv", "--initial", "1"])), 254, "always starts empty");
 }

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::program::{Ended, Home, finish, stormglass};
+use crate::program::{Ended, TestDir, finish, stormglass};
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/tests/programs");
 /// The interpreter that sees Debian's packages.
@@ -19,19 +19,19 @@ fn installed() -> bool {
 }
 
 /// A run of one Redis server without faults.
-fn run(home: &Home, program: &str, mode: &str, args: &str) -> Ended {
-    run_servers(home, program, mode, &format!("-n 1 --faults none {args}"))
+fn run(dir: &TestDir, program: &str, mode: &str, args: &str) -> Ended {
+    run_servers(dir, program, mode, &format!("-n 1 --faults none {args}"))
 }
 
-fn run_servers(home: &Home, program: &str, mode: &str, args: &str) -> Ended {
+fn run_servers(dir: &TestDir, program: &str, mode: &str, args: &str) -> Ended {
     let text = format!(
         "workloads = ['lock', 'append', 'queue']\n[node]\ncommand = 'redis-server'\n\
          args = ['--bind', '{{{{ node.client_ip }}}}', '--protected-mode', 'no']\n\
          [client]\nprotocol = 'json-lines'\naddress = '{{{{ node.client_ip }}}}:6379'\n\
          command = ['{PYTHON}', '{PROGRAMS}/{program}', '{mode}']\n"
     );
-    let mut command = stormglass(["run", &home.file("own.toml", &text), "--seed", "1"]);
-    command.args(args.split(' ')).args(["--op-timeout", "10s", "--out"]).arg(home.out());
+    let mut command = stormglass(["run", &dir.file("own.toml", &text), "--seed", "1"]);
+    command.args(args.split(' ')).args(["--op-timeout", "10s", "--out"]).arg(dir.out());
     finish(command)
 }
 
@@ -42,7 +42,7 @@ fn the_lock_of_redis_py_is_valid_unless_its_release_skips_the_owner_check() {
     }
     let lock = |mode: &str| {
         let args = "-t 5s -r 300 --concurrency 4 --opt stall-one-in=3 --opt crash-one-in=0 --json";
-        run(&Home::new(), "redis_py_lock.py", mode, args)
+        run(&TestDir::new(), "redis_py_lock.py", mode, args)
     };
     std::thread::scope(|scope| {
         scope.spawn(|| lock("checked").with_code(0));
@@ -57,13 +57,13 @@ fn a_crash_kills_the_program_so_that_a_self_renewing_lock_expires() {
     if !installed() {
         return;
     }
-    let home = Home::new();
+    let dir = TestDir::new();
     let args = "-t 1s --concurrency 1 --opt stall-one-in=0 --opt crash-one-in=1 --json";
-    let results = run(&home, "redis_py_lock.py", "watchdog", args).json();
+    let results = run(&dir, "redis_py_lock.py", "watchdog", args).json();
     for checker in ["lock-safety", "lock-progress"] {
         assert_eq!(results["checkers"][checker]["verdict"], "valid", "{results}");
     }
-    assert!(home.history().iter().any(|event| event["f"] == "crash" && event["process"] == 0));
+    assert!(dir.history().iter().any(|event| event["f"] == "crash" && event["process"] == 0));
 }
 
 #[test]
@@ -71,14 +71,14 @@ fn a_mistake_of_the_client_is_info_and_is_named_in_terminal_and_report() {
     if !installed() {
         return;
     }
-    let home = Home::new();
+    let dir = TestDir::new();
     let args = "-w append -t 500ms --concurrency 1 --recovery-limit 200ms";
-    let ended = run(&home, "serial_store.py", "omits-step", args).with_code(2);
-    let report = std::fs::read_to_string(home.latest().join("report.html")).unwrap();
+    let ended = run(&dir, "serial_store.py", "omits-step", args).with_code(2);
+    let report = std::fs::read_to_string(dir.latest().join("report.html")).unwrap();
     for text in [&ended.stdout, &report] {
         assert!(text.contains("the answer to `txn`"), "{}", ended.stdout);
     }
-    assert!(!home.history().iter().any(crate::program::is_ok));
+    assert!(!dir.history().iter().any(crate::program::is_ok));
 }
 
 #[test]
@@ -86,12 +86,11 @@ fn run_and_check_judge_a_queue_by_the_same_promise() {
     if !installed() {
         return;
     }
-    let home = Home::new();
+    let dir = TestDir::new();
     let args = "-w queue -t 2s -r 300 --concurrency 1 --opt promise=at-least-once --opt settle=0";
-    run(&home, "serial_store.py", "redelivers", args).with_code(0);
-    let stored = home.latest().display().to_string();
-    let file =
-        home.file("copy.jsonl", &std::fs::read_to_string(home.latest().join("history.jsonl")).unwrap());
+    run(&dir, "serial_store.py", "redelivers", args).with_code(0);
+    let stored = dir.latest().display().to_string();
+    let file = dir.file("copy.jsonl", &std::fs::read_to_string(dir.latest().join("history.jsonl")).unwrap());
     finish(stormglass(["check", &stored])).with_code(0);
     finish(stormglass(["check", &stored, "--opt", "promise=exactly-once"])).with_code(1);
     finish(stormglass(["check", &file, "-w", "queue"])).with_code(1);
@@ -107,7 +106,7 @@ fn a_partition_finds_a_quorum_that_counts_only_reachable_servers() {
         // Holders that stall keep the lock for its whole lease, so the holds of two sides overlap.
         let args = "-n 3 -c 3 -t 3s -r 100 --faults partition:one --fault-interval 2s --recovery-limit 1s \
                     --opt stall-one-in=1 --opt crash-one-in=0 --json";
-        run_servers(&Home::new(), "quorum_lock.py", mode, args).json()["checkers"]["lock-safety"]["verdict"]
+        run_servers(&TestDir::new(), "quorum_lock.py", mode, args).json()["checkers"]["lock-safety"]["verdict"]
             .take()
     };
     std::thread::scope(|scope| {

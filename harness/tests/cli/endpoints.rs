@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 
-use crate::program::{Home, LIMIT, finish, stormglass, wait_until};
+use crate::program::{LIMIT, TestDir, finish, stormglass, wait_until};
 
 /// A Redis of the user's; killed when dropped.
 struct Redis {
@@ -21,11 +21,11 @@ impl Redis {
             return None;
         };
         let redis = Redis { server, port };
-        wait_until(LIMIT, || (redis.ask("ping") == "PONG").then_some(())).expect("a Redis that answers");
+        wait_until(LIMIT, || (redis.request("ping") == "PONG").then_some(())).expect("a Redis that answers");
         Some(redis)
     }
 
-    fn ask(&self, words: &str) -> String {
+    fn request(&self, words: &str) -> String {
         let mut command = Command::new("redis-cli");
         command.args(["-p", &self.port, "-a", "secret", "--no-auth-warning"]).args(words.split(' '));
         let answer = command.output().expect("redis-cli");
@@ -43,12 +43,12 @@ impl Drop for Redis {
 #[test]
 fn a_redis_of_the_users_is_judged_and_left_as_it_was() {
     let Some(redis) = Redis::start() else { return };
-    redis.ask("set mine 1");
-    let home = Home::new();
+    redis.request("set mine 1");
+    let dir = TestDir::new();
     let address = format!("127.0.0.1:{}", redis.port);
     let run = |more: &[&str]| {
         let mut command = stormglass(["run", "redis", "--endpoint", &address, "--time-limit", "2s"]);
-        command.args(more).arg("--out").arg(home.out()).env("STORE_PASSWORD", "secret");
+        command.args(more).arg("--out").arg(dir.out()).env("STORE_PASSWORD", "secret");
         finish(command)
     };
     let result = run(&["--opt", "password=env:STORE_PASSWORD", "--json"]).with_code(0);
@@ -60,11 +60,11 @@ fn a_redis_of_the_users_is_judged_and_left_as_it_was() {
         json["plan"]
     );
     assert!(json["plan"]["rerun"].as_str().unwrap().contains("--opt password=env:STORE_PASSWORD"));
-    assert_eq!((redis.ask("keys *"), redis.ask("get mine")), ("mine".to_owned(), "1".to_owned()));
+    assert_eq!((redis.request("keys *"), redis.request("get mine")), ("mine".to_owned(), "1".to_owned()));
 
     // The password itself is in nothing that is stored.
     run(&["--opt", "password=secret"]).with_code(0);
-    let plan = std::fs::read_to_string(home.latest().join("plan.json")).unwrap();
+    let plan = std::fs::read_to_string(dir.latest().join("plan.json")).unwrap();
     assert!(plan.contains("password=***") && !plan.contains("password=secret"), "{plan}");
 
     let refused = run(&["--opt", "password=wrong"]).with_code(255).stdout;

@@ -7,10 +7,10 @@ use std::process::Command;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-use crate::program::{Ended, Home, finish, stormglass};
+use crate::program::{Ended, TestDir, finish, stormglass};
 
-/// Runs the program in `home` with 512 MiB of data and 20 s of processor time.
-fn capped(home: &Home, words: &str) -> Ended {
+/// Runs the program in `dir` with 512 MiB of data and 20 s of processor time.
+fn capped(dir: &TestDir, words: &str) -> Ended {
     let mut command = Command::new("sh");
     command.args([
         "-c",
@@ -18,16 +18,16 @@ fn capped(home: &Home, words: &str) -> Ended {
         "sh",
         env!("CARGO_BIN_EXE_stormglass"),
     ]);
-    command.args(words.split(' ')).current_dir(home.path());
+    command.args(words.split(' ')).current_dir(dir.path());
     finish(command)
 }
 
 /// Runs a command on the file `input` with this content.
 #[track_caller]
 fn expect(content: impl AsRef<[u8]>, words: &str, code: i32, message: &str) {
-    let home = Home::new();
-    fs::write(home.path().join("input"), content).unwrap();
-    let ended = capped(&home, words).with_code(code);
+    let dir = TestDir::new();
+    fs::write(dir.path().join("input"), content).unwrap();
+    let ended = capped(&dir, words).with_code(code);
     let output = ended.stdout + &ended.stderr;
     assert!(output.contains(message), "{words}: `{message}` is missing in\n{output}");
 }
@@ -92,9 +92,9 @@ fn concatenated_client_logs_are_judged_by_time() {
 #[test]
 fn saved_and_compressed_forms_are_read() {
     let texts = formats(&[(0, "write", "a", 7, 0), (1, "read", "a", 7, 10)]);
-    let home = Home::new();
-    home.file("input", &texts[0]);
-    let recorded = capped(&home, "convert input --key a --to jsonl").with_code(0).stdout;
+    let dir = TestDir::new();
+    dir.file("input", &texts[0]);
+    let recorded = capped(&dir, "convert input --key a --to jsonl").with_code(0).stdout;
     for text in texts.iter().chain([&recorded]) {
         expect(text.trim_end().replace('\n', "\r"), REGISTER, 0, "");
         expect(format!("\u{feff}{}\n\n", text.replace('\n', "\n\n")), REGISTER, 0, "");
@@ -111,8 +111,8 @@ fn saved_and_compressed_forms_are_read() {
 
 #[test]
 fn convert_ends_quietly_when_its_reader_has_closed_the_pipe() {
-    let home = Home::new();
-    let file = home.file("input", &formats(&[(0, "write", "a", 7, 0)])[0]);
+    let dir = TestDir::new();
+    let file = dir.file("input", &formats(&[(0, "write", "a", 7, 0)])[0]);
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
     let output = stormglass(["convert", &file, "--to", "edn"]).stdout(writer).output().unwrap();
@@ -121,16 +121,16 @@ fn convert_ends_quietly_when_its_reader_has_closed_the_pipe() {
 
 #[test]
 fn oversized_files_are_refused() {
-    let home = Home::new();
-    File::create(home.path().join("big.toml")).unwrap().set_len(2 << 30).unwrap();
+    let dir = TestDir::new();
+    File::create(dir.path().join("big.toml")).unwrap().set_len(2 << 30).unwrap();
     for words in [
         "suite big.toml",
         "suite /dev/zero",
         "run ./big.toml",
         "run raft-kv --schedule big.toml",
-        &format!("merge big.toml --out {}", Home::new().out().display()),
+        &format!("merge big.toml --out {}", TestDir::new().out().display()),
     ] {
-        let ended = capped(&home, words).with_code(254);
+        let ended = capped(&dir, words).with_code(254);
         assert!(ended.stderr.contains("exceeds the limit of"), "{words}: {}", ended.stderr);
     }
     expect(gzip(&vec![b' '; 1 << 18]).repeat(4096), REGISTER, 254, "expands beyond the limit");

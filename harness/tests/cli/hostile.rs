@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::program::{Home, finish, stormglass};
+use crate::program::{TestDir, finish, stormglass};
 
 /// Ends a script, colours a terminal, turns the direction of writing.
 const EVIL: &str = "</script><img src=x onerror=alert(1)> \\u001b[31mred\\u202e | `x` ${{ y }} ]]> ";
@@ -50,19 +50,19 @@ fn hostile_text_is_shown_as_text_and_breaks_nothing() {
         println!("skipped: there is no python3; the package python3 has it");
         return;
     }
-    let home = Home::new();
-    home.file("server.py", SERVER);
-    home.file("evil.py", &CLIENT.replace("EVIL", EVIL));
-    let target = home.file("evil.toml", TARGET);
+    let dir = TestDir::new();
+    dir.file("server.py", SERVER);
+    dir.file("evil.py", &CLIENT.replace("EVIL", EVIL));
+    let target = dir.file("evil.toml", TARGET);
     let text = format!(
         "title = \"{EVIL}\"\n[[case]]\nname = \"{EVIL}\"\nrun = \"{target} --nodes 1 --concurrency 2 --rate 100 --time-limit 1s --faults none\"\nexpect = \"valid\"\n"
     );
-    let file = home.file("evil-suite.toml", &text);
+    let file = dir.file("evil-suite.toml", &text);
     let mut command = stormglass(["suite", &file, "--keep", "always"]);
-    command.arg("--out").arg(home.out()).env_remove("GITHUB_STEP_SUMMARY");
+    command.arg("--out").arg(dir.out()).env_remove("GITHUB_STEP_SUMMARY");
     let ended = finish(command);
     assert!(matches!(ended.status.code(), Some(0..=3)), "{}\n{}", ended.status, ended.stderr);
-    let suite = home.out().join("suite-evil-suite");
+    let suite = dir.out().join("suite-evil-suite");
     let run = suite.join("runs/latest");
     let mut texts = vec![("stdout".to_owned(), ended.stdout), ("stderr".to_owned(), ended.stderr)];
     for file in ["index.html", "summary.md", "junit.xml"] {

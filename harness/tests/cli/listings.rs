@@ -4,15 +4,15 @@ use crate::program::{finish, stormglass};
 
 #[test]
 fn what_is_listed_for_people_is_listed_for_programs() {
-    let spoken = finish(stormglass(["list"])).with_code(0).stdout;
+    let text = finish(stormglass(["list"])).with_code(0).stdout;
     let listed = finish(stormglass(["list", "--json"])).with_code(0).json();
     for title in ["targets", "workloads", "faults", "bugs", "models", "checkers", "consistency", "formats"] {
-        assert!(spoken.contains(&title.to_uppercase()), "{title} in\n{spoken}");
+        assert!(text.contains(&title.to_uppercase()), "{title} in\n{text}");
         let entries = listed[title].as_array().expect(title);
         assert!(!entries.is_empty(), "{title}");
         for entry in entries {
             let name = entry["name"].as_str().expect("a name");
-            assert!(spoken.contains(name), "{name} in\n{spoken}");
+            assert!(text.contains(name), "{name} in\n{text}");
             assert_ne!(entry["summary"], "", "{name}");
         }
         let alone = finish(stormglass(["list", title, "--json"])).with_code(0).json();
@@ -33,6 +33,6 @@ fn the_doctor_speaks_json() {
         let finding = findings.iter().find(|finding| finding["name"] == name).expect(name);
         assert!(finding["works"].is_boolean() && finding["detail"].is_string(), "{finding}");
     }
-    let spoken = finish(stormglass(["doctor"])).with_code(0).stdout;
-    assert!(spoken.contains("sandbox"), "{spoken}");
+    let text = finish(stormglass(["doctor"])).with_code(0).stdout;
+    assert!(text.contains("sandbox"), "{text}");
 }

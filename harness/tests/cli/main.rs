@@ -14,23 +14,21 @@
 //! | `run` | runs that come to their end, and what they store |
 //! | `pacing` | when faults begin, and which of them count |
 //! | `client_programs` | runs with a client program |
-//! | `deaths` | SIGKILL and Ctrl-C in mid-run |
+//! | `signals` | SIGKILL and Ctrl-C in mid-run |
 //! | `servers` | servers that die by themselves |
 //! | `verdicts` | consistent runs that must not be `valid` |
 //! | `endpoints` | servers that are there already |
-//! | `suites`, `campaign` | many runs, with what is expected of each |
+//! | `suites`, `resume` | many runs, with what is expected of each |
 //! | `serve` | all runs on a page |
 //! | `documentation` | commands that are shown can be typed |
-//! | `surroundings` | a full disk, an ordinary user, a reader that goes away |
+//! | `environment` | a full disk, an ordinary user, a reader that goes away |
 
 mod arguments;
-mod campaign;
 mod check;
 mod check_limits;
 mod check_options;
 mod client_programs;
 mod compatibility;
-mod deaths;
 mod documentation;
 mod endpoints;
 mod files;
@@ -38,13 +36,15 @@ mod hostile;
 mod listings;
 mod pacing;
 mod program;
+mod resume;
 mod run;
 mod serve;
 mod servers;
+mod signals;
 // Deaths in mid-run are looked at more closely here.
+mod environment;
 #[allow(dead_code)]
 #[path = "../suite/mod.rs"]
 mod suite;
 mod suites;
-mod surroundings;
 mod verdicts;

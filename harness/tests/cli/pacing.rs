@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::program::{Home, finish, is_installed, schedule, stormglass};
+use crate::program::{TestDir, finish, is_installed, schedule, stormglass};
 
 /// One Redis that takes a second to start.
 const SLOW_START: &str = r#"
@@ -18,16 +18,16 @@ address = "{{ node.client_ip }}:6379"
 
 #[test]
 fn a_fault_waits_for_a_server_that_starts_slowly() {
-    let home = Home::new();
-    let target = home.file("slow.toml", SLOW_START);
+    let dir = TestDir::new();
+    let target = dir.file("slow.toml", SLOW_START);
     let mut command = stormglass(["run", &target, "-t", "2s", "-r", "300", "--faults", "kill@one,kill@all"]);
-    command.args(["--fault-interval", "300ms", "--seed", "1", "--out"]).arg(home.out());
+    command.args(["--fault-interval", "300ms", "--seed", "1", "--out"]).arg(dir.out());
     let ended = finish(command);
     for text in ["faults waited", "warning: the fault interval of 300ms is too short"] {
         assert!(ended.stderr.contains(text), "{}", ended.stderr);
     }
     let (mut kills, mut is_down, mut has_served) = (0, false, false);
-    for event in home.history() {
+    for event in dir.history() {
         if is_installed(&event, "kill") {
             assert!(!is_down && has_served, "{event}");
             (kills, is_down) = (kills + 1, true);
@@ -37,36 +37,36 @@ fn a_fault_waits_for_a_server_that_starts_slowly() {
         has_served |= event["type"] == "ok";
     }
     assert!(kills >= 2, "each named kind has its turn");
-    assert_eq!(home.json("schedule-actual.json")["steps"].as_array().unwrap().len(), kills);
+    assert_eq!(dir.json("schedule-actual.json")["steps"].as_array().unwrap().len(), kills);
 }
 
 #[test]
 fn a_server_that_exits_after_its_fault_has_ended_is_restarted() {
-    let home = Home::new();
+    let dir = TestDir::new();
     // Redis exits at the first failed write, and its shell follows after the healing.
     let slow_exit =
         SLOW_START.replace("sleep 1; exec ", "").replace("yes", "yes --appendfsync always; sleep 2");
-    let target = home.file("slow.toml", &slow_exit);
+    let target = dir.file("slow.toml", &slow_exit);
     let fault = json!({"class": "disk", "kind": "write-error", "aim": "one", "nodes": ["n1"],
                        "disk": {"conditions": {"write-error": 1.0}}});
     let steps =
-        home.file("steps.json", &schedule(&[json!({"id": 0, "at_ms": 100, "for_ms": 1000, "fault": fault})]));
+        dir.file("steps.json", &schedule(&[json!({"id": 0, "at_ms": 100, "for_ms": 1000, "fault": fault})]));
     let mut command = stormglass(["run", &target, "-t", "2s", "-r", "300", "--schedule", &steps]);
-    command.args(["--require-faults", "--out"]).arg(home.out());
+    command.args(["--require-faults", "--out"]).arg(dir.out());
     let ended = finish(command);
     if ended.stderr.contains("cannot happen here") {
         return eprintln!("skipped: {}", ended.stderr);
     }
-    let history = home.history();
+    let history = dir.history();
     let heal = history.iter().rfind(|event| event["f"] == "disk").unwrap();
     assert!(heal["evidence"]["died_of_it"]["nodes"][0]["answers_after_ms"].is_u64(), "{heal}");
 }
 
 #[test]
 fn the_default_interval_fits_a_short_time_limit() {
-    let home = Home::new();
-    finish(home.raft(&["--nodes", "3", "-t", "2s", "--seed", "1"])).with_code(0);
-    let plan = home.json("plan.json");
+    let dir = TestDir::new();
+    finish(dir.raft(&["--nodes", "3", "-t", "2s", "--seed", "1"])).with_code(0);
+    let plan = dir.json("plan.json");
     assert_eq!(
         (&plan["fault_interval_ms"], &plan["faults"]),
         (&json!(500), &json!(["partition", "kill", "pause"]))
@@ -75,31 +75,31 @@ fn the_default_interval_fits_a_short_time_limit() {
 
 #[test]
 fn members_that_change_among_kills_all_come_back() {
-    let home = Home::new();
+    let dir = TestDir::new();
     let faults = ["--faults", "membership,kill@all", "--fault-interval", "500ms"];
-    finish(home.raft(&[&faults[..], &["--nodes", "3", "-t", "3s", "--seed", "3"]].concat()));
-    let history = home.history();
+    finish(dir.raft(&[&faults[..], &["--nodes", "3", "-t", "3s", "--seed", "3"]].concat()));
+    let history = dir.history();
     let heal = history.iter().find(|event| event["f"] == "heal").unwrap();
     assert_eq!(heal["outcome"], "healed", "{heal}");
-    assert_eq!(home.json("results.json")["recovery"]["recovered"], true);
+    assert_eq!(dir.json("results.json")["recovery"]["recovered"], true);
 }
 
 /// Redlock with `n1` cut off from the other servers, as a partition of this kind.
-fn redlock_partitioned(home: &Home, kind: &str) -> Json {
-    let grudge = json!({"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]});
-    let fault = json!({"class": "partition", "kind": kind, "grudge": grudge});
+fn redlock_partitioned(dir: &TestDir, kind: &str) -> Json {
+    let links = json!({"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]});
+    let fault = json!({"class": "partition", "kind": kind, "grudge": links});
     let steps =
-        home.file("steps.json", &schedule(&[json!({"id": 0, "at_ms": 100, "for_ms": 500, "fault": fault})]));
+        dir.file("steps.json", &schedule(&[json!({"id": 0, "at_ms": 100, "for_ms": 500, "fault": fault})]));
     let mut command = stormglass(["run", "redis-lock", "-n", "3", "-c", "3", "-t", "1s", "--json"]);
     command
         .args(["--opt", "crash-one-in=0", "--opt", "stall-one-in=0", "--schedule", &steps, "--out"])
-        .arg(home.out());
+        .arg(dir.out());
     finish(command).json()
 }
 
 #[test]
 fn a_partition_that_cuts_no_traffic_is_no_coverage() {
-    let results = redlock_partitioned(&Home::new(), "custom");
+    let results = redlock_partitioned(&TestDir::new(), "custom");
     assert_eq!(results["verdict"], "unknown");
     let reason = results["coverage"]["reason"].as_str().unwrap();
     assert!(reason.contains("the servers never talk to each other"), "{reason}");
@@ -107,9 +107,9 @@ fn a_partition_that_cuts_no_traffic_is_no_coverage() {
 
 #[test]
 fn a_partition_of_independent_servers_separates_their_clients() {
-    let home = Home::new();
-    assert_eq!(redlock_partitioned(&home, "one")["coverage"]["faults"][0]["installed"], 1);
-    let history = home.history();
+    let dir = TestDir::new();
+    assert_eq!(redlock_partitioned(&dir, "one")["coverage"]["faults"][0]["installed"], 1);
+    let history = dir.history();
     let cut = history.iter().find(|event| is_installed(event, "partition")).unwrap();
     // Both ways: n1 from two servers, its client from two servers, and two clients from n1.
     assert_eq!(cut["evidence"]["not_arrived"], 2 * (2 + 2 + 2), "{cut}");

@@ -16,7 +16,7 @@ use serde_json::Value as Json;
 /// Longer takes nothing here, unless it hangs.
 pub const LIMIT: Duration = Duration::from_secs(60);
 /// How long anything may outlive a run.
-pub const AFTERLIFE: Duration = Duration::from_secs(2);
+pub const CLEANUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The program, with these arguments.
 pub fn stormglass<'a>(args: impl IntoIterator<Item = &'a str>) -> Command {
@@ -87,7 +87,8 @@ impl Captured {
 
     fn whole(&mut self) -> String {
         // Whatever survives the program holds the pipe open; that must be found, not waited for.
-        let at_end = |reader: &JoinHandle<()>| wait_until(AFTERLIFE, || reader.is_finished().then_some(()));
+        let at_end =
+            |reader: &JoinHandle<()>| wait_until(CLEANUP_TIMEOUT, || reader.is_finished().then_some(()));
         if let Some(reader) = self.reader.take()
             && at_end(&reader).is_some()
         {
@@ -134,23 +135,23 @@ impl Running {
         self.await_that(text, |_| ().into(), text);
     }
 
-    /// Waits until `look` finds something; `what` is for the complaint if it does not.
+    /// Waits until `condition` finds something; `what` is for the complaint if it does not.
     #[track_caller]
-    pub fn await_some<T>(&mut self, what: &str, look: impl FnMut(&Running) -> Option<T>) -> T {
-        self.await_that(what, look, "")
+    pub fn await_some<T>(&mut self, what: &str, condition: impl FnMut(&Running) -> Option<T>) -> T {
+        self.await_that(what, condition, "")
     }
 
     #[track_caller]
     fn await_that<T>(
         &mut self,
         what: &str,
-        mut look: impl FnMut(&Running) -> Option<T>,
+        mut condition: impl FnMut(&Running) -> Option<T>,
         on_stderr: &str,
     ) -> T {
         let began = Instant::now();
         loop {
-            let said = self.stderr.so_far().contains(on_stderr);
-            if let Some(found) = said.then(|| look(self)).flatten() {
+            let has_text = self.stderr.so_far().contains(on_stderr);
+            if let Some(found) = has_text.then(|| condition(self)).flatten() {
                 return found;
             }
             let ended = self.child.try_wait().expect("a child of ours");
@@ -189,15 +190,15 @@ pub fn finish(command: Command) -> Ended {
 }
 
 /// A place for runs, whose name marks every process of theirs.
-pub struct Home {
+pub struct TestDir {
     dir: tempfile::TempDir,
-    before: Traces,
+    before: Resources,
 }
 
-impl Home {
+impl TestDir {
     pub fn new() -> Self {
         let dir = tempfile::Builder::new().prefix("stormglass-cli-").tempdir().expect("a temporary folder");
-        Home { dir, before: Traces::now() }
+        TestDir { dir, before: Resources::now() }
     }
 
     /// The folder itself.
@@ -252,24 +253,24 @@ impl Home {
 
     fn processes(&self) -> Vec<u32> {
         let mark = self.path().to_str().expect("a path in UTF-8");
-        let is_ours = |pid: &u32| command_line(*pid).iter().any(|word| word.contains(mark));
+        let is_in_dir = |pid: &u32| command_line(*pid).iter().any(|word| word.contains(mark));
         let all = fs::read_dir("/proc").expect("/proc").flatten();
-        all.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).filter(is_ours).collect()
+        all.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).filter(is_in_dir).collect()
     }
 
     /// No process, no network interface, no mount that was not there before.
     #[track_caller]
     pub fn assert_nothing_is_left(&self) {
-        let gone = wait_until(AFTERLIFE, || {
-            (self.processes().is_empty() && Traces::now().beyond(&self.before).is_empty()).then_some(())
+        let gone = wait_until(CLEANUP_TIMEOUT, || {
+            (self.processes().is_empty() && Resources::now().beyond(&self.before).is_empty()).then_some(())
         });
         let left: Vec<_> = self.processes().into_iter().map(command_line).collect();
-        let traces = Traces::now().beyond(&self.before);
-        assert!(gone.is_some(), "left behind: {left:?} {traces:?}");
+        let resources = Resources::now().beyond(&self.before);
+        assert!(gone.is_some(), "left behind: {left:?} {resources:?}");
     }
 }
 
-impl Drop for Home {
+impl Drop for TestDir {
     fn drop(&mut self) {
         // Only of a test that has failed; all that is left is below this folder of ours.
         for pid in self.processes() {
@@ -280,17 +281,17 @@ impl Drop for Home {
 
 /// What a run could leave on the machine besides processes.
 #[derive(Debug)]
-struct Traces(BTreeSet<String>);
+struct Resources(BTreeSet<String>);
 
-impl Traces {
+impl Resources {
     fn now() -> Self {
         let interfaces = fs::read_dir("/sys/class/net").expect("interfaces").flatten();
         let interfaces = interfaces.map(|entry| entry.file_name().to_string_lossy().into_owned());
         let mounts = fs::read_to_string("/proc/self/mountinfo").expect("mounts");
-        Traces(interfaces.chain(mounts.lines().map(str::to_owned)).collect())
+        Resources(interfaces.chain(mounts.lines().map(str::to_owned)).collect())
     }
 
-    fn beyond(&self, before: &Traces) -> Vec<String> {
+    fn beyond(&self, before: &Resources) -> Vec<String> {
         self.0.difference(&before.0).cloned().collect()
     }
 }

@@ -4,18 +4,19 @@ use std::fs;
 
 use serde_json::{Value as Json, json};
 
-use crate::program::{Home, finish, is_installed, schedule, stormglass};
+use crate::program::{TestDir, finish, is_installed, schedule, stormglass};
 use crate::suite::weathers_the_storm;
 
 /// Three nodes under every class of faults for five seconds. The seed draws at least two faults of
 /// each class that do not depend on who is primary, so that each class is sure to be installed.
-const STORM: [&str; 8] = ["--nodes", "3", "--time-limit", "5s", "--fault-interval", "1s", "--seed", "30"];
+const FAULT_ARGS: [&str; 8] =
+    ["--nodes", "3", "--time-limit", "5s", "--fault-interval", "1s", "--seed", "30"];
 
 #[test]
 fn a_storm_over_registers_is_weathered_and_stored() {
-    let home = Home::new();
-    let ended = finish(home.raft(&[&STORM[..], &["--json"]].concat())).with_code(0);
-    home.assert_nothing_is_left();
+    let dir = TestDir::new();
+    let ended = finish(dir.raft(&[&FAULT_ARGS[..], &["--json"]].concat())).with_code(0);
+    dir.assert_nothing_is_left();
 
     let result = ended.json();
     for field in
@@ -26,10 +27,10 @@ fn a_storm_over_registers_is_weathered_and_stored() {
     assert_eq!((&result["verdict"], &result["seed"]), (&"valid".into(), &30.into()));
     assert_eq!(result["recovery"]["recovered"], true);
     for class in ["partition", "kill", "pause"] {
-        assert!(home.history().iter().any(|event| is_installed(event, class)), "no {class}");
+        assert!(dir.history().iter().any(|event| is_installed(event, class)), "no {class}");
     }
 
-    let run = home.latest();
+    let run = dir.latest();
     for name in [
         "plan.json",
         "schedule.json",
@@ -42,26 +43,26 @@ fn a_storm_over_registers_is_weathered_and_stored() {
     ] {
         assert!(run.join(name).metadata().is_ok_and(|file| file.len() > 0), "{name}");
     }
-    let kind = home.out().join("raft-kv-register");
+    let kind = dir.out().join("raft-kv-register");
     assert_eq!(run.canonicalize().unwrap(), kind.join("latest").canonicalize().unwrap());
-    assert_eq!(home.json("results.json")["plan"], home.json("plan.json"), "one plan, told twice");
+    assert_eq!(dir.json("results.json")["plan"], dir.json("plan.json"), "one plan, told twice");
 
-    judged_again(&home);
+    assert_recheck_agrees(&dir);
 }
 
 /// `check` and `report` on a run that is stored.
-fn judged_again(home: &Home) {
-    let run = home.latest().to_str().unwrap().to_owned();
+fn assert_recheck_agrees(dir: &TestDir) {
+    let run = dir.latest().to_str().unwrap().to_owned();
     let summary = finish(stormglass(["check", &run])).with_code(0).stdout;
     assert!(summary.contains("VALID") && summary.contains("run again"), "{summary}");
     assert!(summary.lines().count() <= 25, "{summary}");
-    let before = home.json("results.json");
+    let before = dir.json("results.json");
     let again = finish(stormglass(["check", &run, "--json"])).with_code(0).json();
     for field in ["verdict", "reason", "coverage", "stats", "recovery", "plan", "seed"] {
         assert_eq!(again[field], before[field], "{field}");
     }
 
-    let report = home.latest().join("report.html");
+    let report = dir.latest().join("report.html");
     fs::remove_file(&report).unwrap();
     let ended = finish(stormglass(["report", &run])).with_code(0);
     assert!(ended.stdout.trim_end().ends_with("report.html"), "{}", ended.stdout);
@@ -73,27 +74,27 @@ fn judged_again(home: &Home) {
 
 #[test]
 fn a_run_on_this_machine_is_like_any_other() {
-    let home = Home::new();
-    weathers_the_storm(stormglass(["run", "raft-kv", "--nodes", "3"]), &home.out());
-    home.assert_nothing_is_left();
+    let dir = TestDir::new();
+    weathers_the_storm(stormglass(["run", "raft-kv", "--nodes", "3"]), &dir.out());
+    dir.assert_nothing_is_left();
 }
 
 #[test]
 fn a_storm_over_a_set_is_weathered() {
-    let home = Home::new();
-    let ended = finish(home.raft(&[&STORM[..], &["--workload", "set"]].concat())).with_code(0);
+    let dir = TestDir::new();
+    let ended = finish(dir.raft(&[&FAULT_ARGS[..], &["--workload", "set"]].concat())).with_code(0);
     assert!(ended.stdout.contains("VALID") && ended.stdout.contains("set-full"), "{}", ended.stdout);
     assert!(ended.stdout.lines().count() <= 25, "{}", ended.stdout);
-    let phases = home.history();
+    let phases = dir.history();
     assert!(phases.iter().any(|event| event["value"]["phase"] == "final-reads"), "a set is read at the end");
-    home.assert_nothing_is_left();
+    dir.assert_nothing_is_left();
 }
 
 #[test]
 fn one_node_is_a_cluster() {
-    let home = Home::new();
-    let calm = ["--nodes", "1", "--faults", "none", "--time-limit", "1s", "--quiet"];
-    let ended = finish(home.raft(&calm)).with_code(0);
+    let dir = TestDir::new();
+    let no_faults = ["--nodes", "1", "--faults", "none", "--time-limit", "1s", "--quiet"];
+    let ended = finish(dir.raft(&no_faults)).with_code(0);
     assert_eq!(ended.stdout.lines().count(), 1, "nothing but the verdict: {}", ended.stdout);
     assert!(ended.stdout.starts_with("valid: "), "{}", ended.stdout);
     assert_eq!(ended.stderr, "");
@@ -102,52 +103,52 @@ fn one_node_is_a_cluster() {
         json!({"id": id, "at_ms": at_ms, "for_ms": 500,
                "fault": {"class": class, "aim": "one", "nodes": ["n1"]}})
     };
-    let steps = home.file("steps.json", &schedule(&[step(0, 300, "kill"), step(1, 1500, "pause")]));
-    let storm = ["--nodes", "1", "--time-limit", "3s", "--schedule", &steps];
-    let ended = finish(home.raft(&storm)).with_code(0);
+    let steps = dir.file("steps.json", &schedule(&[step(0, 300, "kill"), step(1, 1500, "pause")]));
+    let with_faults = ["--nodes", "1", "--time-limit", "3s", "--schedule", &steps];
+    let ended = finish(dir.raft(&with_faults)).with_code(0);
     assert!(ended.stdout.contains("kill") && ended.stdout.contains("pause"), "{}", ended.stdout);
     let drawn = ["--nodes", "1", "--time-limit", "3s", "--fault-interval", "600ms", "--quiet"];
-    let _ = finish(home.raft(&drawn));
-    assert_eq!(home.json("plan.json")["faults"], json!(["kill", "pause"]), "one node cannot be parted");
-    home.assert_nothing_is_left();
+    let _ = finish(dir.raft(&drawn));
+    assert_eq!(dir.json("plan.json")["faults"], json!(["kill", "pause"]), "one node cannot be parted");
+    dir.assert_nothing_is_left();
 }
 
 #[test]
 fn every_server_of_ours_dies_where_it_is_told_to() {
     let points = ["before-fsync", "after-fsync", "before-reply"];
     // Clients are answered by anybody, or by the primary alone.
-    let anybody = json!({"class": "failpoint", "aim": "one", "nodes": ["n1"]});
+    let any_node = json!({"class": "failpoint", "aim": "one", "nodes": ["n1"]});
     let primary = json!({"class": "failpoint", "aim": "primaries"});
-    for (target, fault) in [("quorum-kv", anybody), ("primary-backup", primary)] {
-        let home = Home::new();
+    for (target, fault) in [("quorum-kv", any_node), ("primary-backup", primary)] {
+        let dir = TestDir::new();
         let step = |(id, point): (usize, &&str)| {
             let mut fault = fault.clone();
             fault["point"] = json!(point);
             json!({"id": id, "at_ms": 100 + 2000 * id, "for_ms": 1400, "fault": fault})
         };
         let steps: Vec<Json> = points.iter().enumerate().map(step).collect();
-        let steps = home.file("steps.json", &schedule(&steps));
+        let steps = dir.file("steps.json", &schedule(&steps));
         let mut command = stormglass(["run", target, "--nodes", "3", "--time-limit", "6200ms", "--schedule"]);
-        command.args([&steps, "--out"]).arg(home.out());
+        command.args([&steps, "--out"]).arg(dir.out());
         finish(command).with_code(0);
-        let history = home.history();
+        let history = dir.history();
         let died = history.iter().filter(|event| is_installed(event, "failpoint"));
         let died: Vec<&str> = died.filter_map(|event| event["value"]["kind"].as_str()).collect();
         assert_eq!(died, points, "{target}");
-        home.assert_nothing_is_left();
+        dir.assert_nothing_is_left();
     }
 }
 
 #[test]
 fn a_cluster_grows_and_shrinks_under_load() {
-    let home = Home::new();
+    let dir = TestDir::new();
     let step = json!({"id": 0, "at_ms": 500, "for_ms": 1000,
         "fault": {"class": "membership", "aim": "one", "nodes": ["n4"], "change": "add"}});
-    let steps = home.file("steps.json", &schedule(&[step]));
-    let ended = finish(home.raft(&["--nodes", "4", "--time-limit", "3s", "--schedule", &steps])).with_code(0);
+    let steps = dir.file("steps.json", &schedule(&[step]));
+    let ended = finish(dir.raft(&["--nodes", "4", "--time-limit", "3s", "--schedule", &steps])).with_code(0);
     assert!(ended.stdout.contains("membership"), "{}", ended.stdout);
     let members = |f: &str, list: &str| -> Vec<usize> {
-        let history = home.history();
+        let history = dir.history();
         let of_step = history.iter().filter(|event| event["f"] == f);
         let lists = of_step.filter_map(|event| event["evidence"]["nodes"][0].pointer(list)?.as_array());
         lists.map(Vec::len).collect()
@@ -155,27 +156,27 @@ fn a_cluster_grows_and_shrinks_under_load() {
     assert_eq!(members("left-out", "/members_left"), [3]);
     assert_eq!(members("membership", "/joined/members"), [4]);
     assert_eq!(members("membership", "/members_left"), [3]);
-    home.assert_nothing_is_left();
+    dir.assert_nothing_is_left();
 }
 
 #[test]
 fn the_seed_fixes_the_schedule_and_a_stored_schedule_is_replayed() {
-    let home = Home::new();
-    let storm = |seed: &str| -> Json {
+    let dir = TestDir::new();
+    let with_faults = |seed: &str| -> Json {
         let brief =
             ["--nodes", "3", "--time-limit", "1s", "--fault-interval", "300ms", "--quiet", "--seed", seed];
-        finish(home.raft(&brief));
-        home.json("schedule.json")
+        finish(dir.raft(&brief));
+        dir.json("schedule.json")
     };
-    let first = storm("30");
-    assert_eq!(first, storm("30"));
-    assert_ne!(first, storm("31"));
+    let first = with_faults("30");
+    assert_eq!(first, with_faults("30"));
+    assert_ne!(first, with_faults("31"));
 
-    let stored = home.file("stored.json", &first.to_string());
-    let ended = finish(home.raft(&["--nodes", "3", "--time-limit", "1s", "--schedule", &stored, "--json"]));
-    assert_eq!(home.json("schedule.json"), first);
+    let stored = dir.file("stored.json", &first.to_string());
+    let ended = finish(dir.raft(&["--nodes", "3", "--time-limit", "1s", "--schedule", &stored, "--json"]));
+    assert_eq!(dir.json("schedule.json"), first);
     let steps = first["steps"].as_array().unwrap().len();
-    let carried_out = home.history();
+    let carried_out = dir.history();
     let carried_out = carried_out.iter().filter(|event| event["value"]["action"] == "install").count();
     assert_eq!(carried_out, steps, "{}", ended.stderr);
     let again = ended.json()["plan"]["rerun"].as_str().unwrap().to_owned();
@@ -184,15 +185,15 @@ fn the_seed_fixes_the_schedule_and_a_stored_schedule_is_replayed() {
 
 #[test]
 fn a_run_whose_fault_never_took_effect_is_unknown() {
-    let home = Home::new();
+    let dir = TestDir::new();
     // The server that is to be paused is dead all the while.
     let steps = [
         json!({"id": 0, "at_ms": 100, "for_ms": 5000, "fault": {"class": "kill", "aim": "one", "nodes": ["n1"]}}),
         json!({"id": 1, "at_ms": 900, "for_ms": 100, "fault": {"class": "pause", "aim": "one", "nodes": ["n1"]}}),
     ];
-    let path = home.file("schedule.json", &schedule(&steps));
-    let ended = finish(home.raft(&["--nodes", "3", "--time-limit", "2s", "--schedule", &path, "--json"]))
-        .with_code(2);
+    let path = dir.file("schedule.json", &schedule(&steps));
+    let ended =
+        finish(dir.raft(&["--nodes", "3", "--time-limit", "2s", "--schedule", &path, "--json"])).with_code(2);
     let result = ended.json();
     assert_eq!((&result["verdict"], &result["coverage"]["verdict"]), (&"unknown".into(), &"thin".into()));
     let reason = result["reason"].as_str().unwrap();
@@ -203,9 +204,9 @@ fn a_run_whose_fault_never_took_effect_is_unknown() {
 
 #[test]
 fn clients_are_cut_off_alone_and_together_and_control_is_not() {
-    let home = Home::new();
-    let cut = |id: u64, at_ms: u64, kind: &str, grudge: Json| {
-        let fault = json!({"class": "partition", "kind": kind, "grudge": grudge});
+    let dir = TestDir::new();
+    let cut = |id: u64, at_ms: u64, kind: &str, links: Json| {
+        let fault = json!({"class": "partition", "kind": kind, "grudge": links});
         json!({"id": id, "at_ms": at_ms, "for_ms": 1000, "fault": fault})
     };
     let from_all = |who: &str| json!({who: ["n1", "n2", "n3"], "n1": [who], "n2": [who], "n3": [who]});
@@ -216,10 +217,10 @@ fn clients_are_cut_off_alone_and_together_and_control_is_not() {
         json!({"id": 2, "at_ms": 1400, "for_ms": 100, "fault": {"class": "kill", "aim": "one", "nodes": ["n2"]}}),
         cut(3, 2500, "one", json!({"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]})),
     ];
-    let path = home.file("schedule.json", &schedule(&steps));
+    let path = dir.file("schedule.json", &schedule(&steps));
     let run = ["--nodes", "3", "--concurrency", "5", "--time-limit", "4s", "--schedule", &path, "--json"];
-    let ended = finish(home.raft(&run));
-    let history = home.history();
+    let ended = finish(dir.raft(&run));
+    let history = dir.history();
     let at = |id: u64, action: &str| {
         let found =
             history.iter().position(|event| event["value"]["id"] == id && event["value"]["action"] == action);

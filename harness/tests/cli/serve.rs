@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use nix::sys::signal::Signal;
 use serde_json::Value as Json;
 
-use crate::program::{AFTERLIFE, Home, LIMIT, Running, finish, stormglass};
+use crate::program::{CLEANUP_TIMEOUT, LIMIT, Running, TestDir, finish, stormglass};
 
 struct Server {
     running: Running,
@@ -15,19 +15,19 @@ struct Server {
 }
 
 impl Server {
-    fn start(home: &Home, more: &[&str]) -> Self {
+    fn start(dir: &TestDir, more: &[&str]) -> Self {
         let mut command = stormglass(["serve", "--listen", "127.0.0.1:0"]);
-        command.args(more).arg(home.out()).env_remove("STORMGLASS_TOKEN");
+        command.args(more).arg(dir.out()).env_remove("STORMGLASS_TOKEN");
         let mut running = Running::start(command);
         let address = running.await_some("an address", |running| {
-            let said = running.stdout_so_far();
-            Some(said.trim().strip_prefix("http://")?.split('/').next()?.to_owned())
+            let output = running.stdout_so_far();
+            Some(output.trim().strip_prefix("http://")?.split('/').next()?.to_owned())
         });
         Server { running, address }
     }
 
     /// The head and the body of an answer, however it is sent.
-    fn ask(&self, request: &str, headers: &str) -> (String, Vec<u8>) {
+    fn request(&self, request: &str, headers: &str) -> (String, Vec<u8>) {
         let mut stream = TcpStream::connect(&self.address).expect("a server");
         stream.set_read_timeout(Some(LIMIT)).unwrap();
         write!(stream, "{request} HTTP/1.0\r\n{headers}\r\n").unwrap();
@@ -38,22 +38,22 @@ impl Server {
     }
 
     fn get(&self, path: &str) -> (String, Vec<u8>) {
-        self.ask(&format!("GET {path}"), "Host: localhost\r\n")
+        self.request(&format!("GET {path}"), "Host: localhost\r\n")
     }
 
     fn end(self) {
         self.running.signal(Signal::SIGINT);
-        let _ = self.running.end_within(AFTERLIFE).with_code(0);
+        let _ = self.running.end_within(CLEANUP_TIMEOUT).with_code(0);
     }
 }
 
 #[test]
 fn runs_are_shown_to_this_machine_and_nothing_else_is() {
-    let home = Home::new();
-    let _ = finish(home.raft(&["--nodes", "3", "--time-limit", "1s", "--faults", "none", "--seed", "7"]))
+    let dir = TestDir::new();
+    let _ = finish(dir.raft(&["--nodes", "3", "--time-limit", "1s", "--faults", "none", "--seed", "7"]))
         .with_code(0);
-    fs::write(home.path().join("secret"), "nobody's business").unwrap();
-    let server = Server::start(&home, &[]);
+    fs::write(dir.path().join("secret"), "nobody's business").unwrap();
+    let server = Server::start(&dir, &[]);
     let (head, body) = server.get("/");
     assert!(head.starts_with("HTTP/1.0 200") && String::from_utf8_lossy(&body).contains("<!DOCTYPE html>"));
     let listing: Json = serde_json::from_slice(&server.get("/runs").1).unwrap();
@@ -66,14 +66,14 @@ fn runs_are_shown_to_this_machine_and_nothing_else_is() {
 
     let (head, report) = server.get(&format!("/files/{path}/report.html"));
     assert!(head.contains("text/html") && head.contains("nosniff"), "{head}");
-    assert_eq!(report, fs::read(home.out().join(path).join("report.html")).unwrap());
+    assert_eq!(report, fs::read(dir.out().join(path).join("report.html")).unwrap());
     let results: Json = serde_json::from_slice(&server.get(&format!("/results/{path}")).1).unwrap();
     assert_eq!(results["seed"], 7);
     let (head, zip) = server.get(&format!("/zip/{path}"));
     assert!(head.contains("application/zip") && zip.starts_with(b"PK") && zip.len() > 1000, "{head}");
-    let (_, news) = server.get(&format!("/live/{path}"));
-    let news = String::from_utf8_lossy(&news).into_owned();
-    assert!(news.contains("\"done\":true") && news.contains("\"phase\":\"done\""), "{news}");
+    let (_, updates) = server.get(&format!("/live/{path}"));
+    let updates = String::from_utf8_lossy(&updates).into_owned();
+    assert!(updates.contains("\"done\":true") && updates.contains("\"phase\":\"done\""), "{updates}");
 
     for path in [
         "/files/../secret",
@@ -87,15 +87,15 @@ fn runs_are_shown_to_this_machine_and_nothing_else_is() {
         assert!(head.starts_with("HTTP/1.0 404"), "{path}: {head}");
         assert!(!String::from_utf8_lossy(&body).contains("business"), "{path}");
     }
-    let (head, _) = server.ask("GET /runs", "Host: evil.example\r\n");
+    let (head, _) = server.request("GET /runs", "Host: evil.example\r\n");
     assert!(head.starts_with("HTTP/1.0 403"), "{head}");
-    let (head, _) = server.ask("DELETE /runs", "Host: localhost\r\n");
+    let (head, _) = server.request("DELETE /runs", "Host: localhost\r\n");
     assert!(head.starts_with("HTTP/1.0 405"), "{head}");
     server.end();
 }
 
 /// What a browser makes of an address, once its scripts have asked for what they want.
-fn browsed(home: &Home, address: &str) -> Option<String> {
+fn browsed(dir: &TestDir, address: &str) -> Option<String> {
     let mut command = std::process::Command::new("chromium");
     command
         .args([
@@ -107,7 +107,7 @@ fn browsed(home: &Home, address: &str) -> Option<String> {
         ])
         .args(["--disable-background-networking", "--disable-component-update", "--disable-sync"])
         .args(["--virtual-time-budget=5000", "--window-size=1300,1000", "--dump-dom"])
-        .arg(format!("--user-data-dir={}", home.path().join("browser").display()))
+        .arg(format!("--user-data-dir={}", dir.path().join("browser").display()))
         .arg(address);
     let Ok(output) = command.output() else {
         println!("skipped: no Chromium found in PATH");
@@ -118,12 +118,12 @@ fn browsed(home: &Home, address: &str) -> Option<String> {
 
 #[test]
 fn the_page_shows_runs_and_compares_two_in_a_browser() {
-    let home = Home::new();
+    let dir = TestDir::new();
     for seed in ["7", "8"] {
         let run = ["--nodes", "1", "--time-limit", "300ms", "--faults", "none", "--seed", seed];
-        let _ = finish(home.raft(&run)).with_code(0);
+        let _ = finish(dir.raft(&run)).with_code(0);
     }
-    let server = Server::start(&home, &[]);
+    let server = Server::start(&dir, &[]);
     let listing: Json = serde_json::from_slice(&server.get("/runs").1).unwrap();
     let paths = [0, 1].map(|n| listing["runs"][n]["path"].as_str().unwrap());
     let compare = format!("#compare={}", paths.join(","));
@@ -131,7 +131,7 @@ fn the_page_shows_runs_and_compares_two_in_a_browser() {
         ("", ["raft-kv · register", "2 runs", "✓ valid"]),
         (compare.as_str(), ["Two runs side by side", "read p99", "checker linearizable"]),
     ] {
-        let Some(dom) = browsed(&home, &format!("http://{}/{view}", server.address)) else { return };
+        let Some(dom) = browsed(&dir, &format!("http://{}/{view}", server.address)) else { return };
         let root = dom.split('>').find(|tag| tag.contains("<html")).unwrap_or_default();
         assert!(root.contains("data-ready") && !root.contains("data-errors"), "{view}: {root}");
         for text in texts {
@@ -143,22 +143,22 @@ fn the_page_shows_runs_and_compares_two_in_a_browser() {
 
 #[test]
 fn others_need_a_token() {
-    let home = Home::new();
-    fs::create_dir_all(home.out()).unwrap();
-    let runs = home.out().to_str().unwrap().to_owned();
+    let dir = TestDir::new();
+    fs::create_dir_all(dir.out()).unwrap();
+    let runs = dir.out().to_str().unwrap().to_owned();
     let mut open = stormglass(["serve", "--listen", "0.0.0.0:0", &runs]);
     open.env_remove("STORMGLASS_TOKEN");
     let ended = finish(open).with_code(254);
     assert!(ended.stderr.contains("give a token"), "{}", ended.stderr);
     let token = "0123456789abcdef";
-    let server = Server::start(&home, &["--token", token]);
+    let server = Server::start(&dir, &["--token", token]);
     assert!(server.get("/runs").0.starts_with("HTTP/1.0 403"));
     assert!(server.get("/runs?token=wrong-wrong-wrong").0.starts_with("HTTP/1.0 403"));
     let (head, _) = server.get(&format!("/runs?token={token}"));
     assert!(head.starts_with("HTTP/1.0 200") && head.to_lowercase().contains("set-cookie"), "{head}");
     let cookie = format!("Host: any.example\r\nCookie: a=b; stormglass-token={token}\r\n");
-    assert!(server.ask("GET /runs", &cookie).0.starts_with("HTTP/1.0 200"));
+    assert!(server.request("GET /runs", &cookie).0.starts_with("HTTP/1.0 200"));
     let bearer = format!("Authorization: Bearer {token}\r\n");
-    assert!(server.ask("GET /runs", &bearer).0.starts_with("HTTP/1.0 200"));
+    assert!(server.request("GET /runs", &bearer).0.starts_with("HTTP/1.0 200"));
     server.end();
 }

@@ -2,21 +2,21 @@
 
 use nix::sys::signal::Signal;
 
-use crate::program::{Home, Running, is_ok, send};
+use crate::program::{Running, TestDir, is_ok, send};
 
 #[test]
 fn a_server_that_dies_while_the_cluster_comes_up_is_a_failure_of_the_harness() {
-    let home = Home::new();
+    let dir = TestDir::new();
     // Time enough before there is a primary.
-    let mut running = Running::start(home.raft(&["--nodes", "3", "--opt", "election-timeout=15s", "--json"]));
-    let log = home.latest().join("nodes/n2/server.log");
+    let mut running = Running::start(dir.raft(&["--nodes", "3", "--opt", "election-timeout=15s", "--json"]));
+    let log = dir.latest().join("nodes/n2/server.log");
     let victim = running.await_some("the server of n2", |_| {
         let serving = std::fs::read_to_string(&log).is_ok_and(|log| log.contains("serving"));
-        serving.then(|| home.server("n2")).flatten()
+        serving.then(|| dir.server("n2")).flatten()
     });
     send(victim, Signal::SIGABRT);
     let ended = running.end_within(crate::program::LIMIT).with_code(255);
-    home.assert_nothing_is_left();
+    dir.assert_nothing_is_left();
     let result = ended.json();
     let reason = result["reason"].as_str().unwrap();
     for part in ["deploying raft-kv failed", "node n2", "killed by SIGABRT", "nodes/n2/server.log", "serving"]
@@ -24,29 +24,29 @@ fn a_server_that_dies_while_the_cluster_comes_up_is_a_failure_of_the_harness() {
         assert!(reason.contains(part), "`{part}` is missing in {reason}");
     }
     assert_eq!(result["verdict"], "unknown", "our failure says nothing of the system");
-    assert!(home.latest().join("plan.json").exists());
+    assert!(dir.latest().join("plan.json").exists());
 }
 
 #[test]
 fn a_server_that_dies_in_mid_run_makes_the_run_unknown_and_is_started_again() {
-    let home = Home::new();
+    let dir = TestDir::new();
     let mut running =
-        Running::start(home.raft(&["--nodes", "3", "--faults", "none", "--time-limit", "3s", "--json"]));
+        Running::start(dir.raft(&["--nodes", "3", "--faults", "none", "--time-limit", "3s", "--json"]));
     let victim = running.await_some("a load", |_| {
-        (home.history().iter().filter(|event| is_ok(event)).count() > 30).then(|| home.server("n2")).flatten()
+        (dir.history().iter().filter(|event| is_ok(event)).count() > 30).then(|| dir.server("n2")).flatten()
     });
     send(victim, Signal::SIGABRT);
     let ended = running.end_within(crate::program::LIMIT).with_code(2);
-    home.assert_nothing_is_left();
+    dir.assert_nothing_is_left();
 
-    let history = home.history();
+    let history = dir.history();
     let crashes: Vec<_> = history.iter().filter(|event| event["f"] == "crash").collect();
     let [crash] = crashes[..] else { panic!("one crash: {crashes:?}") };
     assert_eq!(crash["value"]["node"], "n2");
     assert_eq!(crash["value"]["status"], "killed by SIGABRT");
     assert!(crash["value"]["log_tail"].as_str().unwrap().contains("serving"), "{crash}");
 
-    for result in [ended.json(), home.json("results.json")] {
+    for result in [ended.json(), dir.json("results.json")] {
         let servers = &result["checkers"]["servers"];
         assert_eq!((&servers["verdict"], &result["verdict"]), (&"unknown".into(), &"unknown".into()));
         for reason in [&servers["reason"], &result["reason"]] {

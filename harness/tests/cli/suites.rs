@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::program::{Home, finish, stormglass};
+use crate::program::{TestDir, finish, stormglass};
 
 const CASES: &str = r#"
 title = "Three things"
@@ -38,12 +38,12 @@ address = "{{ node.client_ip }}:1"
 
 #[test]
 fn a_suite_tells_of_each_case_whether_it_is_as_expected_and_what_was_left_out() {
-    let home = Home::new();
-    let target = home.file("missing.toml", MISSING);
-    let file = home.file("three.toml", &CASES.replace("MISSING", &target));
+    let dir = TestDir::new();
+    let target = dir.file("missing.toml", MISSING);
+    let file = dir.file("three.toml", &CASES.replace("MISSING", &target));
     let suite = |file: &str, more: &[&str]| {
         let mut command = stormglass(["suite", file, "--jobs", "2"]);
-        command.args(more).arg("--out").arg(home.out());
+        command.args(more).arg("--out").arg(dir.out());
         finish(command)
     };
     let table = suite(&file, &[]).with_code(2).stdout;
@@ -55,7 +55,7 @@ fn a_suite_tells_of_each_case_whether_it_is_as_expected_and_what_was_left_out() 
     ] {
         assert!(table.contains(row), "{row} is missing in\n{table}");
     }
-    let stored = home.out().join("suite-three");
+    let stored = dir.out().join("suite-three");
     assert!(table.contains(fs::read_to_string(stored.join("summary.md")).unwrap().trim_end()));
     assert_eq!(fs::read_to_string(stored.join("finished.jsonl")).unwrap().lines().count(), 4);
     let kept = fs::read_dir(stored.join("runs/raft-kv-register")).unwrap();
@@ -63,7 +63,7 @@ fn a_suite_tells_of_each_case_whether_it_is_as_expected_and_what_was_left_out() 
     assert_eq!(kept, 0, "what was as expected is not kept");
 
     // An expected violation that does not come is no success.
-    let wrong = home.file(
+    let wrong = dir.file(
         "wrong.toml",
         &CASES.replace("invalid:stale-read|lost-write", "valid").replace("MISSING", &target),
     );
@@ -74,8 +74,8 @@ fn a_suite_tells_of_each_case_whether_it_is_as_expected_and_what_was_left_out() 
 
 #[test]
 fn a_suite_that_is_wrong_is_told_with_its_line_before_anything_runs() {
-    let home = Home::new();
-    let file = home
+    let dir = TestDir::new();
+    let file = dir
         .file("bad.toml", "title = \"t\"\n[[case]]\nname = \"a\"\nrun = \"raft-vk\"\nexpect = \"valid\"\n");
     let ended = finish(stormglass(["suite", &file])).with_code(254);
     assert!(ended.stderr.contains("bad.toml:4: unknown target `raft-vk`"), "{}", ended.stderr);
@@ -83,16 +83,16 @@ fn a_suite_that_is_wrong_is_told_with_its_line_before_anything_runs() {
 
 #[test]
 fn shards_are_joined_and_told_to_the_pipeline() {
-    let home = Home::new();
+    let dir = TestDir::new();
     let case = |name: &str, seed: u64| {
         format!(
             "[[case]]\nname = \"{name}\"\nrun = \"raft-kv --nodes 1 --rate 200 --time-limit 200ms --faults none\"\nexpect = \"valid\"\nseeds = [{seed}]\n"
         )
     };
-    let file = home.file("two.toml", &format!("title = \"Two\"\n{}{}", case("a", 1), case("b", 1)));
-    let page = home.path().join("step-summary.md");
+    let file = dir.file("two.toml", &format!("title = \"Two\"\n{}{}", case("a", 1), case("b", 1)));
+    let page = dir.path().join("step-summary.md");
     let shard = |part: &str| {
-        let out = home.path().join(part.replace('/', "-"));
+        let out = dir.path().join(part.replace('/', "-"));
         let mut command = stormglass(["suite", &file, "--shard", part, "--keep", "always", "--out"]);
         command.arg(&out).env("GITHUB_STEP_SUMMARY", &page);
         let _ = finish(command).with_code(0);
@@ -100,18 +100,18 @@ fn shards_are_joined_and_told_to_the_pipeline() {
     };
     let parts = [shard("1/2"), shard("2/2")];
     assert_eq!(fs::read_to_string(&page).unwrap().matches("# Two").count(), 2, "a summary for each");
-    let merged = home.path().join("merged").to_str().unwrap().to_owned();
+    let merged = dir.path().join("merged").to_str().unwrap().to_owned();
     let merge = |parts: &[String]| {
         let mut command = stormglass(["merge", "--json", "--out", &merged]);
         command.args(parts).env_remove("GITHUB_STEP_SUMMARY");
         finish(command)
     };
     let whole = merge(&parts).with_code(0).json();
-    let folders: Vec<&str> =
+    let directories: Vec<&str> =
         (0..2).map(|n| whole["cases"][n]["runs"][0]["folder"].as_str().unwrap()).collect();
-    assert_ne!(folders[0], folders[1], "both have the seed 1, and may have begun in one second");
-    for folder in folders {
-        assert!(fs::exists(format!("{merged}/{folder}/report.html")).unwrap(), "{folder}");
+    assert_ne!(directories[0], directories[1], "both have the seed 1, and may have begun in one second");
+    for directory in directories {
+        assert!(fs::exists(format!("{merged}/{directory}/report.html")).unwrap(), "{directory}");
     }
     let half = merge(&parts[..1]).with_code(2).json();
     assert_eq!(half["missing_shards"], serde_json::json!([2]));

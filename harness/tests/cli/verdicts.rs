@@ -2,71 +2,71 @@
 
 use serde_json::json;
 
-use crate::program::{Ended, Home, finish, schedule, stormglass};
+use crate::program::{Ended, TestDir, finish, schedule, stormglass};
 
-fn run(home: &Home, target: &str, options: &str) -> Ended {
+fn run(dir: &TestDir, target: &str, options: &str) -> Ended {
     let mut command = stormglass(["run", target, "--rate", "100"]);
-    command.args(options.split(' ')).arg("--out").arg(home.out()).current_dir(home.path());
+    command.args(options.split(' ')).arg("--out").arg(dir.out()).current_dir(dir.path());
     finish(command)
 }
 
 /// A home for a run of Redis, if that is installed.
-pub fn home_with_redis() -> Option<Home> {
+pub fn dir_with_redis() -> Option<TestDir> {
     let is_installed = std::process::Command::new("redis-server").arg("--version").output().is_ok();
     if !is_installed {
         println!("skipped: there is no redis-server; the package redis-server has it");
     }
-    is_installed.then(Home::new)
+    is_installed.then(TestDir::new)
 }
 
 /// A target file for one Redis server that starts after the shell commands in `before`.
-pub fn redis_file(home: &Home, before: &str, more: &str) -> String {
+pub fn redis_file(dir: &TestDir, before: &str, more: &str) -> String {
     let text = format!(
         "max_nodes = 1\n[node]\ncommand = 'sh'\n\
          args = ['-ec', '''{before}\nexec redis-server --protected-mode no''']\n\
          [client]\nprotocol = 'redis'\naddress = '{{{{ node.client_ip }}}}:6379'\n{more}"
     );
-    home.file("store.toml", &text)
+    dir.file("store.toml", &text)
 }
 
 #[track_caller]
-fn assert_reason(home: &Home, part: &str) {
-    let reason = home.json("results.json")["reason"].to_string();
+fn assert_reason(dir: &TestDir, part: &str) {
+    let reason = dir.json("results.json")["reason"].to_string();
     assert!(reason.contains(part), "`{part}` is missing in {reason}");
 }
 
 #[test]
 fn a_server_that_refuses_every_write_is_unknown_with_its_error() {
-    let Some(home) = home_with_redis() else { return };
-    let ended = run(&home, "redis", "-n 1 -w append -t 1s --faults none --opt min-replicas=1").with_code(2);
+    let Some(dir) = dir_with_redis() else { return };
+    let ended = run(&dir, "redis", "-n 1 -w append -t 1s --faults none --opt min-replicas=1").with_code(2);
     assert!(ended.stdout.contains("NOREPLICAS"), "{}", ended.stdout);
-    assert_reason(&home, "no change succeeded during the load");
+    assert_reason(&dir, "no change succeeded during the load");
 }
 
 #[test]
 fn successes_after_the_last_healing_do_not_count() {
-    let Some(home) = home_with_redis() else { return };
+    let Some(dir) = dir_with_redis() else { return };
     let refuse_until_healed = r#"
         (for _ in $(seq 600); do grep -q '"phase":"heal"' ../../history.jsonl && break; sleep 0.1; done
          redis-cli config set min-replicas-to-write 0) &
         exec redis-server --protected-mode no --min-replicas-to-write 1"#;
-    let target = redis_file(&home, refuse_until_healed, "");
-    run(&home, &target, "-w counter -t 1s --faults pause --fault-interval 300ms").with_code(2);
-    assert_reason(&home, "no change succeeded during the load");
-    assert_eq!(home.json("results.json")["coverage"]["verdict"], "thin");
+    let target = redis_file(&dir, refuse_until_healed, "");
+    run(&dir, &target, "-w counter -t 1s --faults pause --fault-interval 300ms").with_code(2);
+    assert_reason(&dir, "no change succeeded during the load");
+    assert_eq!(dir.json("results.json")["coverage"]["verdict"], "thin");
 }
 
 #[test]
 fn final_reads_from_a_deposed_primary_prove_nothing() {
-    let Some(home) = home_with_redis() else { return };
+    let Some(dir) = dir_with_redis() else { return };
     let fault = json!({"class": "partition", "kind": "custom", "grudge": {"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]}});
     // On a busy machine the sentinels may need longer for a failover, without which nothing is lost.
     let after_failover = [3000, 8000, 20_000].into_iter().find_map(|ms| {
-        home.file("late.json", &schedule(&[json!({"id": 0, "at_ms": 300, "for_ms": ms, "fault": fault})]));
+        dir.file("late.json", &schedule(&[json!({"id": 0, "at_ms": 300, "for_ms": ms, "fault": fault})]));
         let options =
             format!("-n 3 -t {ms}ms --schedule late.json --opt down-after=300ms --recovery-limit 2s");
-        let ended = run(&home, "redis", &options);
-        let mut claims = home.history().into_iter().filter(|event| event["f"] == "primaries");
+        let ended = run(&dir, "redis", &options);
+        let mut claims = dir.history().into_iter().filter(|event| event["f"] == "primaries");
         claims.any(|event| event["value"].as_object().is_some_and(|nodes| nodes.len() > 1)).then_some(ended)
     });
     let ended = after_failover.expect("a failover");
@@ -75,50 +75,50 @@ fn final_reads_from_a_deposed_primary_prove_nothing() {
 
 #[test]
 fn a_second_primary_that_stays_makes_the_run_unknown() {
-    let Some(home) = home_with_redis() else { return };
+    let Some(dir) = dir_with_redis() else { return };
     let text = r#"
         node = { command = 'redis-server', args = ['--protected-mode', 'no'] }
         client = { protocol = 'redis', address = '{{ node.client_ip }}:6379' }
         primary.command = ['sh', '-c', 'test {{ node.name }} = n1 || grep -q invoke runs/latest/history.jsonl']"#;
     let options = "-n 2 -c 1 -w set -t 1s --faults none --recovery-limit 1s";
-    run(&home, &home.file("two.toml", text), options).with_code(2);
-    let doubt = home.json("results.json")["checkers"]["run"]["reason"].to_string();
-    assert!(doubt.contains("did not settle"), "{doubt}");
+    run(&dir, &dir.file("two.toml", text), options).with_code(2);
+    let reason = dir.json("results.json")["checkers"]["run"]["reason"].to_string();
+    assert!(reason.contains("did not settle"), "{reason}");
 }
 
 #[test]
 fn a_server_that_refuses_its_files_after_a_failed_fsync_names_the_disk() {
-    let Some(home) = home_with_redis() else { return };
+    let Some(dir) = dir_with_redis() else { return };
     if std::fs::File::open("/dev/fuse").is_err() {
         println!("skipped: disk faults need /dev/fuse");
         return;
     }
     run(
-        &home,
+        &dir,
         "redis",
         "-n 1 -t 2s --faults disk:fsync-error --fault-interval 1s --recovery-limit 1s --seed 1",
     )
     .with_code(2);
-    assert_reason(&home, "n1 does not start because a failed fsync damaged its files");
-    assert!(home.json("results.json")["checkers"]["servers"].is_null(), "the fault explains every crash");
+    assert_reason(&dir, "n1 does not start because a failed fsync damaged its files");
+    assert!(dir.json("results.json")["checkers"]["servers"].is_null(), "the fault explains every crash");
 }
 
 #[test]
 fn a_slow_or_missing_primary_command_is_named_and_not_the_server() {
-    let Some(home) = home_with_redis() else { return };
+    let Some(dir) = dir_with_redis() else { return };
     for (command, reason) in
         [("'sleep', '0.85'", "command `sleep` took"), ("'./absent'", "command: cannot start")]
     {
-        let target = redis_file(&home, "", &format!("[primary]\ncommand = [{command}]"));
-        run(&home, &target, "--faults none").with_code(255);
-        assert_reason(&home, &format!("node n1: the [primary] {reason}"));
+        let target = redis_file(&dir, "", &format!("[primary]\ncommand = [{command}]"));
+        run(&dir, &target, "--faults none").with_code(255);
+        assert_reason(&dir, &format!("node n1: the [primary] {reason}"));
     }
 }
 
 #[test]
 fn the_terminal_shows_the_last_words_of_a_server_that_does_not_start() {
-    let home = Home::new();
-    let target = redis_file(&home, "seq 1000; echo unknown setting; exit 1", "");
-    let ended = run(&home, &target, "--faults none").with_code(255);
+    let dir = TestDir::new();
+    let target = redis_file(&dir, "seq 1000; echo unknown setting; exit 1", "");
+    let ended = run(&dir, &target, "--faults none").with_code(255);
     assert!(ended.stdout.contains("| unknown setting"), "{}", ended.stdout);
 }

@@ -14,7 +14,7 @@ const LIMIT: Duration = Duration::from_secs(90);
 const CLASSES: [&str; 4] = ["partition", "kill", "pause", "clock"];
 /// The seed draws at least four faults of each class for three nodes that do not depend on who is
 /// primary, so that each class is sure to be installed.
-const STORM: [&str; 8] = [
+const FAULT_ARGS: [&str; 8] = [
     "--faults",
     "partition,kill,pause,clock",
     "--time-limit",
@@ -29,7 +29,7 @@ const STORM: [&str; 8] = [
 /// end as any such run ends on this machine.
 #[track_caller]
 pub fn weathers_the_storm(mut command: Command, out: &Path) {
-    command.args(STORM).args(["--rate", "300", "--json", "--out"]).arg(out).stdin(Stdio::null());
+    command.args(FAULT_ARGS).args(["--rate", "300", "--json", "--out"]).arg(out).stdin(Stdio::null());
     let output = command.output().expect("the program starts");
     let errors = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(0), "{errors}");
@@ -43,9 +43,9 @@ pub fn weathers_the_storm(mut command: Command, out: &Path) {
     let history = history(&run);
     for class in CLASSES {
         let faults = results["coverage"]["faults"].as_array().expect("faults").iter();
-        let told = faults.clone().find(|fault| fault["class"] == class).expect(class);
-        assert!(told["installed"].as_u64() > Some(0), "{told}");
-        assert_eq!(told["installed"], told["healed"], "{told}");
+        let coverage = faults.clone().find(|fault| fault["class"] == class).expect(class);
+        assert!(coverage["installed"].as_u64() > Some(0), "{coverage}");
+        assert_eq!(coverage["installed"], coverage["healed"], "{coverage}");
         assert!(history.iter().any(|event| is_installed(event, class)), "no {class}");
     }
     let everything = history.iter().find(|event| event["f"] == "heal").expect("everything is healed");
@@ -80,16 +80,16 @@ impl InMidStorm {
         fs::write(&file, schedule.to_string()).expect("a file");
         command.args(["--time-limit", "10m", "--rate", "300", "--quiet", "--schedule"]).arg(file);
         command.arg("--out").arg(out).stdin(Stdio::null()).stdout(Stdio::null());
-        let mut storm = InMidStorm(command.spawn().expect("the program starts"));
+        let mut run = InMidStorm(command.spawn().expect("the program starts"));
         let began = Instant::now();
         loop {
             let history = history(&out.join("latest"));
-            let in_force = |class: &&str| history.iter().any(|event| is_installed(event, class));
+            let is_active = |class: &&str| history.iter().any(|event| is_installed(event, class));
             let is_tried = history.iter().any(|event| event["f"] == "network");
-            if is_tried && ["partition", "pause", "clock", "slow", "limit"].iter().all(in_force) {
-                return storm;
+            if is_tried && ["partition", "pause", "clock", "slow", "limit"].iter().all(is_active) {
+                return run;
             }
-            let ended = storm.0.try_wait().expect("a child of ours");
+            let ended = run.0.try_wait().expect("a child of ours");
             assert!(ended.is_none() && began.elapsed() < LIMIT, "{ended:?}: {history:?}");
             std::thread::sleep(Duration::from_millis(20));
         }

@@ -22,11 +22,11 @@ impl Machine {
             String::from_utf8_lossy(&words).replace('\0', " ")
         };
         let out = out.display().to_string();
-        let ours = pids.iter().map(|pid| (pid, command(pid)));
+        let commands = pids.iter().map(|pid| (pid, command(pid)));
         Machine {
             mounts: lines(std::fs::read("/proc/self/mounts")),
             interfaces: names("/sys/class/net"),
-            processes: ours
+            processes: commands
                 .filter(|(_, command)| command.contains(&out))
                 .map(|(pid, command)| format!("{pid} ({})", command.chars().take(60).collect::<String>()))
                 .collect(),
@@ -35,7 +35,7 @@ impl Machine {
     }
 
     /// What is there now and was not before, in words.
-    pub fn drift(&self, now: &Machine) -> Vec<String> {
+    pub fn leaks(&self, now: &Machine) -> Vec<String> {
         let more = |what: &str, before: &BTreeSet<String>, now: &BTreeSet<String>| -> Vec<String> {
             now.difference(before).map(|one| format!("{what} {one}")).collect()
         };
@@ -49,8 +49,8 @@ impl Machine {
     }
 }
 
-fn names(folder: &str) -> BTreeSet<String> {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+fn names(dir: &str) -> BTreeSet<String> {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
 }
 
@@ -60,6 +60,6 @@ fn lines(text: std::io::Result<Vec<u8>>) -> BTreeSet<String> {
 
 /// Rules of the packet filter, without their counters; none where the program is not there.
 fn rules(program: &str) -> BTreeSet<String> {
-    let said = std::process::Command::new(program).output().map(|output| output.stdout);
-    lines(said).into_iter().filter(|line| line.starts_with("-A")).collect()
+    let stdout = std::process::Command::new(program).output().map(|output| output.stdout);
+    lines(stdout).into_iter().filter(|line| line.starts_with("-A")).collect()
 }

@@ -13,18 +13,18 @@ use std::process::{Command, ExitCode};
 
 use serde_json::Value as Json;
 
-use runs::Bench;
+use runs::Runner;
 
 type AnyError = Box<dyn std::error::Error>;
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    let (ours, options) = match args.iter().position(|arg| arg == "--") {
+    let (soak_args, options) = match args.iter().position(|arg| arg == "--") {
         Some(at) => (&args[..at], &args[at + 1..]),
         None => (&args[..], &[][..]),
     };
-    let times: u64 = ours.first().and_then(|n| n.parse().ok()).unwrap_or(100);
-    match soak(times, ours.get(1..).unwrap_or_default(), options) {
+    let times: u64 = soak_args.first().and_then(|n| n.parse().ok()).unwrap_or(100);
+    match soak(times, soak_args.get(1..).unwrap_or_default(), options) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
@@ -35,40 +35,40 @@ fn main() -> ExitCode {
 }
 
 fn soak(times: u64, only: &[String], options: &[String]) -> Result<bool, AnyError> {
-    let bench = Bench::new(options)?;
+    let runner = Runner::new(options)?;
     println!(
         "| fault | installed | healed | the run | the machine afterwards | after SIGKILL in mid-fault |"
     );
     println!("|---|---|---|---|---|---|");
-    bench.warm_up()?;
-    let mut all_well = true;
-    let faults = if only.is_empty() { every_fault(&bench)? } else { only.to_vec() };
+    runner.warm_up()?;
+    let mut all_passed = true;
+    let faults = if only.is_empty() { every_fault(&runner)? } else { only.to_vec() };
     for fault in faults {
-        let before = bench.machine();
-        let row = bench.torment(&fault, times)?;
-        let drift = before.drift(&bench.machine());
-        let death = bench.die_under(&row.pattern, &before)?;
-        let is_well = row.installed == times && row.healed == times && drift.is_empty() && death.is_ok();
-        all_well &= is_well;
-        let drift = if drift.is_empty() { "as before".to_owned() } else { drift.join("; ") };
-        let death = match death {
+        let before = runner.machine();
+        let row = runner.repeat_fault(&fault, times)?;
+        let leaks = before.leaks(&runner.machine());
+        let after_kill = runner.kill_during(&row.pattern, &before)?;
+        let passed = row.installed == times && row.healed == times && leaks.is_empty() && after_kill.is_ok();
+        all_passed &= passed;
+        let leaks = if leaks.is_empty() { "as before".to_owned() } else { leaks.join("; ") };
+        let after_kill = match after_kill {
             Ok(ms) => format!("as before within {ms} ms"),
             Err(left) => left,
         };
         println!(
-            "| `{fault}` | {} of {times} | {} | {} | {drift} | {death} |",
+            "| `{fault}` | {} of {times} | {} | {} | {leaks} | {after_kill} |",
             row.installed, row.healed, row.verdict
         );
-        for trouble in row.troubles.iter().take(3) {
-            println!("|  | {trouble} | | | | |");
+        for error in row.errors.iter().take(3) {
+            println!("|  | {error} | | | | |");
         }
     }
-    Ok(all_well)
+    Ok(all_passed)
 }
 
 /// Every variety that the program lists, patterns apart.
-fn every_fault(bench: &Bench) -> Result<Vec<String>, AnyError> {
-    let listed = Command::new(&bench.program).args(["list", "faults", "--json"]).output()?;
+fn every_fault(runner: &Runner) -> Result<Vec<String>, AnyError> {
+    let listed = Command::new(&runner.program).args(["list", "faults", "--json"]).output()?;
     let listed: Json = serde_json::from_slice(&listed.stdout)?;
     let mut faults = Vec::new();
     for class in listed["faults"].as_array().into_iter().flatten() {

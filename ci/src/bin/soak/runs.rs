@@ -14,14 +14,14 @@ use crate::machine::Machine;
 const PACE_MS: (u64, u64) = (80, 170);
 /// The same for faults that need the cluster to be at work: a place in the program must be passed, a
 /// change of members decided, and each of them may cost an election.
-const PATIENT_PACE_MS: (u64, u64) = (900, 600);
+const SLOW_PACE_MS: (u64, u64) = (900, 600);
 /// How long a fault may take until it is in force.
 const BEGINS_WITHIN: Duration = Duration::from_secs(60);
 /// Nothing of a run may be there longer than that.
 const GONE_WITHIN: Duration = Duration::from_secs(10);
 
 /// Where runs take place.
-pub struct Bench {
+pub struct Runner {
     /// The `stormglass` of this build.
     pub program: PathBuf,
     out: PathBuf,
@@ -33,24 +33,24 @@ pub struct Row {
     pub installed: u64,
     pub healed: u64,
     pub verdict: String,
-    pub troubles: BTreeSet<String>,
+    pub errors: BTreeSet<String>,
     /// The fault as it was drawn.
     pub pattern: Json,
 }
 
-impl Drop for Bench {
+impl Drop for Runner {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.out);
     }
 }
 
-impl Bench {
+impl Runner {
     /// Runs with these options beside our own.
     pub fn new(options: &[String]) -> Result<Self, AnyError> {
         let program = std::env::current_exe()?.with_file_name("stormglass");
         let out = std::env::temp_dir().join(format!("stormglass-soak-{}", std::process::id()));
         std::fs::create_dir_all(&out)?;
-        Ok(Bench { program, out, options: options.to_vec() })
+        Ok(Runner { program, out, options: options.to_vec() })
     }
 
     /// The machine now.
@@ -84,21 +84,21 @@ impl Bench {
     }
 
     /// Draws one fault of this kind, and has it strike one node after the other, `times` times.
-    pub fn torment(&self, fault: &str, times: u64) -> Result<Row, AnyError> {
-        let aimed = match fault {
+    pub fn repeat_fault(&self, fault: &str, times: u64) -> Result<Row, AnyError> {
+        let spec = match fault {
             "partition" => "partition:one".to_owned(),
             _ => format!("{fault}@one"),
         };
-        self.run(fault, &["--time-limit", "1500ms", "--fault-interval", "500ms", "--faults", &aimed])?;
+        self.run(fault, &["--time-limit", "1500ms", "--fault-interval", "500ms", "--faults", &spec])?;
         let drawn: Json =
             serde_json::from_slice(&std::fs::read(self.out.join("latest").join("schedule.json"))?)?;
         let pattern = drawn["steps"].get(0).ok_or("no fault was drawn")?["fault"].clone();
-        let is_patient = ["failpoint", "membership"].iter().any(|class| fault.starts_with(class))
+        let is_slow = ["failpoint", "membership"].iter().any(|class| fault.starts_with(class))
             // Elsewhere everything takes longer.
             || !self.options.is_empty();
-        let (lasts_ms, rests_ms) = if is_patient { PATIENT_PACE_MS } else { PACE_MS };
+        let (lasts_ms, rests_ms) = if is_slow { SLOW_PACE_MS } else { PACE_MS };
         let step = |n: u64| {
-            let fault = on(&pattern, n);
+            let fault = on_node(&pattern, n);
             json!({"id": n, "at_ms": 200 + n * (lasts_ms + rests_ms), "for_ms": lasts_ms, "fault": fault})
         };
         let schedule = self.schedule((0..times).map(step).collect())?;
@@ -108,7 +108,7 @@ impl Bench {
             installed: 0,
             healed: 0,
             verdict: format!("exit code {code}"),
-            troubles: BTreeSet::new(),
+            errors: BTreeSet::new(),
             pattern,
         };
         for event in self.history()? {
@@ -118,7 +118,7 @@ impl Bench {
                 (Some("heal"), Some("healed")) if seen && event["value"]["id"].is_u64() => row.healed += 1,
                 (Some("install" | "heal"), Some("skipped" | "indeterminate")) => {
                     let reason = event["evidence"]["reason"].as_str().unwrap_or("no reason given");
-                    row.troubles.insert(reason.chars().take(200).collect());
+                    row.errors.insert(reason.chars().take(200).collect());
                 }
                 _ => {}
             }
@@ -128,8 +128,8 @@ impl Bench {
 
     /// SIGKILL to a run while the fault is in force. How long it took until the machine was as it had been
     /// `before`, ms, or what is left.
-    pub fn die_under(&self, pattern: &Json, before: &Machine) -> Result<Result<u128, String>, AnyError> {
-        let step = json!({"id": 0, "at_ms": 200, "for_ms": 600_000, "fault": on(pattern, 0)});
+    pub fn kill_during(&self, pattern: &Json, before: &Machine) -> Result<Result<u128, String>, AnyError> {
+        let step = json!({"id": 0, "at_ms": 200, "for_ms": 600_000, "fault": on_node(pattern, 0)});
         let schedule = self.schedule(vec![step])?;
         let _ = std::fs::remove_file(self.out.join("latest"));
         let mut run = self
@@ -138,22 +138,22 @@ impl Bench {
             .stderr(Stdio::null())
             .spawn()?;
         let began = Instant::now();
-        let is_in_force = || {
+        let is_active = || {
             let history = self.history().unwrap_or_default();
             history.iter().any(|event| event["value"]["action"] == "install")
         };
-        while !is_in_force() && began.elapsed() < BEGINS_WITHIN && run.try_wait()?.is_none() {
+        while !is_active() && began.elapsed() < BEGINS_WITHIN && run.try_wait()?.is_none() {
             std::thread::sleep(Duration::from_millis(20));
         }
-        let was_in_force = is_in_force() && run.try_wait()?.is_none();
+        let was_active = is_active() && run.try_wait()?.is_none();
         run.kill()?;
         let killed = Instant::now();
         run.wait()?;
-        if !was_in_force {
+        if !was_active {
             return Ok(Err("the fault never began".to_owned()));
         }
         loop {
-            let left = before.drift(&self.machine());
+            let left = before.leaks(&self.machine());
             if left.is_empty() {
                 return Ok(Ok(killed.elapsed().as_millis()));
             }
@@ -178,7 +178,7 @@ impl Bench {
 }
 
 /// The same fault on one node, a different one each time.
-fn on(pattern: &Json, n: u64) -> Json {
+fn on_node(pattern: &Json, n: u64) -> Json {
     let mut fault = pattern.clone();
     if fault["nodes"].is_array() {
         fault["nodes"] = json!([format!("n{}", n % 3 + 1)]);

@@ -79,7 +79,7 @@ pub struct ConvertArgs {
     pub path: PathBuf,
     /// The format to write
     #[arg(long, value_enum, value_name = "FORMAT")]
-    pub to: Written,
+    pub to: OutputFormat,
     /// Only the operations on this key, with the key taken off: what Knossos reads, which knows one object
     #[arg(long, value_name = "KEY")]
     pub key: Option<String>,
@@ -93,7 +93,7 @@ pub struct ConvertArgs {
 
 /// Formats that can be written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Written {
+pub enum OutputFormat {
     /// Our own, a JSON object per line
     Jsonl,
     /// Jepsen's, for Elle and Knossos

@@ -43,16 +43,16 @@ fn time(clock: libc::clockid_t) {
 pub(super) fn measure() -> Result<(), AnyError> {
     let mut callers = [Caller::start()?, Caller::start()?, Caller::start()?];
     let began = Instant::now();
-    let right = Clock::attach(callers[1].pid())?;
+    let normal = Clock::attach(callers[1].pid())?;
     let attached = began.elapsed();
-    let wrong = Clock::attach(callers[2].pid())?;
-    wrong.go_wrong(ClockFault::Jump { by_ms: 1000, every_ms: 10 })?;
+    let faulty = Clock::attach(callers[2].pid())?;
+    faulty.go_wrong(ClockFault::Jump { by_ms: 1000, every_ms: 10 })?;
 
     let mut costs = [const { [const { Vec::new() }; 3] }; CALLED.len()];
     for _ in 0..ROUNDS {
-        for (who, caller) in callers.iter_mut().enumerate() {
-            for (what, cost) in caller.ask()?.into_iter().enumerate() {
-                costs[what][who].push(cost);
+        for (process, caller) in callers.iter_mut().enumerate() {
+            for (what, cost) in caller.measure_round()?.into_iter().enumerate() {
+                costs[what][process].push(cost);
             }
         }
     }
@@ -60,29 +60,31 @@ pub(super) fn measure() -> Result<(), AnyError> {
         "ns per call, median of {ROUNDS} rounds  left alone  right  wrong  added at most"
     ));
     for ((name, _), costs) in CALLED.iter().zip(costs) {
-        let [alone, right, wrong] = costs.map(median);
-        let added = right.max(wrong) - alone;
-        output::out(format_args!("  {name:<34} {alone:>10.1} {right:>6.1} {wrong:>6.1} {added:>14.1}"));
+        let [unmodified, normal, faulty] = costs.map(median);
+        let added = normal.max(faulty) - unmodified;
+        output::out(format_args!(
+            "  {name:<34} {unmodified:>10.1} {normal:>6.1} {faulty:>6.1} {added:>14.1}"
+        ));
     }
 
     let began = Instant::now();
-    let mut farthest_ns = 0;
+    let mut max_error_ns = 0;
     for n in 0..READINGS {
         let offset_ms = n as i64 * 60_000;
-        right.go_wrong(ClockFault::Offset { offset_ms })?;
-        farthest_ns = farthest_ns.max((right.read()?.offset_ns - offset_ms * MS).abs());
+        normal.go_wrong(ClockFault::Offset { offset_ms })?;
+        max_error_ns = max_error_ns.max((normal.read()?.offset_ns - offset_ms * MS).abs());
     }
     let each = began.elapsed() / READINGS as u32;
     output::out(format_args!("taken hold of in {} us", attached.as_micros()));
     output::out(format_args!(
-        "changed and read {READINGS} times: {} us each, at most {farthest_ns} ns from what was asked",
+        "changed and read {READINGS} times: {} us each, at most {max_error_ns} ns from what was asked",
         each.as_micros()
     ));
     Ok(())
 }
 
 /// Calls when asked to, and tells what a call cost.
-pub(super) fn be_caller() -> Result<(), AnyError> {
+pub(super) fn run_caller() -> Result<(), AnyError> {
     for _ in std::io::stdin().lock().lines() {
         let costs = CALLED.map(|(_, call)| {
             let began = Instant::now();
@@ -99,8 +101,8 @@ pub(super) fn be_caller() -> Result<(), AnyError> {
 /// A process of this program that calls.
 struct Caller {
     child: Child,
-    questions: ChildStdin,
-    answers: BufReader<ChildStdout>,
+    stdin: ChildStdin,
+    stdout: BufReader<ChildStdout>,
 }
 
 impl Caller {
@@ -108,12 +110,12 @@ impl Caller {
         let mut command = Command::new("/proc/self/exe");
         command.args(["bench", "clock", "--caller"]).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn()?;
-        let (Some(questions), Some(answers)) = (child.stdin.take(), child.stdout.take()) else {
+        let (Some(stdin), Some(stdout)) = (child.stdin.take(), child.stdout.take()) else {
             return Err("a process without pipes".into());
         };
-        let mut caller = Caller { child, questions, answers: BufReader::new(answers) };
+        let mut caller = Caller { child, stdin, stdout: BufReader::new(stdout) };
         // So that it is past its beginnings.
-        caller.ask()?;
+        caller.measure_round()?;
         Ok(caller)
     }
 
@@ -121,10 +123,10 @@ impl Caller {
         self.child.id().cast_signed()
     }
 
-    fn ask(&mut self) -> Result<Vec<f64>, AnyError> {
-        self.questions.write_all(b"\n")?;
+    fn measure_round(&mut self) -> Result<Vec<f64>, AnyError> {
+        self.stdin.write_all(b"\n")?;
         let mut line = String::new();
-        self.answers.read_line(&mut line)?;
+        self.stdout.read_line(&mut line)?;
         Ok(line.split_whitespace().map(str::parse).collect::<Result<_, _>>()?)
     }
 }

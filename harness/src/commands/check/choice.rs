@@ -193,7 +193,7 @@ impl<'a> Choice<'a> {
             "rw-register" => return self.transactions(Holds::Registers),
             "closed-predicate" => {
                 let args = self.take(&[Group::Consistency, Group::Anomalies]);
-                Box::new(ClosedPredicate { promise: promise(&args.consistency, args)? })
+                Box::new(ClosedPredicate { promise: guarantee(&args.consistency, args)? })
             }
             "bank" => {
                 let args = self.take(&[Group::Bank]);
@@ -249,7 +249,7 @@ impl<'a> Choice<'a> {
             if holds == Holds::Registers {
                 self.take(&[Group::KeyOrder]);
             }
-            let promise = promise(&inferred, args)?;
+            let promise = guarantee(&inferred, args)?;
             let inference: Box<dyn Checker> = match holds {
                 Holds::Lists => Box::new(ListAppend { promise }),
                 Holds::Registers => Box::new(RwRegister {
@@ -260,12 +260,12 @@ impl<'a> Choice<'a> {
                     ..RwRegister::default()
                 }),
             };
-            let mut promised: Vec<Level> = inferred.iter().filter_map(|name| Level::by_name(name)).collect();
+            let mut required: Vec<Level> = inferred.iter().filter_map(|name| Level::by_name(name)).collect();
             if args.consistency.is_empty() && args.anomalies.is_empty() {
-                promised.push(Level::StrictSerializable);
+                required.push(Level::StrictSerializable);
             }
-            promised.retain(|level| !levels.contains(level));
-            let levels = promised.into_iter().map(|level| Isolation::new(level, holds)).collect();
+            required.retain(|level| !levels.contains(level));
+            let levels = required.into_iter().map(|level| Isolation::new(level, holds)).collect();
             checkers.push(Box::new(Decided { inference, levels }));
         }
         for level in levels {
@@ -275,7 +275,7 @@ impl<'a> Choice<'a> {
     }
 }
 
-fn promise(consistency: &[String], args: &CheckArgs) -> Result<Promise, PlanError> {
+fn guarantee(consistency: &[String], args: &CheckArgs) -> Result<Promise, PlanError> {
     let anomaly = |name: &String| {
         Anomaly::by_name(name).ok_or_else(|| {
             let known: Vec<&str> = Anomaly::all().map(Anomaly::name).collect();

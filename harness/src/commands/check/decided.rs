@@ -11,9 +11,9 @@ use checkers::transactions::Isolation;
 use checkers::{Budget, CheckResult, Checker, History, Verdict};
 
 /// The largest history that is looked at twice, in operations.
-const SMALL: usize = 20_000;
+const MAX_OPERATIONS: usize = 20_000;
 /// How many steps the second look may take.
-const STEPS: u64 = 2_000_000;
+const MAX_STEPS: u64 = 2_000_000;
 
 /// What a `valid` means that nothing else stands behind.
 const NOT_PROVED: &str = "no anomaly could be inferred; that is no proof, which --prove looks for";
@@ -40,13 +40,13 @@ impl Checker for Decided {
     }
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
-        let mut judgement = self.inference.check(history, budget);
-        if judgement.verdict != Verdict::Valid || self.levels.is_empty() {
-            return judgement;
+        let mut result = self.inference.check(history, budget);
+        if result.verdict != Verdict::Valid || self.levels.is_empty() {
+            return result;
         }
-        let mut proved = history.operations().nth(SMALL).is_none();
+        let mut proved = history.operations().nth(MAX_OPERATIONS).is_none();
         if proved {
-            let small = Budget { max_steps: STEPS.min(budget.max_steps), ..*budget };
+            let small = Budget { max_steps: MAX_STEPS.min(budget.max_steps), ..*budget };
             for level in &self.levels {
                 let second = level.check(history, &small);
                 if second.verdict == Verdict::Invalid {
@@ -55,9 +55,9 @@ impl Checker for Decided {
                 proved &= second.verdict == Verdict::Valid;
             }
         }
-        if !proved && judgement.reason.is_empty() {
-            judgement.reason = NOT_PROVED.to_owned();
+        if !proved && result.reason.is_empty() {
+            result.reason = NOT_PROVED.to_owned();
         }
-        judgement.with("proved", proved)
+        result.with("proved", proved)
     }
 }

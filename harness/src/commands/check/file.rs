@@ -23,7 +23,7 @@ const BUFFER_BYTES: usize = 1 << 20;
 
 /// What a path leads to.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Found {
+pub enum Input {
     /// A run of ours.
     Run,
     /// A history.
@@ -31,16 +31,16 @@ pub enum Found {
 }
 
 /// Looks what `path` leads to: a file, a run of ours, or a test in Jepsen's store.
-pub fn find(path: &Path) -> Result<Found, Box<dyn std::error::Error>> {
+pub fn find(path: &Path) -> Result<Input, Box<dyn std::error::Error>> {
     if !path.is_dir() {
-        return Ok(Found::File(path.to_owned()));
+        return Ok(Input::File(path.to_owned()));
     }
     if path.join(stored::HISTORY).exists() || path.join(stored::PLAN).exists() {
-        return Ok(Found::Run);
+        return Ok(Input::Run);
     }
     let names = ["history.edn", "history.edn.gz"];
     if let Some(jepsen) = names.iter().map(|name| path.join(name)).find(|file| file.exists()) {
-        return Ok(Found::File(jepsen));
+        return Ok(Input::File(jepsen));
     }
     let binary = path.join("test.jepsen").exists() || path.join("jepsen.history").exists();
     let why = if binary {

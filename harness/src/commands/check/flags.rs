@@ -46,7 +46,7 @@ pub(super) struct Flag {
 
 impl Flag {
     /// As it could be typed.
-    pub(super) fn typed(&self) -> String {
+    pub(super) fn to_arg(&self) -> String {
         if self.value.is_empty() { self.name.to_owned() } else { format!("{}={}", self.name, self.value) }
     }
 }

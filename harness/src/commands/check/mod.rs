@@ -15,12 +15,12 @@ use results::store::RunDir;
 use results::text::visible;
 use serde_json::{Value as Json, json};
 
+use crate::check::{CheckInput, Detail, Options, check_history_with};
 use crate::cli::args::CheckArgs;
 use crate::cli::options::CheckOptions;
-use crate::commands::complain;
-use crate::commands::run::say_results;
+use crate::commands::print_error;
+use crate::commands::run::print_results;
 use crate::exit::Exit;
-use crate::judge::{Case, Detail, Options, judge_with};
 use crate::plan::initial;
 use crate::{memory, output};
 
@@ -32,15 +32,15 @@ mod outputs;
 mod stored;
 
 use choice::{Chosen, choose};
-use file::Found;
+use file::Input;
 use outputs::Outputs;
 
 type AnyError = Box<dyn std::error::Error>;
 
 /// The field of the results' plan that lists the flags of a check. A run's own results do not have it.
-pub(super) const QUESTION: &str = "check";
+pub(super) const CHECK_FLAGS_FIELD: &str = "check";
 /// The default of `--check-limit`. With less time a check may find less evidence than the run has stored.
-const USUAL_LIMIT: Duration = Duration::from_secs(5 * 60);
+const DEFAULT_LIMIT: Duration = Duration::from_secs(5 * 60);
 
 /// Judges.
 pub fn check(args: &CheckArgs) -> ExitCode {
@@ -51,15 +51,15 @@ pub fn check(args: &CheckArgs) -> ExitCode {
 pub fn check_with(args: &CheckArgs, options: &CheckOptions) -> ExitCode {
     memory::guard(args.json);
     let subject = file::find(&args.path).and_then(|found| match found {
-        Found::Run => Subject::of_run(args, options),
-        Found::File(path) => Subject::of_file(args, options, path),
+        Input::Run => Subject::of_run(args, options),
+        Input::File(path) => Subject::of_file(args, options, path),
     });
-    match subject.and_then(|subject| subject.judge(args, options)) {
+    match subject.and_then(|subject| subject.check(args, options)) {
         Ok(code) => {
             memory::finish(code);
             ExitCode::from(code)
         }
-        Err(error) => complain(Exit::BadInput, &error).into(),
+        Err(error) => print_error(Exit::BadInput, &error).into(),
     }
 }
 
@@ -129,21 +129,22 @@ impl Subject {
     }
 
     /// Judges, writes and prints; returns the exit code.
-    fn judge(self, args: &CheckArgs, options: &CheckOptions) -> Result<u8, AnyError> {
+    fn check(self, args: &CheckArgs, options: &CheckOptions) -> Result<u8, AnyError> {
         let initial = self.validated_initial(options)?;
         let Subject { path, history, chosen, plan, run, stored } = self;
         let outputs = Outputs { args, options, run: run.as_ref() };
         outputs.validate(&path)?;
-        let question: Vec<String> = flags::given(args, options).iter().map(flags::Flag::typed).collect();
-        let is_own_question = question.is_empty() && args.check_limit >= USUAL_LIMIT && !outputs.has_folder();
+        let check_flags: Vec<String> = flags::given(args, options).iter().map(flags::Flag::to_arg).collect();
+        let is_original_check =
+            check_flags.is_empty() && args.check_limit >= DEFAULT_LIMIT && !outputs.has_dir();
         let detail =
-            if is_own_question || args.json || outputs.any() { Detail::Full } else { Detail::Summary };
+            if is_original_check || args.json || outputs.any() { Detail::Full } else { Detail::Summary };
 
         let history = Arc::new(history);
         let classes = plan["faults"].as_array().into_iter().flatten().filter_map(Json::as_str);
         // Older histories do not record that the harness failed.
         let failure = stored.as_ref().and_then(RunResults::harness_failure);
-        let case = Case {
+        let input = CheckInput {
             history: &history,
             checkers: chosen.checkers,
             demands: if run.is_some() { Demands::of_run(classes) } else { Demands::of_file() },
@@ -153,32 +154,33 @@ impl Subject {
             seed: plan["seed"].as_u64(),
             plan: initial::record(&initial, plan),
         };
-        let mut judged = judge_with(&Options { shared: Some(history.clone()), detail, initial }, case);
-        if !is_own_question && let plan @ (Json::Null | Json::Object(_)) = &mut judged.results.plan {
-            plan[QUESTION] = json!(question);
+        let mut checked =
+            check_history_with(&Options { shared: Some(history.clone()), detail, initial }, input);
+        if !is_original_check && let plan @ (Json::Null | Json::Object(_)) = &mut checked.results.plan {
+            plan[CHECK_FLAGS_FIELD] = json!(check_flags);
         }
 
-        let mut own_report = None;
+        let mut run_report = None;
         match &run {
-            Some(run) if is_own_question => {
-                own_report = stored::refresh(run, stored.as_ref(), &judged, &history)
+            Some(run) if is_original_check => {
+                run_report = stored::refresh(run, stored.as_ref(), &checked, &history)
             }
-            Some(_) if !outputs.has_folder() => stored::note_unchanged(stored.as_ref()),
+            Some(_) if !outputs.has_dir() => stored::note_unchanged(stored.as_ref()),
             _ => {}
         }
-        Ok(announce(
+        Ok(print_outcome(
             args,
-            &judged.results,
-            outputs.write(&judged, &history).map(|report| report.or(own_report)),
+            &checked.results,
+            outputs.write(&checked, &history).map(|report| report.or(run_report)),
         ))
     }
 }
 
 /// Prints the verdict even if a requested file was not written. That error replaces only the exit code 0.
-fn announce(args: &CheckArgs, results: &RunResults, written: Result<Option<PathBuf>, AnyError>) -> u8 {
+fn print_outcome(args: &CheckArgs, results: &RunResults, written: Result<Option<PathBuf>, AnyError>) -> u8 {
     let report = written.as_ref().ok().and_then(Option::as_deref).map(Path::to_string_lossy);
-    say_results(results, report.as_deref(), Some(&args.path.to_string_lossy()), args.json);
-    match written.map_err(|error| complain(Exit::BadInput, &error)) {
+    print_results(results, report.as_deref(), Some(&args.path.to_string_lossy()), args.json);
+    match written.map_err(|error| print_error(Exit::BadInput, &error)) {
         Err(exit) if results.exit_code == Exit::Valid.code() => exit.code(),
         _ => results.exit_code,
     }

@@ -11,16 +11,16 @@ use results::store::{RunDir, file, write_whole};
 use results::summary::Summary;
 
 use super::AnyError;
+use crate::check::CheckOutput;
 use crate::cli::args::CheckArgs;
 use crate::cli::options::CheckOptions;
 use crate::commands::run::lines;
-use crate::judge::Judged;
 use crate::output;
 
 /// The files of a judgement.
-const JUDGEMENT: [&str; 4] = [file::RESULTS, file::REPORT, file::SUMMARY, file::COUNTEREXAMPLE];
+const RESULT_FILES: [&str; 4] = [file::RESULTS, file::REPORT, file::SUMMARY, file::COUNTEREXAMPLE];
 /// The files by which a folder is known to hold a run or a suite.
-const RECORD: [&str; 4] = [file::HISTORY, file::PLAN, file::SCHEDULE, "suite.json"];
+const RUN_FILES: [&str; 4] = [file::HISTORY, file::PLAN, file::SCHEDULE, "suite.json"];
 
 /// What was requested.
 pub(super) struct Outputs<'a> {
@@ -40,13 +40,13 @@ fn same_file(one: &Path, other: &Path) -> bool {
 
 impl Outputs<'_> {
     /// Whether the judgement gets a folder of its own.
-    pub(super) fn has_folder(&self) -> bool {
+    pub(super) fn has_dir(&self) -> bool {
         self.options.save || self.options.out.is_some()
     }
 
     /// Whether any file was requested.
     pub(super) fn any(&self) -> bool {
-        self.has_folder() || self.args.report.is_some() || self.args.counterexample.is_some()
+        self.has_dir() || self.args.report.is_some() || self.args.counterexample.is_some()
     }
 
     /// Refuses outputs that would replace `input`, or the files of a run or suite.
@@ -59,7 +59,7 @@ impl Outputs<'_> {
         let mut written: Vec<PathBuf> =
             self.args.report.iter().chain(&self.args.counterexample).cloned().collect();
         if let Some(out) = &self.options.out {
-            if let Some(name) = RECORD.iter().find(|name| out.join(name).exists()) {
+            if let Some(name) = RUN_FILES.iter().find(|name| out.join(name).exists()) {
                 let out = out.display();
                 return Err(format!(
                     "--out {out}: this folder has a {name}, as a run or suite does; name another one"
@@ -70,7 +70,7 @@ impl Outputs<'_> {
                 .ok()
                 .map(|text| serde_json::from_slice::<serde_json::Value>(&text));
             if earlier.is_some_and(|results| {
-                !results.is_ok_and(|results| results["plan"][super::QUESTION].is_array())
+                !results.is_ok_and(|results| results["plan"][super::CHECK_FLAGS_FIELD].is_array())
             }) {
                 let out = out.display();
                 return Err(format!(
@@ -78,10 +78,10 @@ impl Outputs<'_> {
                 )
                 .into());
             }
-            written.extend(JUDGEMENT.map(|name| out.join(name)));
+            written.extend(RESULT_FILES.map(|name| out.join(name)));
         }
         let of_run =
-            self.run.iter().flat_map(|run| JUDGEMENT.iter().chain(&RECORD).map(|name| run.join(name)));
+            self.run.iter().flat_map(|run| RESULT_FILES.iter().chain(&RUN_FILES).map(|name| run.join(name)));
         for kept in of_run.chain([input.to_owned()]) {
             if let Some(path) = written.iter().find(|path| same_file(path, &kept)) {
                 return Err(format!(
@@ -103,16 +103,20 @@ impl Outputs<'_> {
     }
 
     /// Writes what was requested; returns the path of the report, if there is one.
-    pub(super) fn write(&self, judged: &Judged, history: &History) -> Result<Option<PathBuf>, AnyError> {
+    pub(super) fn write(
+        &self,
+        checked: &CheckOutput,
+        history: &History,
+    ) -> Result<Option<PathBuf>, AnyError> {
         let page = || match self.run {
-            Some(run) => report::render_detached(run, &judged.results, history),
-            None => report::render(&ReportInput::of_history(&judged.results, history)),
+            Some(run) => report::render_detached(run, &checked.results, history),
+            None => report::render(&ReportInput::of_history(&checked.results, history)),
         };
-        match (&self.args.counterexample, &judged.counterexample) {
+        match (&self.args.counterexample, &checked.counterexample) {
             (Some(path), Some(part)) => {
                 fs::write(path, lines(part)?).map_err(|error| unwritable(path, &error))?
             }
-            (Some(path), None) if judged.results.verdict == Verdict::Invalid || path.exists() => {
+            (Some(path), None) if checked.results.verdict == Verdict::Invalid || path.exists() => {
                 output::err(format_args!(
                     "warning: {} was not written: --counterexample needs a violation of linearizability that is reduced \
                  within --check-limit; --json and --report have all other evidence",
@@ -124,34 +128,34 @@ impl Outputs<'_> {
         if let Some(path) = &self.args.report {
             fs::write(path, page()).map_err(|error| unwritable(path, &error))?;
         }
-        let folder = match self.run.filter(|_| self.options.save) {
+        let dir = match self.run.filter(|_| self.options.save) {
             Some(run) => Some(run.create_check(SystemTime::now())?),
             None => self.options.out.clone(),
         };
-        if let Some(folder) = &folder {
-            write_folder(folder, judged, &page())?;
+        if let Some(dir) = &dir {
+            write_dir(dir, checked, &page())?;
         }
-        Ok(folder.map(|folder| folder.join(file::REPORT)).or_else(|| self.args.report.clone()))
+        Ok(dir.map(|dir| dir.join(file::REPORT)).or_else(|| self.args.report.clone()))
     }
 }
 
 /// The folder gets no plan and no history, so `serve` does not take it for a run.
-fn write_folder(folder: &Path, judged: &Judged, page: &str) -> Result<(), AnyError> {
-    fs::create_dir_all(folder).map_err(|error| unwritable(folder, &error))?;
-    let earlier = folder.join(file::COUNTEREXAMPLE);
-    match &judged.counterexample {
-        Some(part) => write_whole(folder, file::COUNTEREXAMPLE, &lines(part)?)?,
+fn write_dir(dir: &Path, checked: &CheckOutput, page: &str) -> Result<(), AnyError> {
+    fs::create_dir_all(dir).map_err(|error| unwritable(dir, &error))?;
+    let earlier = dir.join(file::COUNTEREXAMPLE);
+    match &checked.counterexample {
+        Some(part) => write_whole(dir, file::COUNTEREXAMPLE, &lines(part)?)?,
         // It belongs to the judgement that this one replaces.
-        None if earlier.exists() && folder.join(file::RESULTS).exists() => {
+        None if earlier.exists() && dir.join(file::RESULTS).exists() => {
             fs::remove_file(&earlier).map_err(|error| unwritable(&earlier, &error))?;
         }
         None => {}
     }
-    let results = &judged.results;
-    write_whole(folder, file::RESULTS, (serde_json::to_string_pretty(results)? + "\n").as_bytes())?;
-    write_whole(folder, file::REPORT, page.as_bytes())?;
+    let results = &checked.results;
+    write_whole(dir, file::RESULTS, (serde_json::to_string_pretty(results)? + "\n").as_bytes())?;
+    write_whole(dir, file::REPORT, page.as_bytes())?;
     Ok(write_whole(
-        folder,
+        dir,
         file::SUMMARY,
         Summary { results, report: Some(file::REPORT) }.markdown().as_bytes(),
     )?)

@@ -6,8 +6,8 @@ use checkers::{History, Verdict};
 use results::run_results::RunResults;
 use results::store::{RunDir, file};
 
+use crate::check::CheckOutput;
 use crate::commands::run::write_results;
-use crate::judge::Judged;
 use crate::output;
 
 /// Stores the answer to the run's own question, unless a verdict or evidence would be lost. Returns the path of the
@@ -15,15 +15,15 @@ use crate::output;
 pub(super) fn refresh(
     run: &RunDir,
     stored: Option<&RunResults>,
-    judged: &Judged,
+    checked: &CheckOutput,
     history: &History,
 ) -> Option<PathBuf> {
-    let loses_evidence = judged.counterexample.is_none() && run.join(file::COUNTEREXAMPLE).exists();
-    if loses_evidence || stored.is_some_and(|stored| !may_replace(stored, &judged.results)) {
+    let loses_evidence = checked.counterexample.is_none() && run.join(file::COUNTEREXAMPLE).exists();
+    if loses_evidence || stored.is_some_and(|stored| !may_replace(stored, &checked.results)) {
         note_unchanged(stored);
         return None;
     }
-    match write_results(run, judged, history) {
+    match write_results(run, checked, history) {
         Ok(()) => Some(run.join(file::REPORT)),
         Err(error) => {
             output::err(format_args!("note: this judgement is not stored: {error}"));

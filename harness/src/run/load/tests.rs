@@ -19,33 +19,33 @@ const LOAD_NS: u64 = 1_000_000_000;
 const LIMIT: Duration = Duration::from_secs(30);
 
 /// A store in memory, for all but the client whose home is the first node.
-struct Memory {
+struct MemoryClients {
     store: MemoryKv,
-    first: First,
+    first: FirstClient,
     /// Raised when the first client is opened.
     at_open: Option<Interrupt>,
 }
 
 /// What the first client meets.
 #[derive(Clone, Copy, PartialEq)]
-enum First {
+enum FirstClient {
     NoAnswer,
     NoConnection,
     Refusal,
 }
 
 /// A client whose calls never end.
-struct Silent;
+struct Unresponsive;
 
 #[async_trait]
-impl Client for Silent {
+impl Client for Unresponsive {
     async fn invoke(&mut self, _: &Op) -> Outcome {
         std::future::pending().await
     }
 }
 
 #[async_trait]
-impl OpenClient for Memory {
+impl OpenClient for MemoryClients {
     async fn open(&self, home: usize, _: Process) -> Result<Box<dyn Client>, String> {
         if home == 0
             && let Some(interrupt) = &self.at_open
@@ -54,16 +54,16 @@ impl OpenClient for Memory {
         }
         match self.first {
             _ if home != 0 => Ok(Box::new(self.store.client())),
-            First::NoAnswer => Ok(Box::new(Silent)),
-            First::NoConnection => std::future::pending().await,
-            First::Refusal => Err("refused".to_owned()),
+            FirstClient::NoAnswer => Ok(Box::new(Unresponsive)),
+            FirstClient::NoConnection => std::future::pending().await,
+            FirstClient::Refusal => Err("refused".to_owned()),
         }
     }
 }
 
 /// A second of load with a first client of this kind, which raises `raised` when it is opened.
 /// It must end in time, and leave a history that is one and that breaks no promise.
-fn history_with(first: First, raised: Option<&Interrupt>) -> History {
+fn history_with(first: FirstClient, raised: Option<&Interrupt>) -> History {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("history.jsonl");
     let recorder = Arc::new(Recorder::create(&path).unwrap());
@@ -79,7 +79,7 @@ fn history_with(first: First, raised: Option<&Interrupt>) -> History {
         };
         let interrupt = raised.cloned().unwrap_or_default();
         let at_open = raised.cloned();
-        let opener = Arc::new(Memory { store: MemoryKv::new(), first, at_open });
+        let opener = Arc::new(MemoryClients { store: MemoryKv::new(), first, at_open });
         let mut load = Load::start(options, Arc::clone(&recorder), opener, ChaCha8Rng::seed_from_u64(1));
         let end = recorder.now() + LOAD_NS;
         let loaded = tokio::time::timeout(LIMIT, load.run(&mut generator, Some(end), &interrupt)).await;
@@ -89,8 +89,8 @@ fn history_with(first: First, raised: Option<&Interrupt>) -> History {
     recorder.close().unwrap();
     let history = read(&path);
     for checker in workload.checkers() {
-        let judgement = checker.check(&history, &Budget::default());
-        assert_ne!(judgement.verdict, checkers::Verdict::Invalid, "{}: {}", checker.name(), judgement.reason);
+        let result = checker.check(&history, &Budget::default());
+        assert_ne!(result.verdict, checkers::Verdict::Invalid, "{}: {}", checker.name(), result.reason);
     }
     history
 }
@@ -101,7 +101,7 @@ fn read(path: &Path) -> History {
 }
 
 /// Operations of the first client's thread: process, fate, error.
-fn of_the_first(history: &History) -> Vec<(u32, OpStatus, String)> {
+fn first_thread_operations(history: &History) -> Vec<(u32, OpStatus, String)> {
     let operations = history.operations().filter_map(|operation| {
         let number = operation.process().number()?;
         let error = operation.completion_event().and_then(|event| event.error());
@@ -113,13 +113,13 @@ fn of_the_first(history: &History) -> Vec<(u32, OpStatus, String)> {
 
 #[test]
 fn a_client_that_never_answers_dies_of_each_call_and_holds_up_nobody() {
-    let history = history_with(First::NoAnswer, None);
-    let first = of_the_first(&history);
+    let history = history_with(FirstClient::NoAnswer, None);
+    let first = first_thread_operations(&history);
     assert!(first.len() >= 3, "{first:?}");
-    for (nth, (process, fate, error)) in first.iter().enumerate() {
+    for (nth, (process, status, error)) in first.iter().enumerate() {
         // A dead process does not speak again: each call is another one's.
         assert_eq!(*process, nth as u32 * CLIENTS, "{first:?}");
-        assert_eq!((*fate, error.as_str()), (OpStatus::Info, "timeout"));
+        assert_eq!((*status, error.as_str()), (OpStatus::Info, "timeout"));
     }
     let mut calls = BTreeMap::new();
     for event in history.operations() {
@@ -132,13 +132,13 @@ fn a_client_that_never_answers_dies_of_each_call_and_holds_up_nobody() {
 #[test]
 fn an_operation_without_a_connection_failed_for_certain() {
     for (kind, expected) in [
-        (First::NoConnection, "no connection within the time limit of an operation"),
-        (First::Refusal, "refused"),
+        (FirstClient::NoConnection, "no connection within the time limit of an operation"),
+        (FirstClient::Refusal, "refused"),
     ] {
-        let first = of_the_first(&history_with(kind, None));
+        let first = first_thread_operations(&history_with(kind, None));
         assert!(first.len() >= 2, "{first:?}");
-        for (process, fate, error) in &first {
-            assert_eq!((*process, *fate, error.as_str()), (0, OpStatus::Fail, expected));
+        for (process, status, error) in &first {
+            assert_eq!((*process, *status, error.as_str()), (0, OpStatus::Fail, expected));
         }
     }
 }
@@ -147,9 +147,9 @@ fn an_operation_without_a_connection_failed_for_certain() {
 fn an_interrupt_ends_the_load_once_the_calls_in_flight_have_ended() {
     // Each first client raises it when it is opened, with its call on the way.
     let interrupt = Interrupt::default();
-    let history = history_with(First::NoAnswer, Some(&interrupt));
+    let history = history_with(FirstClient::NoAnswer, Some(&interrupt));
     assert!(interrupt.is_raised());
-    let first = of_the_first(&history);
+    let first = first_thread_operations(&history);
     assert_eq!(first, [(0, OpStatus::Info, "timeout".to_owned())], "no call after the interrupt");
     let last = history.events().last().expect("events").time;
     assert!(last < LOAD_NS, "the load went on for {last} ns");

@@ -23,7 +23,7 @@ fn what_is_wrong_is_told_with_its_line_before_anything_runs() {
     let run = "run = \"raft-kv --time-limit 1s --faults none\"";
     let valid = case(&format!("{run}\nexpect = \"valid\""));
     let known = |lines: &str| format!("{valid}[[known]]\nlink = \"x\"\n{lines}");
-    for (text, told) in [
+    for (text, expected) in [
         (case(&format!("{run}\nexpect = \"invald\"")), "s.toml:5: `invald`"),
         (case(&format!("{run}\nexpect = \"invalid:lots\"")), "s.toml:5: no checker ever finds `lots`"),
         (
@@ -49,7 +49,7 @@ fn what_is_wrong_is_told_with_its_line_before_anything_runs() {
         (known("case = \"a\"\nanomaly = \"lost\"\nuntil = \"soon\""), "s.toml:10: `soon` is no day"),
     ] {
         let error = suite(&text).unwrap_err();
-        assert!(error.contains(told), "{error}\nshould say\n{told}");
+        assert!(error.contains(expected), "{error}\nshould say\n{expected}");
     }
 }
 
@@ -102,6 +102,6 @@ fn a_matrix_has_every_combination_that_there_can_be() {
     assert!(first.known[0].expired && third.known.is_empty());
     let (before, after) = MATRIX.split_once("but = ").unwrap();
     let after = after.split_once('\n').unwrap().1;
-    let nobody = format!("{before}{after}").replace("\"raft-kv\", ", "");
-    assert!(suite(&nobody).unwrap_err().contains("s.toml:3: `election` fits to nothing here"));
+    let unsupported = format!("{before}{after}").replace("\"raft-kv\", ", "");
+    assert!(suite(&unsupported).unwrap_err().contains("s.toml:3: `election` fits to nothing here"));
 }

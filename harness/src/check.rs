@@ -1,10 +1,10 @@
 //! From a history to a verdict: runs the checkers within their budget and composes the results.
 //! Needs no cluster, so that a stored run can be judged again, by a later version, elsewhere.
 
-mod checking;
 mod clients;
 mod explanation;
 mod hints;
+mod runner;
 mod unfinished;
 
 use std::sync::Arc;
@@ -30,7 +30,7 @@ const REPLICAS: &str = "replicas";
 const RUN: &str = "run";
 
 /// Everything that a judgement is made of.
-pub struct Case<'a> {
+pub struct CheckInput<'a> {
     /// What happened.
     pub history: &'a History,
     /// Who judges.
@@ -50,14 +50,14 @@ pub struct Case<'a> {
 }
 
 /// What came of a case.
-pub struct Judged {
+pub struct CheckOutput {
     /// What was found.
     pub results: RunResults,
     /// The smallest part of the history that is still a violation, where one was looked for.
     pub counterexample: Option<History>,
 }
 
-/// How a case is judged, beyond what [`Case`] says.
+/// How a case is judged, beyond what [`CheckInput`] says.
 #[derive(Default)]
 pub(crate) struct Options {
     /// The case's own history. Without it, the checkers' threads get a copy.
@@ -78,87 +78,92 @@ pub(crate) enum Detail {
 }
 
 /// Judges.
-pub fn judge(case: Case<'_>) -> Judged {
-    judge_with(&Options::default(), case)
+pub fn check_history(input: CheckInput<'_>) -> CheckOutput {
+    check_history_with(&Options::default(), input)
 }
 
-pub(crate) fn judge_with(options: &Options, case: Case<'_>) -> Judged {
-    let log = NemesisLog::of(case.history);
-    let is_over = log.phases.iter().any(|phase| phase.name == "done");
-    let history = case.history;
-    let before_loss = case.is_run.then(|| unfinished::before_loss(history, &log)).flatten();
+pub(crate) fn check_history_with(options: &Options, input: CheckInput<'_>) -> CheckOutput {
+    let log = NemesisLog::of(input.history);
+    let is_finished = log.phases.iter().any(|phase| phase.name == "done");
+    let history = input.history;
+    let before_loss = input.is_run.then(|| unfinished::before_loss(history, &log)).flatten();
     let trouble = match unfinished::recorded_failure(&log) {
-        Some(reason) if case.is_run => Trouble::Failed(reason),
-        _ => case.trouble,
+        Some(reason) if input.is_run => Trouble::Failed(reason),
+        _ => input.trouble,
     };
-    let mut case = Case { history: before_loss.as_ref().unwrap_or(history), trouble, ..case };
-    let (mut answers, counterexample) = checking::run_checkers(&mut case, options, is_over);
-    if let Some(judgement) = clients::judge(case.history) {
+    let mut input = CheckInput { history: before_loss.as_ref().unwrap_or(history), trouble, ..input };
+    let (mut checker_results, counterexample) = runner::run_checkers(&mut input, options, is_finished);
+    if let Some(result) = clients::check(input.history) {
         // First, because it is the cause if other checkers had too little to judge.
-        answers.0.insert(0, entry(clients::NAME, judgement));
+        checker_results.0.insert(0, entry(clients::NAME, result));
     }
-    if let Some(judgement) = judge_replicas(history, &log).filter(|_| before_loss.is_none()) {
-        answers.0.push(entry(REPLICAS, judgement));
+    if let Some(result) = check_replicas(history, &log).filter(|_| before_loss.is_none()) {
+        checker_results.0.push(entry(REPLICAS, result));
     }
-    let case = Case { history, ..case };
-    let mut coverage = Coverage::of(history, &case.demands);
-    if case.is_run && !(is_over && has_final_read(history, &log) == Some(true)) {
-        unfinished::retract_unproven(&mut answers);
+    let input = CheckInput { history, ..input };
+    let mut coverage = Coverage::of(history, &input.demands);
+    if input.is_run && !(is_finished && has_final_read(history, &log) == Some(true)) {
+        unfinished::retract_unproven(&mut checker_results);
     }
-    judge_course(&case, &log, &mut answers, &mut coverage);
-    if let Trouble::Failed(reason) = &case.trouble {
-        note_failure(&mut answers, reason);
+    check_run(&input, &log, &mut checker_results, &mut coverage);
+    if let Trouble::Failed(reason) = &input.trouble {
+        note_failure(&mut checker_results, reason);
     }
     let recovery = recovery(&log);
-    let overall = compose(&answers, &coverage, &recovery, &case.trouble);
+    let overall = compose(&checker_results, &coverage, &recovery, &input.trouble);
     let results = RunResults::from(RunFindings {
         overall,
-        headline: Headline::of(&answers, case.history, &log),
-        checkers: answers,
+        headline: Headline::of(&checker_results, input.history, &log),
+        checkers: checker_results,
         coverage,
-        stats: Stats::of(case.history),
+        stats: Stats::of(input.history),
         recovery,
-        seed: case.seed,
-        plan: case.plan,
+        seed: input.seed,
+        plan: input.plan,
     });
-    Judged { results, counterexample }
+    CheckOutput { results, counterexample }
 }
 
-fn entry(name: &str, judgement: CheckResult) -> (String, CheckerResult) {
-    (name.to_owned(), CheckerResult::new(judgement, Duration::ZERO))
+fn entry(name: &str, result: CheckResult) -> (String, CheckerResult) {
+    (name.to_owned(), CheckerResult::new(result, Duration::ZERO))
 }
 
 /// Adds what the course of a run shows: crashes, missing phases, too little service.
-fn judge_course(case: &Case<'_>, log: &NemesisLog, answers: &mut CheckerResults, coverage: &mut Coverage) {
-    let mut found: Vec<_> =
-        judge_servers(log).map(|judgement| entry(SERVERS, judgement)).into_iter().collect();
-    if case.is_run {
-        let doubt = |reason| entry(RUN, CheckResult::unknown("phases", reason));
-        let unfinished = shortfall(log, &case.plan);
-        let omitted = unfinished.is_none().then(|| omission(case.history, log, &case.plan)).flatten();
-        found.extend(unfinished.map(doubt));
-        if let Some(service) = Service::of(case.history, log, &case.demands, &case.plan) {
+fn check_run(
+    input: &CheckInput<'_>,
+    log: &NemesisLog,
+    checker_results: &mut CheckerResults,
+    coverage: &mut Coverage,
+) {
+    let mut found: Vec<_> = check_servers(log).map(|result| entry(SERVERS, result)).into_iter().collect();
+    if input.is_run {
+        let unknown = |reason| entry(RUN, CheckResult::unknown("phases", reason));
+        let unfinished = incomplete_reason(log, &input.plan);
+        let omitted =
+            unfinished.is_none().then(|| untested_reason(input.history, log, &input.plan)).flatten();
+        found.extend(unfinished.map(unknown));
+        if let Some(service) = Service::of(input.history, log, &input.demands, &input.plan) {
             service.refine(coverage);
             found.push(entry(SERVICE, service.judgement()));
         }
-        found.extend(omitted.map(doubt));
+        found.extend(omitted.map(unknown));
     }
     // The first doubt becomes the reason of the verdict, and these are the causes of the checkers' doubts.
-    let first_doubt = answers.0.iter().position(|(_, result)| result.verdict == Verdict::Unknown);
-    let at = first_doubt.unwrap_or(answers.0.len());
-    answers.0.splice(at..at, found);
+    let first_unknown = checker_results.0.iter().position(|(_, result)| result.verdict == Verdict::Unknown);
+    let at = first_unknown.unwrap_or(checker_results.0.len());
+    checker_results.0.splice(at..at, found);
 }
 
 /// Keeps a failure of the harness visible beside a violation, which takes the verdict and the exit code.
-pub(crate) fn note_failure(answers: &mut CheckerResults, reason: &str) {
-    let is_invalid = answers.0.iter().any(|(_, result)| result.verdict == Verdict::Invalid);
-    if is_invalid && answers.0.iter().all(|(name, _)| name != HARNESS) {
-        answers.0.push(entry(HARNESS, CheckResult::unknown("none", reason)));
+pub(crate) fn note_failure(checker_results: &mut CheckerResults, reason: &str) {
+    let is_invalid = checker_results.0.iter().any(|(_, result)| result.verdict == Verdict::Invalid);
+    if is_invalid && checker_results.0.iter().all(|(name, _)| name != HARNESS) {
+        checker_results.0.push(entry(HARNESS, CheckResult::unknown("none", reason)));
     }
 }
 
 /// What a run of ours lacks for its history to show that a promise was kept; `None` if nothing.
-fn shortfall(log: &NemesisLog, plan: &Json) -> Option<String> {
+fn incomplete_reason(log: &NemesisLog, plan: &Json) -> Option<String> {
     if plan.is_null() {
         return Some("there is no plan.json, so it is unknown what the run was to try".to_owned());
     }
@@ -168,13 +173,13 @@ fn shortfall(log: &NemesisLog, plan: &Json) -> Option<String> {
     }
     let Recovery { recovered, reason, .. } = recovery(log);
     recovered.is_none().then(|| {
-        let doubt = "whether the system served again after the faults could not be established";
-        if reason.is_empty() { doubt.to_owned() } else { format!("{doubt}: {reason}") }
+        let unknown = "whether the system served again after the faults could not be established";
+        if reason.is_empty() { unknown.to_owned() } else { format!("{unknown}: {reason}") }
     })
 }
 
 /// What a run that reached its end has left untested; `None` if nothing.
-fn omission(history: &History, log: &NemesisLog, plan: &Json) -> Option<String> {
+fn untested_reason(history: &History, log: &NemesisLog, plan: &Json) -> Option<String> {
     let settling = log.marks.iter().find(|mark| mark.f == crate::run::execute::SETTLE_EVENT);
     if let Some(missing) = settling.and_then(|mark| mark.value.get("missing")?.as_str()) {
         return Some(format!(
@@ -206,23 +211,23 @@ fn has_final_read(history: &History, log: &NemesisLog) -> Option<bool> {
 }
 
 /// Whether all replicas ended with the same data, where the system can tell.
-fn judge_replicas(history: &History, log: &NemesisLog) -> Option<CheckResult> {
+fn check_replicas(history: &History, log: &NemesisLog) -> Option<CheckResult> {
     let mark = log.marks.iter().rev().find(|mark| mark.f == "replicas")?;
-    let told = serde_json::json!(mark.value);
-    let told = told.as_object()?;
+    let replicas = serde_json::json!(mark.value);
+    let replicas = replicas.as_object()?;
     let digest = |replica: &Json| replica["digest"].as_str().map(str::to_owned);
     let digests: Vec<(&String, String)> =
-        told.iter().filter_map(|(node, replica)| Some((node, digest(replica)?))).collect();
+        replicas.iter().filter_map(|(node, replica)| Some((node, digest(replica)?))).collect();
     let first = digests.first();
     let differs = digests.iter().find(|(_, digest)| first.is_some_and(|(_, other)| other != digest));
-    let judgement = match (first, differs) {
+    let result = match (first, differs) {
         (Some((one, here)), Some((other, there))) => {
             let sentence =
                 format!("{one} and {other} hold different data when all is over: {here} against {there}");
             let finding = Finding::new(history, "diverged", sentence, &[]);
             CheckResult::invalid("digests", vec![Evidence::Finding(finding)])
         }
-        _ => match told.iter().find(|(_, replica)| digest(replica).is_none()) {
+        _ => match replicas.iter().find(|(_, replica)| digest(replica).is_none()) {
             Some((node, replica)) => {
                 let why = replica["missing"].as_str().unwrap_or("it does not tell");
                 CheckResult::unknown("digests", format!("what {node} holds is unknown: {why}"))
@@ -230,12 +235,12 @@ fn judge_replicas(history: &History, log: &NemesisLog) -> Option<CheckResult> {
             None => CheckResult::valid("digests"),
         },
     };
-    Some(judgement.with("replicas", told))
+    Some(result.with("replicas", replicas))
 }
 
 /// A server that dies without our doing breaks no promise that the checkers know; but a run in
 /// which one did is not `valid`. A fault in force may be a reason to die, such as a full disk.
-fn judge_servers(log: &NemesisLog) -> Option<CheckResult> {
+fn check_servers(log: &NemesisLog) -> Option<CheckResult> {
     let crashes: Vec<_> = log.crashes.iter().filter(|crash| crash.excuse.is_none()).collect();
     let first = crashes.first()?;
     let others = match crashes.len() {
@@ -269,7 +274,7 @@ mod tests {
 
     use super::*;
 
-    const WHOLE: &str = r#"{"time":0,"process":"nemesis","type":"info","f":"phase","value":{"phase":"load"}}
+    const COMPLETE_RUN: &str = r#"{"time":0,"process":"nemesis","type":"info","f":"phase","value":{"phase":"load"}}
 {"time":1,"process":0,"type":"invoke","f":"add","value":1}
 {"time":2,"process":0,"type":"ok","f":"add","value":1}
 {"time":3,"process":"nemesis","type":"info","f":"kill","value":{"id":1,"action":"install","kind":"one","nodes":["n1"]},"outcome":"installed"}
@@ -282,9 +287,9 @@ mod tests {
 {"time":8,"process":"nemesis","type":"info","f":"phase","value":{"phase":"done"}}
 "#;
 
-    fn judged(lines: &str) -> RunResults {
+    fn checked(lines: &str) -> RunResults {
         let history = jsonl::read(lines.as_bytes(), TornTail::Refuse).unwrap().history;
-        judge(Case {
+        check_history(CheckInput {
             history: &history,
             checkers: vec![Box::new(SetFull::default())],
             demands: Demands::of_file(),
@@ -299,7 +304,10 @@ mod tests {
 
     /// The lines of a run without those that have `what`.
     fn without(what: &str) -> String {
-        WHOLE.lines().filter(|line| !line.contains(what)).fold(String::new(), |text, line| text + line + "\n")
+        COMPLETE_RUN
+            .lines()
+            .filter(|line| !line.contains(what))
+            .fold(String::new(), |text, line| text + line + "\n")
     }
 
     #[test]
@@ -308,7 +316,7 @@ mod tests {
             let line = format!(
                 r#"{{"time":8,"process":"nemesis","type":"info","f":"replicas","value":{replicas}}}"#
             );
-            judged(&(without("done") + &line + "\n" + WHOLE.lines().last().unwrap() + "\n"))
+            checked(&(without("done") + &line + "\n" + COMPLETE_RUN.lines().last().unwrap() + "\n"))
         };
         let same = with(r#"{"n1":{"digest":"7"},"n2":{"digest":"7"}}"#);
         assert_eq!(same.verdict, Verdict::Valid, "{}", same.reason);
@@ -331,7 +339,7 @@ mod tests {
             let lines = without("done").replace("[1,2]", read)
                 + &mark("node-lost", &format!(r#"{{"node":"n1","last_seen":{last_seen}}}"#))
                 + &mark("harness-failure", r#"{"reason":"n1 is gone."}"#);
-            let results = judged(&lines);
+            let results = checked(&lines);
             assert_eq!(results.exit_code, exit_code, "{read} {last_seen}: {}", results.reason);
             assert_eq!(results.harness_failure(), Some("n1 is gone."));
             assert_eq!(results.headline.is_some(), exit_code == 1);
@@ -340,25 +348,28 @@ mod tests {
 
     #[test]
     fn a_run_that_lacks_a_part_is_unknown_and_says_which() {
-        assert_eq!(judged(WHOLE).verdict, Verdict::Valid, "{}", judged(WHOLE).reason);
+        assert_eq!(checked(COMPLETE_RUN).verdict, Verdict::Valid, "{}", checked(COMPLETE_RUN).reason);
         for (lines, reason) in [
             (without("done"), "the run did not come to its end; it ended in the phase `final-reads`"),
             (
                 without("\"recovery\""),
                 "whether the system served again after the faults could not be established",
             ),
-            (WHOLE.to_owned() + &mark("settle", r#"{"missing":"no node is primary"}"#), "did not settle"),
+            (
+                COMPLETE_RUN.to_owned() + &mark("settle", r#"{"missing":"no node is primary"}"#),
+                "did not settle",
+            ),
             (without("\"install\""), "the fault `kill:one` was requested but never took effect"),
             (
-                WHOLE.replace(r#""ok","f":"read""#, r#""fail","f":"read""#),
+                COMPLETE_RUN.replace(r#""ok","f":"read""#, r#""fail","f":"read""#),
                 "none of the final reads succeeded",
             ),
         ] {
-            let results = judged(&lines);
+            let results = checked(&lines);
             assert_eq!(results.verdict, Verdict::Unknown, "{reason}");
             let run =
                 results.checkers.0.iter().find(|(name, _)| name == RUN).map(|(_, result)| &result.reason);
-            assert!(run.is_some_and(|said| said.contains(reason)), "{run:?}\nshould say\n{reason}");
+            assert!(run.is_some_and(|actual| actual.contains(reason)), "{run:?}\nshould say\n{reason}");
         }
     }
 }

@@ -10,20 +10,20 @@ use std::process::{Command, Stdio};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 
-use crate::program::{AFTERLIFE, Home, Running, finish, stormglass, wait_until};
-use crate::verdicts::{home_with_redis, redis_file};
+use crate::program::{CLEANUP_TIMEOUT, Running, TestDir, finish, stormglass, wait_until};
+use crate::verdicts::{dir_with_redis, redis_file};
 
 /// Some user who is not root; needs no entry in /etc/passwd.
 const ORDINARY_USER: u32 = 64_322;
 
-fn we_are_root() -> bool {
+fn is_root() -> bool {
     nix::unistd::geteuid().is_root()
 }
 
 /// A disk of this size at `--out`, which only the command sees.
-fn with_small_disk(mut command: Command, home: &Home, size: &str) -> Command {
-    fs::create_dir(home.out()).unwrap();
-    let (out, size) = (home.out(), format!("size={size}"));
+fn with_small_disk(mut command: Command, dir: &TestDir, size: &str) -> Command {
+    fs::create_dir(dir.out()).unwrap();
+    let (out, size) = (dir.out(), format!("size={size}"));
     // SAFETY: the strings were made before the fork; what remains are bare system calls.
     unsafe {
         command.pre_exec(move || {
@@ -39,46 +39,46 @@ fn with_small_disk(mut command: Command, home: &Home, size: &str) -> Command {
 
 #[test]
 fn a_full_disk_is_a_failure_of_the_harness_with_the_path() {
-    if !we_are_root() {
+    if !is_root() {
         println!("skipped: only root can make a small disk");
         return;
     }
     // Full at the plan, and full in mid-run.
     for size in ["4k", "300k"] {
-        let home = Home::new();
-        let command = home.raft(&["--nodes", "3", "--faults", "none", "--time-limit", "20s"]);
-        let ended = finish(with_small_disk(command, &home, size)).with_code(255);
-        home.assert_nothing_is_left();
-        let (stderr, out) = (&ended.stderr, home.out());
-        let sentence = stderr.lines().find(|line| line.starts_with("error: ")).expect(stderr);
-        assert!(sentence.contains(out.to_str().unwrap()), "{size}: {stderr}");
-        assert!(sentence.contains("No space left") && sentence.contains("--out"), "{size}: {stderr}");
+        let dir = TestDir::new();
+        let command = dir.raft(&["--nodes", "3", "--faults", "none", "--time-limit", "20s"]);
+        let ended = finish(with_small_disk(command, &dir, size)).with_code(255);
+        dir.assert_nothing_is_left();
+        let (stderr, out) = (&ended.stderr, dir.out());
+        let message = stderr.lines().find(|line| line.starts_with("error: ")).expect(stderr);
+        assert!(message.contains(out.to_str().unwrap()), "{size}: {stderr}");
+        assert!(message.contains("No space left") && message.contains("--out"), "{size}: {stderr}");
         assert!(stderr.contains("The harness failed: "), "{size}: {stderr}");
     }
 }
 
 #[test]
 fn a_place_that_cannot_be_is_a_failure_of_the_harness_with_the_path() {
-    let home = Home::new();
-    fs::write(home.out(), "a file").unwrap();
-    let ended = finish(home.raft(&["--nodes", "1", "--faults", "none"])).with_code(255);
-    assert!(ended.stderr.contains(home.out().to_str().unwrap()), "{}", ended.stderr);
+    let dir = TestDir::new();
+    fs::write(dir.out(), "a file").unwrap();
+    let ended = finish(dir.raft(&["--nodes", "1", "--faults", "none"])).with_code(255);
+    assert!(ended.stderr.contains(dir.out().to_str().unwrap()), "{}", ended.stderr);
     assert_eq!(ended.stderr.lines().count(), 1, "{}", ended.stderr);
 }
 
 #[test]
 fn an_ordinary_user_can_run() {
-    let home = Home::new();
+    let dir = TestDir::new();
     // The program may lie where only we can go.
-    let program = home.path().join("stormglass");
+    let program = dir.path().join("stormglass");
     fs::copy(env!("CARGO_BIN_EXE_stormglass"), &program).unwrap();
-    for path in [home.path(), &program] {
+    for path in [dir.path(), &program] {
         fs::set_permissions(path, fs::Permissions::from_mode(0o777)).unwrap();
     }
     let as_user = |args: &[&str]| {
         let mut command = Command::new(&program);
         command.args(args).stdin(Stdio::null()).current_dir("/");
-        if we_are_root() {
+        if is_root() {
             command.uid(ORDINARY_USER).gid(ORDINARY_USER);
         }
         command
@@ -91,10 +91,10 @@ fn an_ordinary_user_can_run() {
         return;
     }
     let mut command = as_user(&["run", "raft-kv", "--nodes", "3", "--rate", "300", "--time-limit", "3s"]);
-    command.args(["--fault-interval", "600ms", "--seed", "30"]).arg("--out").arg(home.out());
+    command.args(["--fault-interval", "600ms", "--seed", "30"]).arg("--out").arg(dir.out());
     let _ = finish(command).with_code(0);
-    home.assert_nothing_is_left();
-    let plan = home.json("plan.json");
+    dir.assert_nothing_is_left();
+    let plan = dir.json("plan.json");
     assert_eq!(plan["sandbox"]["privilege"], "user-namespace", "{plan}");
     let tap_is_open = fs::metadata("/dev/net/tun").is_ok_and(|tun| tun.permissions().mode() & 0o006 == 0o006);
     let network = plan["network"].as_str().unwrap();
@@ -103,8 +103,8 @@ fn an_ordinary_user_can_run() {
 
 #[test]
 fn a_reader_that_goes_away_ends_no_run() {
-    let home = Home::new();
-    let mut command = home.raft(&["--nodes", "1", "--faults", "none", "--time-limit", "1s"]);
+    let dir = TestDir::new();
+    let mut command = dir.raft(&["--nodes", "1", "--faults", "none", "--time-limit", "1s"]);
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     drop(child.stdout.take());
     // As `2>&1 | head -1` does.
@@ -114,13 +114,13 @@ fn a_reader_that_goes_away_ends_no_run() {
     let ended = wait_until(crate::program::LIMIT, || child.try_wait().unwrap());
     let _ = (child.kill(), child.wait());
     assert_eq!(ended.expect("an end").code(), Some(0));
-    assert_eq!(home.json("results.json")["exit_code"], 0);
-    assert!(wait_until(AFTERLIFE, || home.server("n1").is_none().then_some(())).is_some());
+    assert_eq!(dir.json("results.json")["exit_code"], 0);
+    assert!(wait_until(CLEANUP_TIMEOUT, || dir.server("n1").is_none().then_some(())).is_some());
 }
 
 #[test]
 fn new_files_in_tmp_vanish_and_existing_ones_stay_usable() {
-    let Some(home) = home_with_redis() else { return };
+    let Some(dir) = dir_with_redis() else { return };
     let file = tempfile::NamedTempFile::new_in("/tmp").unwrap();
     let socket = tempfile::Builder::new().make_in("/tmp", |path| UnixListener::bind(path)).unwrap();
     // The run has to create these two.
@@ -128,15 +128,15 @@ fn new_files_in_tmp_vanish_and_existing_ones_stay_usable() {
     let capture = tempfile::tempdir_in("/tmp").unwrap();
     fs::remove_dir(&out).unwrap();
     fs::remove_dir(&capture).unwrap();
-    let litter = ["/tmp", "/dev/shm"]
-        .map(|folder| format!("{folder}/{}.litter", home.path().file_name().unwrap().display()));
+    let temp_files = ["/tmp", "/dev/shm"]
+        .map(|directory| format!("{directory}/{}.litter", dir.path().file_name().unwrap().display()));
     let script = format!(
         "touch {}; echo kept > {}; redis-cli -s {} < /dev/null",
-        litter.join(" "),
+        temp_files.join(" "),
         file.path().display(),
         socket.path().display()
     );
-    let target = redis_file(&home, &script, "");
+    let target = redis_file(&dir, &script, "");
     let mut command = stormglass(["run", &target, "-w", "register", "--faults", "none", "-t", "1s", "--out"]);
     command.arg(out.path()).arg("--pcap").arg(capture.path()).current_dir("/tmp");
     socket.as_file().set_nonblocking(true).unwrap();
@@ -145,5 +145,5 @@ fn new_files_in_tmp_vanish_and_existing_ones_stay_usable() {
     running.end_within(crate::program::LIMIT).with_code(0);
     assert_eq!(fs::read_to_string(&file).unwrap(), "kept\n");
     assert!(out.path().join("latest/report.html").exists() && capture.path().join("n1.pcapng").exists());
-    assert_eq!(litter.map(|path| fs::remove_file(path).is_ok()), [false; 2]);
+    assert_eq!(temp_files.map(|path| fs::remove_file(path).is_ok()), [false; 2]);
 }

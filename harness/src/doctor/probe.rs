@@ -15,7 +15,7 @@ use nix::unistd::{ForkResult, Pid, fork, getpid, pipe2, setpgid};
 /// Trials take milliseconds; this is for those that hang.
 const TIME_LIMIT: Duration = Duration::from_secs(3);
 /// A message of that length is written to a pipe in one piece.
-const MESSAGE_ROOM: usize = 4096;
+const MAX_MESSAGE_BYTES: usize = 4096;
 
 const WORKS: u8 = b'+';
 const FAILS: u8 = b'-';
@@ -30,7 +30,7 @@ pub(super) fn in_child(attempt: fn() -> Result<String, String>) -> Result<String
     match unsafe { fork() }.map_err(|error| format!("no process for the trial: {error}"))? {
         ForkResult::Child => {
             drop(answer);
-            be_the_child(attempt, File::from(report))
+            run_child(attempt, File::from(report))
         }
         ForkResult::Parent { child } => {
             drop(report);
@@ -44,7 +44,7 @@ pub(super) fn in_child(attempt: fn() -> Result<String, String>) -> Result<String
     }
 }
 
-fn be_the_child(attempt: fn() -> Result<String, String>, mut report: File) -> ! {
+fn run_child(attempt: fn() -> Result<String, String>, mut report: File) -> ! {
     let _ = setpgid(getpid(), getpid());
     let _ = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
     let outcome = catch_unwind(AssertUnwindSafe(attempt))
@@ -55,7 +55,7 @@ fn be_the_child(attempt: fn() -> Result<String, String>, mut report: File) -> ! 
     };
     let mut message = vec![verdict];
     message.extend(text.into_bytes());
-    message.truncate(MESSAGE_ROOM);
+    message.truncate(MAX_MESSAGE_BYTES);
     let _ = report.write_all(&message);
     // SAFETY: _exit takes any number; exit handlers are the parent's.
     unsafe { libc::_exit(0) }
@@ -71,7 +71,7 @@ fn await_message(mut answer: File) -> Result<String, String> {
     if ready == 0 {
         return Err(format!("no answer within {} s", TIME_LIMIT.as_secs()));
     }
-    let mut message = [0; MESSAGE_ROOM];
+    let mut message = [0; MAX_MESSAGE_BYTES];
     let length = answer.read(&mut message).unwrap_or(0);
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     match message[..length].split_first() {

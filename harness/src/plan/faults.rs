@@ -1,6 +1,6 @@
 //! The storm of a plan: which faults, which of them can happen here, and when they come.
 
-mod moments;
+mod triggers;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -24,7 +24,7 @@ const INTERVALS_PER_RUN: u32 = 4;
 const MIN_INTERVAL: Duration = Duration::from_millis(20);
 
 /// What a plan knows of its faults.
-pub(super) struct PlannedStorm {
+pub(super) struct FaultPlan {
     /// Classes that the run must show to have had.
     pub(super) classes: Vec<FaultClass>,
     /// The same for those narrowed to a kind, as `class:kind`.
@@ -61,7 +61,7 @@ pub(super) fn partitioned_clients(target: &dyn Target, classes: &[FaultClass], c
 }
 
 /// What a storm comes over.
-pub(super) struct Scene<'a> {
+pub(super) struct ClusterInfo<'a> {
     pub(super) target: &'a dyn Target,
     pub(super) nodes: &'a [String],
     pub(super) place: Place,
@@ -71,10 +71,10 @@ pub(super) struct Scene<'a> {
 }
 
 /// Plans what was typed.
-pub(super) fn plan(args: &RunArgs, scene: &Scene<'_>) -> Result<PlannedStorm, PlanError> {
-    let Scene { target, nodes, place, clients, .. } = *scene;
+pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPlan, PlanError> {
+    let ClusterInfo { target, nodes, place, clients, .. } = *cluster;
     if place == Place::Endpoints {
-        return untouched(args);
+        return without_faults(args);
     }
     let planned = match &args.schedule {
         Some(path) => {
@@ -83,33 +83,36 @@ pub(super) fn plan(args: &RunArgs, scene: &Scene<'_>) -> Result<PlannedStorm, Pl
             let kinds: BTreeSet<(FaultClass, &str)> =
                 schedule.steps.iter().map(|step| (step.fault.class(), step.fault.kind())).collect();
             let impossible = kinds.into_iter().filter_map(|(class, kind)| {
-                Some(cannot(&format!("{class}:{kind}"), &impossible(class, Some(kind), target, place)?))
+                Some(unavailable_message(
+                    &format!("{class}:{kind}"),
+                    &unavailable_reason(class, Some(kind), target, place)?,
+                ))
             });
             let impossible = impossible.collect();
-            PlannedStorm { classes, kinds: Vec::new(), schedule, impossible, timing: FaultTiming::default() }
+            FaultPlan { classes, kinds: Vec::new(), schedule, impossible, timing: FaultTiming::default() }
         }
-        None => drawn(args, scene)?,
+        None => drawn(args, cluster)?,
     };
-    if let Some(stranger) =
+    if let Some(client) =
         planned.schedule.lone_clients().and_then(|lone| lone.range(clients..).next().copied())
     {
         return Err(PlanError::Bad(format!(
-            "`client-{stranger}` is to be cut off, and there is none: with --concurrency {clients} the last is \
+            "`client-{client}` is to be cut off, and there is none: with --concurrency {clients} the last is \
              client-{}",
             clients.saturating_sub(1)
         )));
     }
-    insist(&planned.impossible, args.require_faults)?;
+    require_available(&planned.impossible, args.require_faults)?;
     Ok(planned)
 }
 
 /// Nothing, for servers that are not ours.
-fn untouched(args: &RunArgs) -> Result<PlannedStorm, PlanError> {
+fn without_faults(args: &RunArgs) -> Result<FaultPlan, PlanError> {
     if args.faults.as_deref().is_some_and(|faults| faults.trim() != "none") {
         return Err(PlanError::Bad(format!("--faults: {NOT_OURS}")));
     }
     let impossible = vec![format!("no fault can happen here: {NOT_OURS}")];
-    Ok(PlannedStorm {
+    Ok(FaultPlan {
         classes: Vec::new(),
         kinds: Vec::new(),
         schedule: Schedule::empty(),
@@ -119,36 +122,36 @@ fn untouched(args: &RunArgs) -> Result<PlannedStorm, PlanError> {
 }
 
 /// Refuses a run without some of its faults, if all are required.
-pub(super) fn insist(impossible: &[String], required: bool) -> Result<(), PlanError> {
+pub(super) fn require_available(impossible: &[String], required: bool) -> Result<(), PlanError> {
     match impossible.first() {
         Some(first) if required => Err(PlanError::Bad(format!("--require-faults: {first}"))),
         _ => Ok(()),
     }
 }
 
-fn drawn(args: &RunArgs, scene: &Scene<'_>) -> Result<PlannedStorm, PlanError> {
-    let Scene { target, nodes, place, clients, seed } = *scene;
-    let Wish { specs, insistence } = wish(args, nodes)?;
-    moments::validate(&specs, args, target)?;
-    let (mut faults, mut impossible_ones) = (Vec::new(), Vec::new());
+fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPlan, PlanError> {
+    let ClusterInfo { target, nodes, place, clients, seed } = *cluster;
+    let FaultRequest { specs, strictness } = request(args, nodes)?;
+    triggers::validate(&specs, args, target)?;
+    let (mut faults, mut unavailable) = (Vec::new(), Vec::new());
     let is_profile = args
         .faults
         .as_deref()
         .map_or(args.profile.is_some() || args.grudge.is_empty(), |list| list.trim() == "all");
     for spec in specs {
-        if is_profile && spec.classes().into_iter().any(|class| meets_nothing(class, args, target)) {
+        if is_profile && spec.classes().into_iter().any(|class| has_no_effect(class, args, target)) {
             continue;
         }
         validate(&spec, target, nodes)?;
         let narrowed = spec.narrowed();
         let kind = narrowed.as_ref().map(|(_, kind)| kind.as_str());
-        let why = spec.classes().into_iter().find_map(|class| impossible(class, kind, target, place));
+        let why = spec.classes().into_iter().find_map(|class| unavailable_reason(class, kind, target, place));
         if let Some(why) = &why {
             let kind = kind.map_or_else(String::new, |kind| format!(":{kind}"));
-            impossible_ones.push(cannot(&format!("{}{kind}", spec.classes()[0]), why));
+            unavailable.push(unavailable_message(&format!("{}{kind}", spec.classes()[0]), why));
         }
         // What somebody counts on stays in the schedule: the run shall say that it did not happen.
-        if why.is_none() || insistence != Insistence::None {
+        if why.is_none() || strictness != Strictness::Optional {
             faults.push(spec);
         }
     }
@@ -161,7 +164,7 @@ fn drawn(args: &RunArgs, scene: &Scene<'_>) -> Result<PlannedStorm, PlanError> {
         faults: faults.clone(),
         interval: interval.div_f64(profile.haste()),
         time_limit: args.time_limit,
-        after: moments::trigger(args),
+        after: triggers::trigger(args),
         most_at_once: args.max_faults.map(|most| most as usize).or(profile.most_at_once()),
         clients,
         has_primaries: target.elects_primary(),
@@ -170,7 +173,7 @@ fn drawn(args: &RunArgs, scene: &Scene<'_>) -> Result<PlannedStorm, PlanError> {
                 &[(FaultClass::Disk, "fsync-error")]
             }
             Place::Local => &[],
-            _ => doctor::ONLY_ON_OUR_SWITCH,
+            _ => doctor::SWITCH_ONLY_FAULTS,
         },
         failpoints: target.failpoints().iter().map(|point| point.name.to_owned()).collect(),
     };
@@ -191,20 +194,20 @@ fn drawn(args: &RunArgs, scene: &Scene<'_>) -> Result<PlannedStorm, PlanError> {
         return Err(PlanError::Bad(format!("--faults: {reason}")));
     }
     for (class, kind) in left_out(&schedule) {
-        let sentence = no_room(args, interval, class, kind);
-        if insistence == Insistence::ByName {
-            return Err(PlanError::Bad(sentence));
+        let message = no_room(args, interval, class, kind);
+        if strictness == Strictness::Required {
+            return Err(PlanError::Bad(message));
         }
-        impossible_ones.push(sentence);
+        unavailable.push(message);
         classes.retain(|other| *other != class);
     }
     let kinds = narrowed.iter().map(|(class, kind)| format!("{class}:{kind}")).collect();
     let timing = FaultTiming { interval: Some(interval), limits_downtime: is_profile };
-    Ok(PlannedStorm { classes, kinds, schedule, impossible: impossible_ones, timing })
+    Ok(FaultPlan { classes, kinds, schedule, impossible: unavailable, timing })
 }
 
 /// Whether a profile leaves out this class, as it leaves out partitions for a single node.
-fn meets_nothing(class: FaultClass, args: &RunArgs, target: &dyn Target) -> bool {
+fn has_no_effect(class: FaultClass, args: &RunArgs, target: &dyn Target) -> bool {
     match class {
         FaultClass::Network => target.has_independent_servers(),
         // Servers pass their failpoints when they write, and this workload only asks who leads.
@@ -237,41 +240,43 @@ fn no_room(args: &RunArgs, interval: Duration, class: FaultClass, kind: Option<&
 }
 
 /// What somebody wants.
-struct Wish {
+struct FaultRequest {
     specs: Vec<FaultSpec>,
-    insistence: Insistence,
+    strictness: Strictness,
 }
 
 /// How much somebody counts on each of the faults.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Insistence {
+enum Strictness {
     /// Each was asked for by its name: no run without it.
-    ByName,
+    Required,
     /// Each belongs to a storm that was asked for by its name: one that cannot happen is missed.
-    Storm,
+    Profile,
     /// Whatever can happen.
-    None,
+    Optional,
 }
 
 /// The faults asked for. With none typed, those of the profile.
-fn wish(args: &RunArgs, nodes: &[String]) -> Result<Wish, PlanError> {
+fn request(args: &RunArgs, nodes: &[String]) -> Result<FaultRequest, PlanError> {
     let possible = |specs: Vec<FaultSpec>| -> Vec<FaultSpec> {
         specs.into_iter().filter(|spec| nodes.len() >= spec.least_nodes()).collect()
     };
-    let mut wish = match (args.faults.as_deref().map(str::trim), args.profile) {
-        (None, None) if !args.grudge.is_empty() => Wish { specs: Vec::new(), insistence: Insistence::ByName },
+    let mut request = match (args.faults.as_deref().map(str::trim), args.profile) {
+        (None, None) if !args.grudge.is_empty() => {
+            FaultRequest { specs: Vec::new(), strictness: Strictness::Required }
+        }
         (None, profile) => {
             let profile = profile.unwrap_or(Profile::Default);
-            let insistence = match profile {
+            let strictness = match profile {
                 // The plain storm is a promise: each of its classes must be seen.
-                Profile::Default => Insistence::ByName,
-                Profile::Gentle | Profile::Clock | Profile::Disk => Insistence::Storm,
-                Profile::Brutal => Insistence::None,
+                Profile::Default => Strictness::Required,
+                Profile::Gentle | Profile::Clock | Profile::Disk => Strictness::Profile,
+                Profile::Brutal => Strictness::Optional,
             };
-            Wish { specs: possible(profile.faults()), insistence }
+            FaultRequest { specs: possible(profile.faults()), strictness }
         }
-        (Some("all"), _) => Wish { specs: possible(every_class()), insistence: Insistence::None },
-        (Some("none"), _) => Wish { specs: Vec::new(), insistence: Insistence::ByName },
+        (Some("all"), _) => FaultRequest { specs: possible(every_class()), strictness: Strictness::Optional },
+        (Some("none"), _) => FaultRequest { specs: Vec::new(), strictness: Strictness::Required },
         (Some(list), _) => {
             let names: Vec<&str> = list.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
             if names.is_empty() {
@@ -281,14 +286,14 @@ fn wish(args: &RunArgs, nodes: &[String]) -> Result<Wish, PlanError> {
                 return Err(PlanError::Bad(format!("--faults {list}: `{alone}` cannot be one of several")));
             }
             let specs = names.into_iter().map(str::parse).collect::<Result<Vec<FaultSpec>, _>>()?;
-            Wish { specs, insistence: Insistence::ByName }
+            FaultRequest { specs, strictness: Strictness::Required }
         }
     };
-    for grudge in &args.grudge {
-        grudge.validate(nodes)?;
-        wish.specs.push(FaultSpec::Custom(grudge.clone()));
+    for partition in &args.grudge {
+        partition.validate(nodes)?;
+        request.specs.push(FaultSpec::Custom(partition.clone()));
     }
-    Ok(wish)
+    Ok(request)
 }
 
 /// Refuses what makes no sense with this cluster or this system.
@@ -316,7 +321,12 @@ fn validate(spec: &FaultSpec, target: &dyn Target, nodes: &[String]) -> Result<(
 }
 
 /// Why a fault cannot happen to this system there; `None` if it can, or if only the hosts know.
-fn impossible(class: FaultClass, kind: Option<&str>, target: &dyn Target, place: Place) -> Option<String> {
+fn unavailable_reason(
+    class: FaultClass,
+    kind: Option<&str>,
+    target: &dyn Target,
+    place: Place,
+) -> Option<String> {
     match class {
         FaultClass::Membership if target.membership().is_none() => {
             Some(format!("{} cannot change its members while it runs", target.name()))
@@ -325,7 +335,7 @@ fn impossible(class: FaultClass, kind: Option<&str>, target: &dyn Target, place:
             Some(format!("{} has no failpoints", target.name()))
         }
         FaultClass::Disk if !target.uses_disk() => Some(format!("{} keeps no data on disk", target.name())),
-        _ => doctor::refusal(class, kind, backend(place)),
+        _ => doctor::unavailable_reason(class, kind, backend(place)),
     }
 }
 
@@ -339,6 +349,6 @@ const fn backend(place: Place) -> Backend {
 }
 
 /// The sentence for a fault that was asked for in vain.
-pub(super) fn cannot(what: &str, why: &str) -> String {
+pub(super) fn unavailable_message(what: &str, why: &str) -> String {
     format!("the fault `{what}` cannot happen here: {why}")
 }

@@ -16,11 +16,11 @@ const UNWRITTEN: [&str; 6] =
 const INITIAL: &str = "if it was there at the start, say so with --initial";
 
 /// Adds the likely cause to the first piece of evidence, if that is about a value that was never written.
-pub(super) fn add_hint(judgement: &mut CheckResult, checker: &dyn Checker, history: &History) {
-    let Some(evidence) = judgement.evidence.first_mut() else { return };
+pub(super) fn add_hint(result: &mut CheckResult, checker: &dyn Checker, history: &History) {
+    let Some(evidence) = result.evidence.first_mut() else { return };
     let before = evidence.sentence().to_owned();
     if hint(evidence, checker, history).or_else(|| counter_hint(evidence, checker, history)).is_some() {
-        judgement.reason = judgement.reason.replacen(&before, evidence.sentence(), 1);
+        result.reason = result.reason.replacen(&before, evidence.sentence(), 1);
     }
 }
 
@@ -83,8 +83,8 @@ fn counter_hint(evidence: &mut Evidence, checker: &dyn Checker, history: &Histor
 fn other_type(history: &History, call: usize, key: Option<&Value>) -> Option<String> {
     let mut read = BTreeSet::new();
     each_scalar(history.event(history.partner(call)?).value, &mut |value| _ = read.insert(value));
-    let twins: BTreeSet<Value> = read.iter().filter_map(twin).collect();
-    twins.first()?;
+    let conversions: BTreeSet<Value> = read.iter().filter_map(with_other_type).collect();
+    conversions.first()?;
     let mut written = BTreeSet::new();
     for operation in history.operations() {
         let (f, mut value) = (operation.invocation.f.as_str(), operation.invocation.value);
@@ -97,13 +97,13 @@ fn other_type(history: &History, call: usize, key: Option<&Value>) -> Option<Str
         let value = value.as_pair().filter(|_| f == "cas").map_or(value, |(_, to)| to);
         each_scalar(value, &mut |value| {
             read.remove(&value);
-            if twins.contains(&value) {
+            if conversions.contains(&value) {
                 written.insert(value);
             }
         });
     }
-    let mut twins = read.iter().filter(|value| Some(*value) != key).filter_map(twin);
-    Some(match twins.find(|twin| written.contains(twin))? {
+    let mut conversions = read.iter().filter(|value| Some(*value) != key).filter_map(with_other_type);
+    Some(match conversions.find(|value| written.contains(value))? {
         text @ Value::Str(_) => {
             format!("{text} was written as text and read as a number; make the client keep the type")
         }
@@ -112,7 +112,7 @@ fn other_type(history: &History, call: usize, key: Option<&Value>) -> Option<Str
 }
 
 /// The text of a number, or the number in a text.
-fn twin(value: &Value) -> Option<Value> {
+fn with_other_type(value: &Value) -> Option<Value> {
     let is_number = |value: &Value| matches!(value, Value::Int(_) | Value::Float(_));
     match value {
         Value::Str(text) => serde_json::from_str(text).ok().filter(is_number),

@@ -17,34 +17,34 @@ const SMALLEST_STEPS: u64 = 2_000_000;
 
 /// With what the violation looks like in front of the proof, where that can be told: names, and an example of each.
 pub(super) fn with_symptoms(
-    judgement: CheckResult,
+    result: CheckResult,
     checker: &dyn Checker,
     history: &History,
     detail: Detail,
     budget: &Budget<'_>,
 ) -> CheckResult {
     // Other objects have operations of the same names.
-    let model = judgement.details.get("model").and_then(Value::as_str).unwrap_or_default();
+    let model = result.details.get("model").and_then(Value::as_str).unwrap_or_default();
     if !["register", "cas-register"].contains(&model.trim_start_matches("per-key-")) {
-        return judgement;
+        return result;
     }
-    let keyed = judgement.evidence.iter().any(|evidence| match evidence {
+    let keyed = result.evidence.iter().any(|evidence| match evidence {
         Evidence::Linearizability(evidence) => evidence.key.is_some(),
         Evidence::Finding(finding) => finding.key.is_some(),
         _ => false,
     });
     let mut symptoms = register_symptoms(history, keyed);
     if let Some(first) = symptoms.first_mut().filter(|_| detail == Detail::Full) {
-        expect(first, checker, history, budget);
+        add_possible_values(first, checker, history, budget);
     }
     let mut names: Vec<&str> = symptoms.iter().map(|symptom| symptom.name).collect();
     // What is wrong elsewhere has no name, and must not hide behind those that have one.
     let named: HashSet<&Value> = symptoms.iter().flat_map(|symptom| &symptom.registers).collect();
-    let refuted = judgement.details.get("objects_invalid").and_then(Value::as_int).unwrap_or(1);
+    let refuted = result.details.get("objects_invalid").and_then(Value::as_int).unwrap_or(1);
     if (named.len() as i64) < refuted {
         names.push(NOT_LINEARIZABLE);
     }
-    let CheckResult { verdict, algorithm, reason, evidence, details } = judgement;
+    let CheckResult { verdict, algorithm, reason, evidence, details } = result;
     let reason = symptoms.first().map_or(reason, |symptom| symptom.example.sentence.clone());
     let examples = symptoms.into_iter().map(|symptom| Evidence::Finding(symptom.example));
     let evidence = examples.chain(evidence).collect();
@@ -52,7 +52,7 @@ pub(super) fn with_symptoms(
 }
 
 /// Adds to the example of a symptom what the read could have found instead.
-fn expect(symptom: &mut Symptom, checker: &dyn Checker, history: &History, budget: &Budget<'_>) {
+fn add_possible_values(symptom: &mut Symptom, checker: &dyn Checker, history: &History, budget: &Budget<'_>) {
     let Some(read) = symptom.read else { return };
     let budget = Budget { max_steps: SMALLEST_STEPS, ..*budget };
     let key = symptom.example.key.clone();
@@ -99,8 +99,8 @@ pub(super) fn explain(
 }
 
 /// Whether the evidence is about linearizability, which says that something is wrong but not what.
-pub(super) fn is_about_order(judgement: &CheckResult) -> bool {
-    judgement.evidence.iter().any(|evidence| match evidence {
+pub(super) fn is_linearizability_violation(result: &CheckResult) -> bool {
+    result.evidence.iter().any(|evidence| match evidence {
         Evidence::Linearizability(_) => true,
         Evidence::Finding(finding) => finding.problem == "not-linearizable",
         _ => false,

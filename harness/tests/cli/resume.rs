@@ -7,7 +7,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use serde_json::Value as Json;
 
-use crate::program::{AFTERLIFE, Home, Running, stormglass};
+use crate::program::{CLEANUP_TIMEOUT, Running, TestDir, stormglass};
 
 /// How long a hundred runs may take on a machine that has other things to do.
 const LIMIT: Duration = Duration::from_secs(420);
@@ -31,8 +31,8 @@ protocol = "redis"
 address = "{{ node.client_ip }}:1"
 "#;
 
-fn campaign(home: &Home) -> String {
-    let (dies, kills) = (home.file("dies.toml", DIES), home.file("kills.toml", KILLS));
+fn write_suite(dir: &TestDir) -> String {
+    let (dies, kills) = (dir.file("dies.toml", DIES), dir.file("kills.toml", KILLS));
     let short = "--nodes 1 --rate 200 --time-limit 200ms";
     let case = |name: &str, run: &str, runs: usize| {
         format!("[[case]]\nname = \"{name}\"\nrun = \"{run}\"\nexpect = \"valid\"\nruns = {runs}\n")
@@ -54,25 +54,25 @@ fn campaign(home: &Home) -> String {
         ),
         case("crash", &format!("{kills} --nodes 1 --time-limit 200ms --faults none"), 1),
     ];
-    home.file("hundred.toml", &text.concat())
+    dir.file("hundred.toml", &text.concat())
 }
 
 #[test]
 fn of_a_hundred_runs_each_failure_is_told_as_what_it_is_and_none_is_lost_when_the_suite_is_killed() {
-    let home = Home::new();
-    let file = campaign(&home);
-    let stored = home.out().join("suite-hundred");
+    let dir = TestDir::new();
+    let file = write_suite(&dir);
+    let stored = dir.out().join("suite-hundred");
     let start = |more: &[&str]| {
         let mut command = stormglass(["suite", &file, "--jobs", "4", "--json"]);
-        command.args(more).arg("--out").arg(home.out()).env_remove("GITHUB_STEP_SUMMARY");
+        command.args(more).arg("--out").arg(dir.out()).env_remove("GITHUB_STEP_SUMMARY");
         Running::start(command)
     };
     let finished = || fs::read_to_string(stored.join("finished.jsonl")).unwrap_or_default();
     let mut killed = start(&[]);
     killed.await_some("some runs", |_| (finished().lines().count() >= 15).then_some(()));
     killed.signal(Signal::SIGKILL);
-    let _ = killed.end_within(AFTERLIFE);
-    home.assert_nothing_is_left();
+    let _ = killed.end_within(CLEANUP_TIMEOUT);
+    dir.assert_nothing_is_left();
     let before = finished().lines().count();
 
     let ended = start(&["--resume"]).end_within(LIMIT).with_code(255);

@@ -29,8 +29,8 @@ pub(super) fn before_loss(history: &History, log: &NemesisLog) -> Option<History
 }
 
 /// Turns violations into `unknown` that the missing final reads could have refuted.
-pub(super) fn retract_unproven(answers: &mut CheckerResults) {
-    for (name, result) in &mut answers.0 {
+pub(super) fn retract_unproven(checker_results: &mut CheckerResults) {
+    for (name, result) in &mut checker_results.0 {
         if result.verdict != Verdict::Invalid || !NEED_FINAL_READS.contains(&name.as_str()) {
             continue;
         }

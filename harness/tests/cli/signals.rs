@@ -9,23 +9,23 @@ use nix::sys::signal::Signal;
 use serde_json::{Value as Json, json};
 
 use crate::program::{
-    AFTERLIFE, Home, LIMIT, Running, finish, is_installed, is_ok, schedule, send, stormglass,
+    CLEANUP_TIMEOUT, LIMIT, Running, TestDir, finish, is_installed, is_ok, schedule, send, stormglass,
 };
 
 /// A schedule of one fault that outlasts every run here.
-fn lasting(home: &Home, fault: &Json) -> String {
+fn lasting(dir: &TestDir, fault: &Json) -> String {
     let step = json!({"id": 0, "at_ms": 300, "for_ms": 600_000, "fault": fault});
-    home.file("schedule.json", &schedule(&[step]))
+    dir.file("schedule.json", &schedule(&[step]))
 }
 
 /// A run under a partition, with clients served on both sides of its beginning.
-fn in_mid_run(home: &Home) -> Running {
+fn in_mid_run(dir: &TestDir) -> Running {
     let cut = json!({"class": "partition", "kind": "custom", "grudge": {"n3": ["n1", "n2"], "n1": ["n3"]}});
-    let schedule = lasting(home, &cut);
+    let schedule = lasting(dir, &cut);
     let mut running =
-        Running::start(home.raft(&["--nodes", "3", "--time-limit", "10m", "--schedule", &schedule]));
+        Running::start(dir.raft(&["--nodes", "3", "--time-limit", "10m", "--schedule", &schedule]));
     running.await_some("service under a partition", |_| {
-        let history = home.history();
+        let history = dir.history();
         let cut = history.iter().position(|event| is_installed(event, "partition"))?;
         (history[cut..].iter().filter(|event| is_ok(event)).count() > 30).then_some(())
     });
@@ -33,11 +33,11 @@ fn in_mid_run(home: &Home) -> Running {
 }
 
 /// What a killed run leaves is a run that can be judged.
-fn judged_as_far_as_recorded(home: &Home) {
-    assert!(!home.latest().join("results.json").exists(), "nobody was left to judge");
-    let run = home.latest().to_str().unwrap().to_owned();
+fn judged_as_far_as_recorded(dir: &TestDir) {
+    assert!(!dir.latest().join("results.json").exists(), "nobody was left to judge");
+    let run = dir.latest().to_str().unwrap().to_owned();
     // As if the kernel had taken the controller in the middle of a line.
-    let history = OpenOptions::new().append(true).open(home.latest().join("history.jsonl"));
+    let history = OpenOptions::new().append(true).open(dir.latest().join("history.jsonl"));
     history.unwrap().write_all(br#"{"index":99"#).unwrap();
     // What there is of it is in order; a run that was cut off has not shown more than that.
     let ended = finish(stormglass(["check", &run, "--json"])).with_code(2);
@@ -52,68 +52,68 @@ fn judged_as_far_as_recorded(home: &Home) {
 
 #[test]
 fn nothing_survives_the_stub_and_the_run_can_be_judged() {
-    let home = Home::new();
-    let running = in_mid_run(&home);
+    let dir = TestDir::new();
+    let running = in_mid_run(&dir);
     running.signal(Signal::SIGKILL);
-    let ended = running.end_within(AFTERLIFE);
+    let ended = running.end_within(CLEANUP_TIMEOUT);
     assert_eq!(ended.status.signal(), Some(Signal::SIGKILL as i32));
-    home.assert_nothing_is_left();
-    judged_as_far_as_recorded(&home);
+    dir.assert_nothing_is_left();
+    judged_as_far_as_recorded(&dir);
 }
 
 #[test]
 fn no_run_survives_its_suite() {
-    let home = Home::new();
+    let dir = TestDir::new();
     let case =
         "title = \"t\"\n[[case]]\nname = \"long\"\nrun = \"raft-kv --time-limit 10m\"\nexpect = \"valid\"\n";
-    let mut command = stormglass(["suite", &home.file("long.toml", case)]);
-    command.arg("--out").arg(home.out());
+    let mut command = stormglass(["suite", &dir.file("long.toml", case)]);
+    command.arg("--out").arg(dir.out());
     let mut running = Running::start(command);
-    running.await_some("a server", |_| home.server("n1"));
+    running.await_some("a server", |_| dir.server("n1"));
     running.signal(Signal::SIGKILL);
-    let _ = running.end_within(AFTERLIFE);
-    home.assert_nothing_is_left();
+    let _ = running.end_within(CLEANUP_TIMEOUT);
+    dir.assert_nothing_is_left();
 }
 
 #[test]
 fn nothing_survives_the_controller_and_the_run_can_be_judged() {
-    let home = Home::new();
-    let running = in_mid_run(&home);
+    let dir = TestDir::new();
+    let running = in_mid_run(&dir);
     send(running.controller(), Signal::SIGKILL);
-    let ended = running.end_within(AFTERLIFE).with_code(255);
+    let ended = running.end_within(CLEANUP_TIMEOUT).with_code(255);
     assert!(ended.stderr.contains("the controller was killed by signal 9"), "{}", ended.stderr);
-    home.assert_nothing_is_left();
-    judged_as_far_as_recorded(&home);
+    dir.assert_nothing_is_left();
+    judged_as_far_as_recorded(&dir);
 }
 
 #[test]
 fn an_interrupt_heals_tears_down_and_judges() {
     for signal in [Signal::SIGINT, Signal::SIGTERM] {
-        let home = Home::new();
-        let running = in_mid_run(&home);
+        let dir = TestDir::new();
+        let running = in_mid_run(&dir);
         running.signal(signal);
         let ended = running.end_within(Duration::from_secs(20)).with_code(130);
-        home.assert_nothing_is_left();
+        dir.assert_nothing_is_left();
         assert!(ended.stderr.contains("interrupted: healing"), "{}", ended.stderr);
         assert!(ended.stdout.contains("The run was interrupted"), "{}", ended.stdout);
         let healed = |event: &Json| event["value"]["action"] == "heal" && event["outcome"] == "healed";
-        let history = home.history();
+        let history = dir.history();
         assert_eq!(history.iter().filter(|event| healed(event)).count(), 2, "the partition, and everything");
-        let results = home.json("results.json");
+        let results = dir.json("results.json");
         assert_eq!((&results["verdict"], &results["exit_code"]), (&"unknown".into(), &130.into()));
         assert_eq!(results["checkers"]["linearizable"]["verdict"], "valid");
-        let run = home.latest().to_str().unwrap().to_owned();
+        let run = dir.latest().to_str().unwrap().to_owned();
         let _ = finish(stormglass(["check", &run])).with_code(2);
     }
 }
 
 #[test]
 fn a_second_interrupt_ends_at_once() {
-    let home = Home::new();
+    let dir = TestDir::new();
     // Calls to stopped servers keep the first interrupt waiting for half a minute.
     let all = json!({"class": "pause", "aim": "all", "nodes": ["n1", "n2", "n3"]});
-    let schedule = lasting(&home, &all);
-    let mut running = Running::start(home.raft(&[
+    let schedule = lasting(&dir, &all);
+    let mut running = Running::start(dir.raft(&[
         "--nodes",
         "3",
         "--time-limit",
@@ -124,27 +124,27 @@ fn a_second_interrupt_ends_at_once() {
         &schedule,
     ]));
     running.await_some("calls to stopped servers", |_| {
-        let history = home.history();
+        let history = dir.history();
         let pause = history.iter().position(|event| is_installed(event, "pause"))?;
         history[pause..].iter().find(|event| event["type"] == "invoke").map(drop)
     });
     running.signal(Signal::SIGINT);
     running.await_stderr("once more to leave at once");
     running.signal(Signal::SIGINT);
-    let _ = running.end_within(AFTERLIFE).with_code(130);
-    home.assert_nothing_is_left();
-    assert!(!home.latest().join("results.json").exists(), "it was judged after all");
+    let _ = running.end_within(CLEANUP_TIMEOUT).with_code(130);
+    dir.assert_nothing_is_left();
+    assert!(!dir.latest().join("results.json").exists(), "it was judged after all");
 }
 
 #[test]
 fn an_interrupt_while_deploying_ends_the_run() {
-    let home = Home::new();
+    let dir = TestDir::new();
     // Nobody is elected for an hour.
-    let mut running = Running::start(home.raft(&["--nodes", "3", "--opt", "election-timeout=3600s"]));
+    let mut running = Running::start(dir.raft(&["--nodes", "3", "--opt", "election-timeout=3600s"]));
     running.await_some("servers", |_| {
-        ["n1", "n2", "n3"].map(|node| home.server(node)).iter().all(Option::is_some).then_some(())
+        ["n1", "n2", "n3"].map(|node| dir.server(node)).iter().all(Option::is_some).then_some(())
     });
     running.signal(Signal::SIGINT);
     let _ = running.end_within(LIMIT / 6).with_code(130);
-    home.assert_nothing_is_left();
+    dir.assert_nothing_is_left();
 }

@@ -16,14 +16,14 @@ pub(super) fn trigger(args: &RunArgs) -> Option<Trigger> {
 /// # Errors
 /// What nobody would see, and what to ask for instead.
 pub(super) fn validate(specs: &[FaultSpec], args: &RunArgs, target: &dyn Target) -> Result<(), PlanError> {
-    let bad = |sentence: String| Err(PlanError::Bad(sentence));
+    let bad = |message: String| Err(PlanError::Bad(message));
     let trigger = trigger(args);
     if !target.elects_primary() {
         let name = target.name();
         if trigger == Some(Trigger::NewPrimary) {
             return bad(format!("--when election: {name} has no primary, so none is ever elected"));
         }
-        if specs.iter().any(aims_at_primaries) {
+        if specs.iter().any(selects_primaries) {
             return bad(format!("--faults: {name} has no primary to aim at; take `one` or `minority`"));
         }
     }
@@ -31,15 +31,16 @@ pub(super) fn validate(specs: &[FaultSpec], args: &RunArgs, target: &dyn Target)
         return bad("--when: a pattern such as `coup` chooses its moments itself; leave one of the two out"
             .to_owned());
     }
-    let somebody_falls = specs.iter().any(|spec| brings_down(spec) && !aims_at_recovering(spec));
-    if specs.iter().any(aims_at_recovering) && !somebody_falls {
+    let has_restarts = specs.iter().any(|spec| restarts_servers(spec) && !selects_recovering(spec));
+    if specs.iter().any(selects_recovering) && !has_restarts {
         return bad(
             "--faults: nobody would ever be `recovering`; add a fault that brings servers down, such \
                     as `kill`, or take `crash-loop`, which strikes while they recover"
                 .to_owned(),
         );
     }
-    if trigger == Some(Trigger::Recovery) && !(somebody_falls && specs.iter().any(|spec| !brings_down(spec)))
+    if trigger == Some(Trigger::Recovery)
+        && !(has_restarts && specs.iter().any(|spec| !restarts_servers(spec)))
     {
         return bad(
             "--when recovery: name a fault that brings servers down, such as `kill`, and another one \
@@ -50,7 +51,7 @@ pub(super) fn validate(specs: &[FaultSpec], args: &RunArgs, target: &dyn Target)
     Ok(())
 }
 
-fn aims_at_primaries(spec: &FaultSpec) -> bool {
+fn selects_primaries(spec: &FaultSpec) -> bool {
     match spec {
         FaultSpec::Partition(kind) => kind.depends_on_primaries(),
         FaultSpec::Strike(Strike { aim, .. }) => aim.is_some_and(Aim::asks_for_primaries),
@@ -59,12 +60,12 @@ fn aims_at_primaries(spec: &FaultSpec) -> bool {
     }
 }
 
-fn aims_at_recovering(spec: &FaultSpec) -> bool {
+fn selects_recovering(spec: &FaultSpec) -> bool {
     matches!(spec, FaultSpec::Strike(Strike { aim: Some(Aim::Recovering), .. }))
 }
 
 /// Whether servers are started again after it.
-fn brings_down(spec: &FaultSpec) -> bool {
+fn restarts_servers(spec: &FaultSpec) -> bool {
     let FaultSpec::Strike(Strike { class, kind, .. }) = spec else { return false };
     match class {
         FaultClass::Kill
@@ -87,7 +88,7 @@ mod tests {
     use super::*;
     use crate::cli::args::{Cli, Command};
 
-    fn refusal(words: &str) -> Option<String> {
+    fn rejection(words: &str) -> Option<String> {
         let words = format!("stormglass run {words}");
         let Command::Run(args) = Cli::parse_from(words.split_whitespace()).command else { unreachable!() };
         let faults = args.faults.as_deref().unwrap_or_default().split(',');
@@ -104,8 +105,8 @@ mod tests {
             ("raft-kv --faults pause --when recovery", "name a fault that brings servers down"),
             ("raft-kv --faults coup --when election", "chooses its moments itself"),
         ] {
-            let refusal = refusal(words).unwrap_or_default();
-            assert!(refusal.contains(why), "{words}: {refusal}");
+            let rejection = rejection(words).unwrap_or_default();
+            assert!(rejection.contains(why), "{words}: {rejection}");
         }
         for words in [
             "raft-kv --faults kill,pause@recovering",
@@ -113,7 +114,7 @@ mod tests {
             "raft-kv --faults kill:primaries --when election",
             "raft-kv --faults coup",
         ] {
-            assert_eq!(refusal(words), None, "{words}");
+            assert_eq!(rejection(words), None, "{words}");
         }
     }
 }

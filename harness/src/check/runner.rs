@@ -11,9 +11,9 @@ use checkers::initial::Initial;
 use checkers::{Budget, CheckResult, Checker, History, Verdict};
 use results::run_results::{CheckerResult, CheckerResults};
 
-use super::explanation::{explain, is_about_order, with_symptoms};
+use super::explanation::{explain, is_linearizability_violation, with_symptoms};
 use super::hints::add_hint;
-use super::{Case, Detail, Options};
+use super::{CheckInput, Detail, Options};
 use crate::memory;
 
 /// After the limit, checkers have a twentieth of it, and at least this long, to report what they established.
@@ -26,18 +26,18 @@ const MEMORY_SHARE: u64 = 3;
 /// A checker's result so far, with its counterexample.
 type Progress = (CheckerResult, Option<History>);
 
-/// The result of each checker, and the first counterexample. `is_over`: the run reached its end.
+/// The result of each checker, and the first counterexample. `is_finished`: the run reached its end.
 pub(super) fn run_checkers(
-    case: &mut Case<'_>,
+    input: &mut CheckInput<'_>,
     options: &Options,
-    is_over: bool,
+    is_finished: bool,
 ) -> (CheckerResults, Option<History>) {
-    if case.checkers.is_empty() {
+    if input.checkers.is_empty() {
         return Default::default();
     }
-    let shared = options.shared.clone().filter(|shared| std::ptr::eq(&**shared, case.history));
-    let history = shared.unwrap_or_else(|| Arc::new(case.history.clone()));
-    let (limit, is_unfinished) = (case.limit, case.is_run && !is_over);
+    let shared = options.shared.clone().filter(|shared| std::ptr::eq(&**shared, input.history));
+    let history = shared.unwrap_or_else(|| Arc::new(input.history.clone()));
+    let (limit, is_unfinished) = (input.limit, input.is_run && !is_finished);
     let work = Arc::new(Work {
         history,
         began: Instant::now(),
@@ -47,21 +47,22 @@ pub(super) fn run_checkers(
         initial: options.initial.clone(),
     });
     let mut started = Vec::new();
-    for checker in case.checkers.drain(..) {
+    for checker in input.checkers.drain(..) {
         let (name, began) = (checker.name().to_owned(), Instant::now());
         let updates = work.start(checker.into());
         started.push((name, began, work.latest(&updates, limit), updates));
     }
     let with_grace = limit.saturating_add((limit / 20).max(MIN_GRACE));
-    let (mut answers, mut counterexample) = (CheckerResults::default(), None);
+    let (mut checker_results, mut counterexample) = (CheckerResults::default(), None);
     for (name, began, in_time, updates) in started {
-        let late =
-            || (CheckerResult::new(CheckResult::unknown("none", work.time_is_over()), began.elapsed()), None);
+        let late = || {
+            (CheckerResult::new(CheckResult::unknown("none", work.timeout_reason()), began.elapsed()), None)
+        };
         let (result, part) = work.latest(&updates, with_grace).or(in_time).unwrap_or_else(late);
-        answers.0.push((name, result));
+        checker_results.0.push((name, result));
         counterexample = counterexample.or(part);
     }
-    (answers, counterexample)
+    (checker_results, counterexample)
 }
 
 /// What the checkers' threads share.
@@ -77,10 +78,10 @@ struct Work {
 impl Work {
     fn start(self: &Arc<Self>, checker: Arc<dyn Checker>) -> Receiver<Progress> {
         let (work, (sender, updates)) = (self.clone(), channel());
-        let examine = move || work.examine(&*checker, &sender);
+        let run_checker = move || work.run_checker(&*checker, &sender);
         let thread = std::thread::Builder::new().name("checker".to_owned()).stack_size(STACK_BYTES);
-        if thread.spawn(examine.clone()).is_err() {
-            examine();
+        if thread.spawn(run_checker.clone()).is_err() {
+            run_checker();
         }
         updates
     }
@@ -90,12 +91,12 @@ impl Work {
         std::iter::from_fn(|| updates.recv_timeout(limit.saturating_sub(self.began.elapsed())).ok()).last()
     }
 
-    fn time_is_over(&self) -> String {
+    fn timeout_reason(&self) -> String {
         format!("the checkers' time limit of {} s is over", self.limit.as_secs_f64())
     }
 
     /// Sends the verdict first and again with each explanation, so that the limit only cuts off explanations.
-    fn examine(&self, checker: &dyn Checker, updates: &Sender<Progress>) {
+    fn run_checker(&self, checker: &dyn Checker, updates: &Sender<Progress>) {
         let prepared = match self.initial.prepare(checker, &self.history) {
             Ok(prepared) => prepared,
             Err(error) => {
@@ -107,7 +108,7 @@ impl Work {
             }
         };
         let history = prepared.history();
-        let stop = || (self.began.elapsed() >= self.limit).then(|| self.time_is_over());
+        let stop = || (self.began.elapsed() >= self.limit).then(|| self.timeout_reason());
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         let mut budget = Budget { threads, stop: Some(&stop), ..Budget::default() };
         if let Some(bytes) = memory::available().and_then(|bytes| usize::try_from(bytes / MEMORY_SHARE).ok())
@@ -115,41 +116,38 @@ impl Work {
             budget.max_bytes = budget.max_bytes.min(bytes);
         }
         let began = Instant::now();
-        let mut judgement = prepared.check(&budget);
-        if self.is_unfinished && checker.needs_the_end() && judgement.verdict == Verdict::Invalid {
-            let reason = format!(
-                "the run did not come to its end, until when it may come right: {}",
-                judgement.reason
-            );
-            judgement = CheckResult::unknown("none", reason);
+        let mut result = prepared.check(&budget);
+        if self.is_unfinished && checker.needs_the_end() && result.verdict == Verdict::Invalid {
+            let reason =
+                format!("the run did not come to its end, until when it may come right: {}", result.reason);
+            result = CheckResult::unknown("none", reason);
         }
         let took = began.elapsed();
-        let restored =
-            |judgement: &CheckResult| CheckerResult::new(prepared.restore(judgement.clone()), took);
+        let restored = |result: &CheckResult| CheckerResult::new(prepared.restore(result.clone()), took);
         // Sending fails only when the judge has stopped waiting.
-        let send = |judgement: &CheckResult| _ = updates.send((restored(judgement), None));
-        send(&judgement);
-        if judgement.verdict != Verdict::Invalid {
+        let send = |result: &CheckResult| _ = updates.send((restored(result), None));
+        send(&result);
+        if result.verdict != Verdict::Invalid {
             return;
         }
         if !self.is_unfinished {
-            memory::keep_violation(&format!("{}: {}", checker.name(), restored(&judgement).reason));
+            memory::keep_violation(&format!("{}: {}", checker.name(), restored(&result).reason));
         }
-        let is_about_order = is_about_order(&judgement);
-        if is_about_order {
-            judgement = with_symptoms(judgement, checker, history, self.detail, &budget);
+        let is_linearizability_violation = is_linearizability_violation(&result);
+        if is_linearizability_violation {
+            result = with_symptoms(result, checker, history, self.detail, &budget);
         }
-        add_hint(&mut judgement, checker, history);
-        send(&judgement);
-        if is_about_order && self.detail == Detail::Full {
-            let result = CheckerResult::new(judgement.clone(), took);
-            let (mut smallest, part) = explain(&result, checker, history, &budget).unzip();
+        add_hint(&mut result, checker, history);
+        send(&result);
+        if is_linearizability_violation && self.detail == Detail::Full {
+            let unrestored = CheckerResult::new(result.clone(), took);
+            let (mut smallest, part) = explain(&unrestored, checker, history, &budget).unzip();
             if let Some(smallest) = &mut smallest {
                 prepared.restore_operations(&mut smallest.operations);
                 smallest.needed =
                     smallest.needed.iter().filter_map(|call| prepared.position(*call)).collect();
             }
-            _ = updates.send((CheckerResult { smallest, ..restored(&judgement) }, part));
+            _ = updates.send((CheckerResult { smallest, ..restored(&result) }, part));
         }
     }
 }
@@ -180,7 +178,7 @@ mod tests {
     #[test]
     fn a_checker_that_ignores_the_time_limit_is_unknown() {
         let (_release, released) = channel();
-        let judged = crate::judge::judge(Case {
+        let checked = crate::check::check_history(CheckInput {
             history: &History::default(),
             checkers: vec![Box::new(Stuck(Mutex::new(released)))],
             demands: Demands::of_file(),
@@ -190,6 +188,6 @@ mod tests {
             plan: serde_json::Value::Null,
             seed: None,
         });
-        assert_eq!(judged.results.reason, "stuck: the checkers' time limit of 0.01 s is over.");
+        assert_eq!(checked.results.reason, "stuck: the checkers' time limit of 0.01 s is over.");
     }
 }

@@ -7,7 +7,7 @@ use workloads::client::MISTAKE;
 pub(super) const NAME: &str = "clients";
 
 /// `unknown` with the first mistake and their number; `None` if there is none.
-pub(super) fn judge(history: &History) -> Option<CheckResult> {
+pub(super) fn check(history: &History) -> Option<CheckResult> {
     let mut mistakes = history
         .events()
         .filter(|event| event.event_type == EventType::Info)

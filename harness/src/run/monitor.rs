@@ -18,11 +18,11 @@ use crate::nodes::{Answer, Cluster, Task};
 use crate::recorder::Recorder;
 
 /// How often each node is asked whether it is primary.
-const ASK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Whoever has not answered by then claims nothing.
-const PATIENCE: Duration = Duration::from_secs(1);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often logs are measured.
-const MEASURE_EVERY: Duration = Duration::from_millis(100);
+const LOG_SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Who says that it is primary, with its term where there is one.
 type Claims = BTreeMap<String, Option<u64>>;
@@ -42,13 +42,13 @@ async fn primaries(cluster: &Cluster, recorder: &Recorder) {
         let (name, claims) = (name.clone(), &claims);
         async move {
             loop {
-                let status = tokio::time::timeout(PATIENCE, cluster.status(&name)).await;
+                let status = tokio::time::timeout(STATUS_TIMEOUT, cluster.status(&name)).await;
                 let claim = match status {
                     Ok(Ok(status)) if status.primary => Some(status.term),
                     _ => None,
                 };
                 note(claims, &name, claim, recorder);
-                tokio::time::sleep(ASK_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
     };
@@ -88,6 +88,6 @@ async fn logs(cluster: &Cluster, recorder: &Recorder) {
         if !grown.is_empty() && writeln!(file, "{line}").is_err() {
             return;
         }
-        tokio::time::sleep(MEASURE_EVERY).await;
+        tokio::time::sleep(LOG_SAMPLE_INTERVAL).await;
     }
 }
