@@ -1,15 +1,14 @@
-//! Gates around the project: what a person would check by hand before each landing, as tests; and the
-//! programs that measure what the documents say.
+//! Checks on the repository itself, and the programs that produce the measurements in the docs.
 //!
-//! | file | what |
+//! | file | purpose |
 //! |---|---|
-//! | `ci/setup.sh` | installs what the tests need from Debian's packages |
-//! | `ci/test` | everything: format, lints, tests, canaries |
+//! | `ci/setup.sh` | installs the Debian packages that the tests need |
+//! | `ci/test` | runs format checks, lints, tests and canaries |
 //! | `ci/canary` | one seeded bug that must be caught, one correct run that must be valid |
-//! | `src/stormglass.rs` | the binary as the measurements drive it |
-//! | `src/bin/presets.rs` | what each preset of quorum-kv keeps and costs: see `docs/measurements.md` |
-//! | `src/bin/soak/` | every fault many times in a row, and the machine as it was |
-//! | `tests/tidy.rs` | the floors of the house, licences, sizes of files |
+//! | `src/stormglass.rs` | runs the binary for measurements |
+//! | `src/bin/presets.rs` | measures the presets of quorum-kv for `docs/measurements.md` |
+//! | `src/bin/soak/` | repeats every fault many times and looks for leaks |
+//! | `tests/tidy.rs` | checks crate layers, licences and file sizes |
 
 mod compat;
 mod stormglass;

@@ -1,47 +1,48 @@
-//! The binary as the measurements drive it.
+//! Runs the `stormglass` binary for measurements.
 
 use std::path::PathBuf;
 use std::process::Command;
 
 use serde_json::Value as Json;
 
-/// The `stormglass` binary that was built with this program, and a folder for its runs.
+/// The `stormglass` binary from the same build as this program, and a directory for its runs.
 pub struct Stormglass {
-    /// The binary.
+    /// The path of the binary.
     pub program: PathBuf,
     out: PathBuf,
 }
 
-/// What a run came to.
+/// The result of one run.
 pub struct Run {
-    /// As DESIGN §5 has it.
+    /// The exit code (see `docs/concepts.md`), or -1 if a signal ended the run.
     pub exit_code: i32,
-    /// What `--json` prints.
+    /// The output of `--json`.
     pub results: Json,
 }
 
 impl Run {
-    /// Why the verdict is what it is.
+    /// Returns the reason for the verdict.
     pub fn reason(&self) -> &str {
         self.results["reason"].as_str().unwrap_or("no result")
     }
 }
 
 impl Stormglass {
-    /// The binary beside this program. `purpose` names the folder of its runs, which is removed in the end.
+    /// Locates the binary next to the current executable. `purpose` names the temporary directory for
+    /// its runs, which is removed on drop.
     ///
     /// # Errors
-    /// When nobody knows where this program is.
+    /// Fails if the path of the current executable is unknown.
     pub fn locate(purpose: &str) -> std::io::Result<Self> {
         let program = std::env::current_exe()?.with_file_name("stormglass");
         let out = std::env::temp_dir().join(format!("stormglass-{purpose}-{}", std::process::id()));
         Ok(Stormglass { program, out })
     }
 
-    /// `stormglass run` with these options.
+    /// Executes `stormglass run` with these options and waits for it.
     ///
     /// # Errors
-    /// When it does not start.
+    /// Fails if the binary cannot be started.
     pub fn run(&self, options: &[&str], seed: u64) -> std::io::Result<Run> {
         let output = Command::new(&self.program)
             .arg("run")
@@ -55,10 +56,10 @@ impl Stormglass {
         Ok(run)
     }
 
-    /// For how long what a read of the last run found had been overwritten, at most, ms.
+    /// Returns the greatest staleness of any read in the latest run, in milliseconds.
     ///
     /// # Errors
-    /// When the binary does not start.
+    /// Fails if the binary cannot be started.
     pub fn stalest_read_ms(&self) -> std::io::Result<f64> {
         let mut check = Command::new(&self.program);
         check.arg("check").arg(self.out.join("latest"));

@@ -1,5 +1,6 @@
-//! From a history to a verdict: runs the checkers within their budget and composes the results.
-//! Needs no cluster, so that a stored run can be judged again, by a later version, elsewhere.
+//! Runs the checkers on a history and combines their results into a verdict.
+//!
+//! This needs no cluster, so a stored run can be checked again on another machine or by a later version.
 
 mod clients;
 mod explanation;
@@ -22,62 +23,62 @@ use results::service::{SERVICE, Service};
 use results::stats::Stats;
 use serde_json::Value as Json;
 
-/// The name under which it is filed that a server died by itself.
+/// The name of the result that reports unexpected server crashes.
 const SERVERS: &str = "servers";
-/// The name under which it is filed whether replicas hold the same.
+/// The name of the result that compares the replicas' data.
 const REPLICAS: &str = "replicas";
-/// The name under which it is filed that a run did not do all that a run does.
+/// The name of the result that reports an incomplete run.
 const RUN: &str = "run";
 
-/// Everything that a judgement is made of.
+/// The input to a check.
 pub struct CheckInput<'a> {
-    /// What happened.
+    /// The history to check.
     pub history: &'a History,
-    /// Who judges.
+    /// The checkers to run.
     pub checkers: Vec<Box<dyn Checker>>,
-    /// What must have been tried for a `valid` to count.
+    /// The coverage required for a `valid` verdict.
     pub demands: Demands,
-    /// Whether this is a run of ours, which must have come to its end for a `valid` to count.
+    /// Whether the history is from a Stormglass run, which must have finished to be `valid`.
     pub is_run: bool,
-    /// What went wrong with us.
+    /// Whether the harness failed or was interrupted.
     pub trouble: Trouble,
-    /// Longest time for all checkers together.
+    /// The time limit for all checkers together.
     pub limit: Duration,
-    /// The plan, if there was one.
+    /// The content of `plan.json`, or null.
     pub plan: Json,
-    /// The seed, if there was one.
+    /// The seed of the run, if known.
     pub seed: Option<u64>,
 }
 
-/// What came of a case.
+/// The output of a check.
 pub struct CheckOutput {
-    /// What was found.
+    /// The verdict with its evidence and statistics.
     pub results: RunResults,
-    /// The smallest part of the history that is still a violation, where one was looked for.
+    /// The smallest part of the history that still shows the violation, if one was computed.
     pub counterexample: Option<History>,
 }
 
-/// How a case is judged, beyond what [`CheckInput`] says.
+/// Additional settings for checking a [`CheckInput`].
 #[derive(Default)]
 pub(crate) struct Options {
-    /// The case's own history. Without it, the checkers' threads get a copy.
+    /// A shared handle to the case's history. Without it, the checker threads get a copy.
     pub(crate) shared: Option<Arc<History>>,
     pub(crate) detail: Detail,
-    /// What the system held before the first event.
+    /// The state of the system before the first event.
     pub(crate) initial: Initial,
 }
 
-/// How much of a violation's explanation is shown, and so worth computing.
+/// How much of a violation's explanation to compute.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Detail {
-    /// Also the smallest counterexample and the values that a read could have returned.
+    /// Includes the smallest counterexample and the values that a read could have returned.
     #[default]
     Full,
-    /// What the terminal shows.
+    /// Only what the terminal summary shows.
     Summary,
 }
 
-/// Judges.
+/// Runs the checkers of `input` and returns the combined result.
 pub fn check_history(input: CheckInput<'_>) -> CheckOutput {
     check_history_with(&Options::default(), input)
 }
@@ -94,7 +95,7 @@ pub(crate) fn check_history_with(options: &Options, input: CheckInput<'_>) -> Ch
     let mut input = CheckInput { history: before_loss.as_ref().unwrap_or(history), trouble, ..input };
     let (mut checker_results, counterexample) = runner::run_checkers(&mut input, options, is_finished);
     if let Some(result) = clients::check(input.history) {
-        // First, because it is the cause if other checkers had too little to judge.
+        // Listed first, because client errors explain why other checkers had too little to check.
         checker_results.0.insert(0, entry(clients::NAME, result));
     }
     if let Some(result) = check_replicas(history, &log).filter(|_| before_loss.is_none()) {
@@ -128,7 +129,7 @@ fn entry(name: &str, result: CheckResult) -> (String, CheckerResult) {
     (name.to_owned(), CheckerResult::new(result, Duration::ZERO))
 }
 
-/// Adds what the course of a run shows: crashes, missing phases, too little service.
+/// Adds results about the run itself: crashes, missing phases and insufficient service.
 fn check_run(
     input: &CheckInput<'_>,
     log: &NemesisLog,
@@ -148,13 +149,15 @@ fn check_run(
         }
         found.extend(omitted.map(unknown));
     }
-    // The first doubt becomes the reason of the verdict, and these are the causes of the checkers' doubts.
+    // The first `unknown` becomes the reason for the verdict. These results go before the checkers'
+    // because they are the underlying cause.
     let first_unknown = checker_results.0.iter().position(|(_, result)| result.verdict == Verdict::Unknown);
     let at = first_unknown.unwrap_or(checker_results.0.len());
     checker_results.0.splice(at..at, found);
 }
 
-/// Keeps a failure of the harness visible beside a violation, which takes the verdict and the exit code.
+/// Records a harness failure next to a violation, which would otherwise hide it by determining the
+/// verdict.
 pub(crate) fn note_failure(checker_results: &mut CheckerResults, reason: &str) {
     let is_invalid = checker_results.0.iter().any(|(_, result)| result.verdict == Verdict::Invalid);
     if is_invalid && checker_results.0.iter().all(|(name, _)| name != HARNESS) {
@@ -162,23 +165,23 @@ pub(crate) fn note_failure(checker_results: &mut CheckerResults, reason: &str) {
     }
 }
 
-/// What a run of ours lacks for its history to show that a promise was kept; `None` if nothing.
+/// Returns why the run is too incomplete to be `valid`, or `None` if it is complete.
 fn incomplete_reason(log: &NemesisLog, plan: &Json) -> Option<String> {
     if plan.is_null() {
-        return Some("there is no plan.json, so it is unknown what the run was to try".to_owned());
+        return Some("there is no plan.json, so the requested faults are unknown".to_owned());
     }
     if !log.phases.iter().any(|phase| phase.name == "done") {
         let last = log.phases.last().map_or("before its first phase", |phase| phase.name.as_str());
-        return Some(format!("the run did not come to its end; it ended in the phase `{last}`"));
+        return Some(format!("the run did not finish; it ended in the phase `{last}`"));
     }
     let Recovery { recovered, reason, .. } = recovery(log);
     recovered.is_none().then(|| {
-        let unknown = "whether the system served again after the faults could not be established";
+        let unknown = "could not determine whether the system recovered after the faults";
         if reason.is_empty() { unknown.to_owned() } else { format!("{unknown}: {reason}") }
     })
 }
 
-/// What a run that reached its end has left untested; `None` if nothing.
+/// Returns what a finished run failed to test, if anything.
 fn untested_reason(history: &History, log: &NemesisLog, plan: &Json) -> Option<String> {
     let settling = log.marks.iter().find(|mark| mark.f == crate::run::execute::SETTLE_EVENT);
     if let Some(missing) = settling.and_then(|mark| mark.value.get("missing")?.as_str()) {
@@ -197,10 +200,10 @@ fn untested_reason(history: &History, log: &NemesisLog, plan: &Json) -> Option<S
         return Some(format!("the fault `{kind}` was requested but never took effect"));
     }
     (!has_final_read(history, log)?)
-        .then(|| "none of the final reads succeeded, so what became of the writes is unknown".to_owned())
+        .then(|| "none of the final reads succeeded, so lost writes cannot be ruled out".to_owned())
 }
 
-/// Whether a final read succeeded; `None` if the run had no such phase.
+/// Returns whether a final read succeeded, or `None` if the run had no such phase.
 fn has_final_read(history: &History, log: &NemesisLog) -> Option<bool> {
     let finals = log.phases.iter().find(|phase| phase.name == "final-reads")?;
     let read = history
@@ -210,7 +213,7 @@ fn has_final_read(history: &History, log: &NemesisLog) -> Option<bool> {
     Some(read)
 }
 
-/// Whether all replicas ended with the same data, where the system can tell.
+/// Checks that all replicas ended with the same data, if the system reports digests.
 fn check_replicas(history: &History, log: &NemesisLog) -> Option<CheckResult> {
     let mark = log.marks.iter().rev().find(|mark| mark.f == "replicas")?;
     let replicas = serde_json::json!(mark.value);
@@ -223,14 +226,14 @@ fn check_replicas(history: &History, log: &NemesisLog) -> Option<CheckResult> {
     let result = match (first, differs) {
         (Some((one, here)), Some((other, there))) => {
             let sentence =
-                format!("{one} and {other} hold different data when all is over: {here} against {there}");
+                format!("{one} and {other} hold different data at the end of the run: {here} versus {there}");
             let finding = Finding::new(history, "diverged", sentence, &[]);
             CheckResult::invalid("digests", vec![Evidence::Finding(finding)])
         }
         _ => match replicas.iter().find(|(_, replica)| digest(replica).is_none()) {
             Some((node, replica)) => {
-                let why = replica["missing"].as_str().unwrap_or("it does not tell");
-                CheckResult::unknown("digests", format!("what {node} holds is unknown: {why}"))
+                let why = replica["missing"].as_str().unwrap_or("it reported no digest");
+                CheckResult::unknown("digests", format!("cannot compare the data of {node}: {why}"))
             }
             None => CheckResult::valid("digests"),
         },
@@ -238,16 +241,16 @@ fn check_replicas(history: &History, log: &NemesisLog) -> Option<CheckResult> {
     Some(result.with("replicas", replicas))
 }
 
-/// A server that dies without our doing breaks no promise that the checkers know; but a run in
-/// which one did is not `valid`. A fault in force may be a reason to die, such as a full disk.
+/// Returns `unknown` if a server crashed unexpectedly. A crash violates no consistency guarantee, but
+/// such a run is not `valid`. Crashes explained by an active fault, such as a full disk, are ignored.
 fn check_servers(log: &NemesisLog) -> Option<CheckResult> {
     let crashes: Vec<_> = log.crashes.iter().filter(|crash| crash.excuse.is_none()).collect();
     let first = crashes.first()?;
     let others = match crashes.len() {
         1 => String::new(),
-        n => format!(", and {} more such ends", n - 1),
+        n => format!(", followed by {} more", n - 1),
     };
-    let reason = format!("the server of {} died by itself ({}){others}", first.node, first.status);
+    let reason = format!("the server on {} crashed unexpectedly ({}){others}", first.node, first.status);
     let crashes: Vec<Json> = crashes
         .iter()
         .map(|crash| serde_json::json!({"node": crash.node, "status": crash.status, "log_tail": crash.log_tail}))
@@ -255,14 +258,14 @@ fn check_servers(log: &NemesisLog) -> Option<CheckResult> {
     Some(CheckResult::unknown("exit status", reason).with("crashes", crashes))
 }
 
-/// What the run recorded of the recovery.
+/// Reads the result of the recovery phase from the history.
 fn recovery(log: &NemesisLog) -> Recovery {
     let Some(mark) = log.marks.iter().rev().find(|mark| mark.f == "recovery") else {
         return Recovery::default();
     };
-    // The value was made from JSON, and has this shape in every run of ours.
+    // Stormglass always records the event in this shape.
     serde_json::to_value(&mark.value).and_then(serde_json::from_value).unwrap_or_else(|_| Recovery {
-        reason: "the record of the recovery is unreadable".to_owned(),
+        reason: "the recovery event is unreadable".to_owned(),
         ..Recovery::default()
     })
 }
@@ -302,7 +305,7 @@ mod tests {
         .results
     }
 
-    /// The lines of a run without those that have `what`.
+    /// Returns the sample history without the lines that contain `what`.
     fn without(what: &str) -> String {
         COMPLETE_RUN
             .lines()
@@ -311,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_that_hold_different_data_are_a_violation_and_one_that_does_not_tell_is_a_doubt() {
+    fn diverged_replicas_are_invalid_and_a_missing_digest_is_unknown() {
         let with = |replicas: &str| {
             let line = format!(
                 r#"{{"time":8,"process":"nemesis","type":"info","f":"replicas","value":{replicas}}}"#
@@ -332,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn a_violation_outlasts_a_failure_of_the_harness_only_if_it_was_proven_before() {
+    fn violation_survives_a_harness_failure_only_if_proven_before_it() {
         for (read, last_seen, exit_code) in
             [("[1,2,9]", 8, 1), ("[1,9]", 8, 1), ("[1,2,9]", 6, 255), ("[1]", 8, 255), ("[1,2]", 8, 255)]
         {
@@ -347,14 +350,11 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_lacks_a_part_is_unknown_and_says_which() {
+    fn incomplete_run_is_unknown_and_names_the_missing_part() {
         assert_eq!(checked(COMPLETE_RUN).verdict, Verdict::Valid, "{}", checked(COMPLETE_RUN).reason);
         for (lines, reason) in [
-            (without("done"), "the run did not come to its end; it ended in the phase `final-reads`"),
-            (
-                without("\"recovery\""),
-                "whether the system served again after the faults could not be established",
-            ),
+            (without("done"), "the run did not finish; it ended in the phase `final-reads`"),
+            (without("\"recovery\""), "could not determine whether the system recovered after the faults"),
             (
                 COMPLETE_RUN.to_owned() + &mark("settle", r#"{"missing":"no node is primary"}"#),
                 "did not settle",

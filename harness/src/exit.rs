@@ -1,31 +1,31 @@
-//! Exit codes: what a pipeline reads. DESIGN §5; 0, 1, 2, 254 and 255 mean what they mean in
-//! Jepsen, so that scripts carry over.
+//! Exit codes. 0, 1, 2, 254 and 255 have the same meaning as in Jepsen, so existing scripts keep
+//! working.
 
 use std::process::ExitCode;
 
 use results::compose::exit_code;
 
-/// How the program ended.
+/// The outcome of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
-    /// Every checker valid, coverage sufficient; or a command that is no run did its work.
+    /// All checkers returned `valid` with sufficient coverage, or a command without a verdict succeeded.
     Valid,
-    /// Some checker invalid: the system broke its promise.
+    /// A checker found a violation.
     Invalid,
-    /// Budget spent, coverage thin, nothing to judge.
+    /// The budget ran out, coverage was insufficient, or there was nothing to check.
     Unknown,
-    /// Safety held, but the system did not recover in the recovery window.
+    /// No violation was found, but the system did not recover in time.
     NotRecovered,
-    /// Bad arguments, bad configuration, bad input file.
+    /// The arguments, the configuration or an input file are invalid.
     BadInput,
-    /// Deploy, node or store failed: our trouble, no verdict.
+    /// The harness failed to deploy, control a node or store the run. There is no verdict.
     HarnessFailure,
-    /// Interrupted; what was recorded is kept.
+    /// The user interrupted the run. The recorded history is kept.
     Interrupted,
 }
 
 impl Exit {
-    /// The process' exit code.
+    /// Returns the process exit code.
     pub const fn code(self) -> u8 {
         match self {
             Exit::Valid => exit_code::VALID,

@@ -1,10 +1,10 @@
-//! Where a run happened: kernel, machine, state of the sources. Facts for `plan.json`.
+//! Collects details about the kernel, the machine and the Git checkout for `plan.json`.
 
 use std::path::Path;
 
 use serde_json::{Value as Json, json};
 
-/// Kernel and machine, as far as they can be read.
+/// Returns kernel and machine details. Unreadable values are null.
 pub fn kernel() -> Json {
     let read = |path: &str| std::fs::read_to_string(path).map(|text| text.trim().to_owned()).ok();
     json!({
@@ -16,8 +16,8 @@ pub fn kernel() -> Json {
     })
 }
 
-/// The commit that is checked out in the working directory, if it is in a git checkout. Read from
-/// the files, so that no git need be installed.
+/// Returns the commit and branch of the working directory, or null outside a Git checkout. Reads `.git`
+/// directly, so Git need not be installed.
 pub fn git() -> Json {
     let Ok(here) = std::env::current_dir() else { return Json::Null };
     let Some(dir) = here.ancestors().map(|dir| dir.join(".git")).find(|dir| dir.is_dir()) else {

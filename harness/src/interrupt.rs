@@ -1,4 +1,5 @@
-//! Ctrl-C: the first asks the run to heal, tear down and judge; a second ends it at once.
+//! Ctrl-C handling. The first signal makes the run heal, tear down and check its history; the second
+//! exits immediately.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -9,12 +10,12 @@ use tokio::sync::Notify;
 
 use crate::exit::Exit;
 
-/// What was to be made was not, because the user wants the run to end.
+/// The error for a setup step that the user interrupted.
 #[derive(Debug, Error)]
-#[error("interrupted before it began")]
+#[error("interrupted before the run started")]
 pub struct Interrupted;
 
-/// Whether the user wants the run to end.
+/// A shared flag that asks the run to end early.
 #[derive(Clone, Default)]
 pub struct Interrupt(Arc<Inner>);
 
@@ -31,26 +32,26 @@ impl Interrupt {
         self.0.notify.notify_waiters();
     }
 
-    /// Whether it was asked to end.
+    /// Returns whether the interrupt has been raised.
     pub fn is_raised(&self) -> bool {
         self.0.raised.load(SeqCst)
     }
 
-    /// Ends when the run is asked to end.
+    /// Waits until the interrupt is raised.
     pub async fn raised(&self) {
         let notified = self.0.notify.notified();
         tokio::pin!(notified);
-        // Registered before the flag is read, so that a raise in between is not missed.
+        // Register before reading the flag, so that a concurrent `raise` is not missed.
         notified.as_mut().enable();
         if !self.is_raised() {
             notified.await;
         }
     }
 
-    /// What the future comes to, unless the run is asked to end before. Then it is dropped.
+    /// Awaits `future`, or drops it if the interrupt is raised first.
     ///
     /// # Errors
-    /// Then, and what it fails with.
+    /// Returns [`Interrupted`] or the future's error.
     pub async fn or<T, E>(
         &self,
         future: impl Future<Output = Result<T, E>>,
@@ -64,11 +65,11 @@ impl Interrupt {
         }
     }
 
-    /// Listens for SIGINT and SIGTERM on a thread of its own, so that a second one ends the
-    /// program even while a checker has the processor. `on_first_signal` is called at the first.
+    /// Listens for SIGINT and SIGTERM on a dedicated thread, so that a second signal exits even while a
+    /// checker is busy. Calls `on_first_signal` on the first signal.
     ///
     /// # Errors
-    /// When the thread or the handlers cannot be had.
+    /// Fails if the thread or its runtime cannot be created.
     pub fn listen(&self, on_first_signal: impl FnOnce() + Send + 'static) -> std::io::Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
         let interrupt = self.clone();
@@ -83,7 +84,7 @@ impl Interrupt {
                 loop {
                     tokio::select! { _ = int.recv() => {}, _ = term.recv() => {} }
                     if interrupt.is_raised() {
-                        // The sandbox's init takes every process down with us.
+                        // The sandbox's init process then kills all remaining processes.
                         std::process::exit(i32::from(Exit::Interrupted.code()));
                     }
                     interrupt.raise();

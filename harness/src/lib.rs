@@ -1,32 +1,34 @@
-//! The Stormglass controller: deploys a system, breaks its world, records what its clients saw,
-//! and has it judged.
+//! The Stormglass controller: deploys a system, injects faults, records the clients' operations, and
+//! checks the resulting history.
 //!
-//! Start at [`commands::run`]: it makes a [`plan::Plan`], enters the [`sandbox`], lets
-//! [`run::execute()`] go through the phases, and hands the history to [`check`].
+//! Start at [`commands::run`]. It builds a [`plan::Plan`], enters the [`sandbox`], runs the phases with
+//! [`run::execute()`], and passes the history to [`check`].
 //!
-//! | module | what lives there |
+//! | module | purpose |
 //! |---|---|
-//! | [`cli`] | what was typed |
-//! | [`plan`] | the same, validated; `plan.json` |
+//! | [`cli`] | command-line parsing and help |
+//! | [`plan`] | the validated settings of a run; `plan.json` |
 //! | [`commands`] | one command per file |
 //! | [`run`] | the phases of a run: load, recovery, final reads |
-//! | [`recorder`] | `history.jsonl`, as it happens |
-//! | [`check`] | from a history to a verdict |
-//! | [`memory`] | limits of memory, and the verdict when it runs out |
-//! | [`nemesis`] | faults, schedules, and what carries them out |
-//! | [`world`] | where a run takes place: nodes and links of whatever kind |
+//! | [`recorder`] | writes `history.jsonl` during the run |
+//! | [`check`] | runs the checkers and computes the verdict |
+//! | [`memory`] | memory limits, and the verdict when memory runs out |
+//! | [`nemesis`] | faults, schedules and the fault runner |
+//! | [`backend`] | the backends, which provide nodes and links |
 //! | [`nodes`] | server processes |
-//! | [`agent`] | this program on another machine, as the node there |
+//! | [`agent`] | manages a node on another machine |
 //! | [`net`] | namespaces, the switch, probes |
-//! | [`clock`] | the wall clock of one process, set apart from the machine's |
-//! | [`disk`] | the disk of one node, which forgets, tears, fails and fills |
-//! | [`sandbox`] | namespaces around the controller: nothing outlives it |
-//! | [`suite`] | many runs from a file, with what is expected of each |
-//! | [`serve`] | a web page over a folder of runs |
-//! | [`doctor`] | what this machine allows |
-//! | [`host_info`] | facts of the machine for the record |
+//! | [`clock`] | clock faults for a single process |
+//! | [`disk`] | disk faults for a single node |
+//! | [`sandbox`] | namespaces that keep anything from outliving the run |
+//! | [`suite`] | executes suite files |
+//! | [`serve`] | the web interface for stored runs |
+//! | [`doctor`] | probes the machine's capabilities |
+//! | [`host_info`] | kernel and Git details for `plan.json` |
+//! | [`interrupt`] | Ctrl-C handling |
+//! | [`nearest`] | "did you mean" suggestions |
 //! | [`exit`] | exit codes |
-//! | [`output`] | words for people |
+//! | [`output`] | prints to the terminal |
 
 pub use {clock, disk, network as net};
 

@@ -1,4 +1,4 @@
-//! The `stormglass` program: parses, dispatches, and maps what came of it to an exit code.
+//! The `stormglass` binary: parses the command line, runs the command, and returns its exit code.
 
 use std::process::ExitCode;
 
@@ -17,7 +17,7 @@ fn main() -> ExitCode {
     let cli = match CommandLine::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
-            // Help and version go to standard output and are no error.
+            // Clap returns help and version as errors, but prints them to standard output.
             let exit = if error.use_stderr() { Exit::BadInput } else { Exit::Valid };
             let _ = error.print();
             return exit.into();

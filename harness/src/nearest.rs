@@ -1,13 +1,14 @@
-//! "Did you mean": the name nearest to what was typed.
+//! "Did you mean" suggestions for misspelled names.
 
-/// What is typed of a long name may be this short, in bytes, to be a help in finding it.
+/// The minimum length, in bytes, for input to be matched as a substring of a name.
 const MIN_SUBSTRING_BYTES: usize = 3;
-/// Names that differ by more than this share of their length are no help.
+/// The maximum edit distance of a suggestion, as a fraction of its length.
 const MAX_DISTANCE_RATIO: f64 = 0.5;
 
-/// `, did you mean `x`?`, or nothing if no name is near.
+/// Returns a suffix for an error message that suggests the closest name, or an empty string if none is
+/// close.
 pub fn did_you_mean(given: &str, known: &[&str]) -> String {
-    // A part of a long name is far from it in letters, and still says which one was meant.
+    // A substring of a long name identifies it despite a large edit distance.
     let containing = known.iter().filter(|name| given.len() >= MIN_SUBSTRING_BYTES && name.contains(given));
     if let Some(name) = containing.min_by_key(|name| name.len()) {
         return format!(" (did you mean `{name}`?)");
@@ -23,7 +24,7 @@ pub fn did_you_mean(given: &str, known: &[&str]) -> String {
     }
 }
 
-/// Levenshtein's distance, by the row.
+/// Computes the Levenshtein distance, keeping one row in memory.
 fn distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();
@@ -44,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn near_names_are_offered_and_far_ones_are_not() {
+    fn suggests_only_close_names() {
         assert_eq!(distance("partion", "partition"), 2);
         assert_eq!(did_you_mean("partion", &["kill", "partition"]), " (did you mean `partition`?)");
         assert_eq!(did_you_mean("xyzzy", &["kill", "pause"]), "");

@@ -1,12 +1,12 @@
-//! Words on standard output and standard error.
+//! Prints to standard output and standard error.
 //!
-//! `println!` panics when the reader has gone away, as `head` does. That must neither end a run
-//! in the middle nor change its exit code, so nothing in this program uses it.
+//! Use these functions instead of `println!`, which panics if a reader such as `head` closes the pipe. A
+//! closed pipe must neither abort a run nor change its exit code.
 
 use std::fmt::Display;
 use std::io::{ErrorKind, Write};
 
-/// A line on standard output.
+/// Prints a line to standard output.
 pub fn out(line: impl Display) {
     match writeln!(std::io::stdout(), "{line}") {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
@@ -16,7 +16,7 @@ pub fn out(line: impl Display) {
     }
 }
 
-/// A line on standard error.
+/// Prints a line to standard error.
 pub fn err(line: impl Display) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }

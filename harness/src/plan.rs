@@ -1,4 +1,5 @@
-//! The plan: what was typed, validated. A run that begins has nothing left to refuse.
+//! Validates the arguments of `run` and turns them into a plan, so that bad input is rejected before the
+//! run starts.
 
 mod faults;
 pub(crate) mod initial;
@@ -30,92 +31,92 @@ use crate::world::ssh::SshOptions;
 pub const FORMAT: u32 = 1;
 /// More clients than this would measure the machine, not the system.
 const MAX_CONCURRENCY: u32 = 10_000;
-/// The size of a cluster of which nothing is said.
+/// The default cluster size.
 const DEFAULT_NODES: usize = 5;
 
-/// Everything that a run needs to know, checked.
+/// The validated settings of a run.
 pub struct Plan {
     /// The system under test.
     pub target: Arc<dyn Target>,
-    /// The load.
+    /// The workload, with its options applied.
     pub workload: Arc<dyn Workload>,
-    /// What was set of it, as `name=value`.
+    /// The workload's options, as `name=value`.
     pub settings: Vec<String>,
     /// The nodes' names: `n1` to `nN`.
     pub nodes: Vec<String>,
-    /// Number of client threads.
+    /// The number of client threads.
     pub concurrency: u32,
-    /// Operations per second over all clients; 0 for no limit.
+    /// Operations per second across all clients; 0 means unlimited.
     pub rate: f64,
-    /// How long the load lasts.
+    /// The duration of the load phase.
     pub time_limit: Duration,
-    /// Fault classes that the run must show to have had.
+    /// The fault classes that must take effect for the run to be `valid`.
     pub fault_classes: Vec<FaultClass>,
-    /// The same for those narrowed to a shape or an aim, as `class:kind`.
+    /// The specific fault kinds that must take effect, as `class:kind`.
     pub fault_kinds: Vec<String>,
-    /// The faults over time.
+    /// The planned faults and their times.
     pub schedule: Schedule,
-    /// Faults that were asked for and cannot happen here, a sentence each.
+    /// One message for each requested fault that is unavailable.
     pub impossible: Vec<String>,
-    /// Where it takes place.
+    /// The backend that runs the nodes.
     pub backend: Backend,
-    /// The seed.
+    /// The seed for the workload and the schedule.
     pub seed: u64,
     /// Seeded bugs and the target's options.
     pub options: TargetOptions,
-    /// Longest time of one call.
+    /// The timeout for one operation.
     pub op_timeout: Duration,
-    /// Longest time to recovery.
+    /// The time allowed for recovery after healing.
     pub recovery_limit: Duration,
-    /// Longest time for the checkers.
+    /// The time limit for checking.
     pub check_limit: Duration,
-    /// Where runs are stored.
+    /// The directory in which runs are stored.
     pub out: PathBuf,
     /// The command that runs this plan again.
     pub rerun: String,
-    /// What the system holds before the first operation.
+    /// The state of the system before the first operation.
     pub(crate) initial: Initial,
     faults_arg: Option<String>,
     pub(crate) fault_timing: faults::FaultTiming,
-    /// How many clients are partitioned along with their home nodes.
+    /// The number of clients that are partitioned along with their home nodes.
     pub(crate) partitioned_clients: u32,
 }
 
-/// Why there is no plan.
+/// An error in the arguments of a run.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum PlanError {
-    /// A name that nothing has.
-    #[error("unknown {what} `{given}`{hint}; there are: {known}")]
+    /// A name is not recognized.
+    #[error("unknown {what} `{given}`{hint}; available: {known}")]
     Unknown {
-        /// What it should have been.
+        /// The kind of name, such as "target".
         what: &'static str,
-        /// What was given.
+        /// The name that the user gave.
         given: String,
-        /// `, did you mean …`.
+        /// A "did you mean" suggestion, or an empty string.
         hint: String,
-        /// What there is.
+        /// The valid names, comma-separated.
         known: String,
     },
-    /// A program that is not on this machine: which, and how to get it.
+    /// A required program is not installed. The message says how to get it.
     #[error("{0}")]
     Missing(String),
-    /// A combination or a number that makes no sense.
+    /// A value or a combination of flags is invalid.
     #[error("{0}")]
     Bad(String),
-    /// A fault.
+    /// The value of `--faults` is invalid.
     #[error("--faults: {0}")]
     Fault(#[from] FaultError),
-    /// A grudge.
-    #[error("--grudge: {0}")]
+    /// The value of `--partition` is invalid.
+    #[error("--partition: {0}")]
     Grudge(#[from] GrudgeError),
-    /// A schedule.
+    /// The schedule file is invalid.
     #[error("--schedule: {0}")]
     Schedule(#[from] ScheduleError),
 }
 
 impl PlanError {
-    /// An unknown name, with the names there are.
+    /// Creates an error for an unknown name that lists the valid ones.
     pub fn unknown(what: &'static str, given: &str, known: &[&str]) -> Self {
         PlanError::Unknown {
             what,
@@ -126,10 +127,10 @@ impl PlanError {
     }
 }
 
-/// The target of this name, or the one that the file of this name describes.
+/// Returns the built-in target `name`, or loads a target file if `name` is a path.
 ///
 /// # Errors
-/// An unknown name, with the names there are; a file that is wrong, with the line.
+/// Fails if the name is unknown or the file is invalid.
 pub fn target_by_name(name: &str) -> Result<Arc<dyn Target>, PlanError> {
     if name.contains('/') || name.ends_with(".toml") {
         let target =
@@ -142,10 +143,10 @@ pub fn target_by_name(name: &str) -> Result<Arc<dyn Target>, PlanError> {
     all.iter().find(|target| target.name() == name).cloned().ok_or(unknown)
 }
 
-/// The workload of this name.
+/// Returns the workload `name` with its default options.
 ///
 /// # Errors
-/// An unknown name, with the names there are.
+/// Fails if the name is unknown.
 pub fn workload_by_name(name: &str) -> Result<Box<dyn Workload>, PlanError> {
     let known: Vec<&str> = workloads::all().iter().map(|entry| entry.name).collect();
     let entry = workloads::by_name(name).ok_or_else(|| PlanError::unknown("workload", name, &known))?;
@@ -153,10 +154,10 @@ pub fn workload_by_name(name: &str) -> Result<Box<dyn Workload>, PlanError> {
 }
 
 impl Plan {
-    /// Validates what was typed. `seed` is used where none was typed.
+    /// Validates the arguments and builds a plan. `drawn_seed` is used if `--seed` was not given.
     ///
     /// # Errors
-    /// A sentence that says what is wrong and what would be right.
+    /// Fails if an argument is invalid or a required program is missing.
     pub fn new(args: &RunArgs, program: &str, drawn_seed: u64) -> Result<Self, PlanError> {
         let bad = |message: String| Err(PlanError::Bad(message));
         let seed = args.seed.unwrap_or(drawn_seed);
@@ -168,7 +169,7 @@ impl Plan {
             Some(name) => {
                 let workload = workload_by_name(name)?;
                 if !target.workloads().contains(&workload.name()) {
-                    return Err(PlanError::unknown("workload of this target", name, target.workloads()));
+                    return Err(PlanError::unknown("workload for this target", name, target.workloads()));
                 }
                 workload
             }
@@ -176,17 +177,14 @@ impl Plan {
         };
         let node_count = match (args.nodes, args.hosts.len().max(args.endpoint.len())) {
             (Some(0), _) => {
-                return bad("--nodes 0: a cluster needs at least one node; 3 or 5 are usual".to_owned());
+                return bad("--nodes 0: a cluster needs at least one node; 3 or 5 are typical".to_owned());
             }
             (Some(nodes), _) => nodes,
             (None, 0) => DEFAULT_NODES.clamp(*target.nodes().start(), *target.nodes().end()),
             (None, named) => named,
         };
         if node_count > crate::net::address::MAX_NODES {
-            return bad(format!(
-                "--nodes {node_count}: at most {} are possible",
-                crate::net::address::MAX_NODES
-            ));
+            return bad(format!("--nodes {node_count}: the maximum is {}", crate::net::address::MAX_NODES));
         }
         let nodes: Vec<String> = (1..=node_count).map(|n| format!("n{n}")).collect();
         let concurrency = match args.concurrency {
@@ -197,12 +195,12 @@ impl Plan {
             Ok(count) if count <= MAX_CONCURRENCY => count,
             _ => {
                 return bad(format!(
-                    "--concurrency: {concurrency} clients; at most {MAX_CONCURRENCY} make sense"
+                    "--concurrency: {concurrency} clients exceed the maximum of {MAX_CONCURRENCY}"
                 ));
             }
         };
         if !args.rate.is_finite() || args.rate < 0.0 {
-            return bad(format!("--rate {}: operations per second, or 0 for no limit", args.rate));
+            return bad(format!("--rate {}: expected operations per second, or 0 for no limit", args.rate));
         }
         let SplitOptions { options, settings } = split_options(target.as_ref(), workload.as_mut(), args)?;
         let options = target_options(target.as_ref(), args, options, node_count, seed)?;
@@ -245,10 +243,10 @@ impl Plan {
         })
     }
 
-    /// Takes note of faults that cannot happen, by class and reason, as was found out since.
+    /// Records fault classes that turned out to be unavailable after planning, each with its reason.
     ///
     /// # Errors
-    /// There are some, and `required` says that there must not be.
+    /// Fails if `required` is set and any fault is unavailable.
     pub fn add_unavailable_faults(
         &mut self,
         missing: Vec<(FaultClass, String)>,
@@ -260,7 +258,7 @@ impl Plan {
         faults::require_available(&self.impossible, required)
     }
 
-    /// What the workload is told.
+    /// Returns the options for the workload's generators.
     pub fn workload_options(&self) -> WorkloadOptions {
         WorkloadOptions {
             concurrency: self.concurrency,
@@ -269,7 +267,7 @@ impl Plan {
         }
     }
 
-    /// `plan.json`: the plan, versions, the state of the sources, facts of the kernel.
+    /// Returns the content of `plan.json`: the settings, versions, Git state and kernel details.
     pub fn record(&self, network: &str, sandbox: &Json) -> Json {
         let ms = |time: Duration| time.as_millis() as u64;
         let record = json!({
@@ -306,17 +304,17 @@ impl Plan {
     }
 }
 
-/// The same system on servers that are there already.
+/// Returns a target that connects to running servers of the same system.
 fn at_endpoints(target: &dyn Target, addresses: &[String], seed: u64) -> Result<Arc<dyn Target>, PlanError> {
     let Some(kind) = target.elsewhere() else {
         let name = target.name();
-        return Err(PlanError::Bad(format!("--endpoint: for redis and etcd, not for {name}")));
+        return Err(PlanError::Bad(format!("--endpoint supports redis and etcd, not {name}")));
     };
     let target = Endpoints::new(kind, addresses, seed).map_err(|error| PlanError::Bad(error.to_string()))?;
     Ok(Arc::new(target))
 }
 
-/// Where the run takes place, if that was not said: hosts and images speak for themselves.
+/// Returns the selected backend. `--endpoint`, `--node` and `--image` each imply one.
 fn place(args: &RunArgs) -> Place {
     if !args.endpoint.is_empty() {
         return Place::Endpoints;
@@ -328,7 +326,7 @@ fn place(args: &RunArgs) -> Place {
     })
 }
 
-/// What it takes to go there.
+/// Validates the backend's flags and builds its configuration.
 fn backend(
     args: &RunArgs,
     place: Place,
@@ -340,17 +338,17 @@ fn backend(
     match place {
         Place::Ssh if args.hosts.is_empty() => {
             return bad(
-                "--backend ssh: name a host for each node, such as `--node root@db1 --node root@db2`",
+                "--backend ssh: specify a host for each node, such as `--node root@db1 --node root@db2`",
             );
         }
         Place::Local | Place::Docker if !args.hosts.is_empty() => {
-            return bad("--node: hosts are for `--backend ssh`; leave one of the two out");
+            return bad("--node requires `--backend ssh`; remove --node or change the backend");
         }
         Place::Local | Place::Ssh if args.image.is_some() => {
-            return bad("--image: images are for `--backend docker`; leave one of the two out");
+            return bad("--image requires `--backend docker`; remove --image or change the backend");
         }
         Place::Docker | Place::Ssh if args.pcap.is_some() || args.mtu.is_some() => {
-            return bad("--pcap, --mtu: only the network of local nodes is ours to capture or to change");
+            return bad("--pcap and --mtu require `--backend local`");
         }
         Place::Endpoints => return Ok(Backend::Endpoints),
         Place::Docker => return Ok(Backend::Docker(docker::Options { image: args.image.clone() })),
@@ -383,16 +381,16 @@ fn backend(
     }))
 }
 
-/// What `--opt` says.
+/// The values of `--opt`, split between the target and the workload.
 #[derive(Default)]
 struct SplitOptions {
-    /// The target's, as names and values.
+    /// The target's options, as names and values.
     options: Vec<(String, String)>,
-    /// The workload's, as they are typed: the target's for it, then the user's.
+    /// The workload's options, as `name=value`: first the target's defaults, then the user's.
     settings: Vec<String>,
 }
 
-/// The options of both. Those of the workload are set there.
+/// Splits the values of `--opt` and applies the workload's options to `workload`.
 fn split_options(
     target: &dyn Target,
     workload: &mut dyn Workload,
@@ -411,7 +409,7 @@ fn split_options(
     for text in &args.opt {
         let Some((name, value)) = text.split_once('=') else {
             return Err(PlanError::Bad(format!(
-                "--opt {text}: write name=value; there are: {}",
+                "--opt {text}: write name=value; available: {}",
                 known.join(", ")
             )));
         };
@@ -421,7 +419,7 @@ fn split_options(
             workload.set(name, value).map_err(|reason| PlanError::Bad(format!("--opt {reason}")))?;
             chosen.settings.push(text.clone());
         } else {
-            return Err(PlanError::unknown("option of this target", name, &known));
+            return Err(PlanError::unknown("option for this target", name, &known));
         }
     }
     Ok(chosen)
@@ -446,10 +444,10 @@ fn target_options(
     Ok(options)
 }
 
-/// An option with its value, unless that is a secret.
+/// Returns `option` (`name=value`) with the value masked if it is a secret.
 fn mask_secret(target: &dyn Target, option: &str) -> String {
     let (name, value) = option.split_once('=').unwrap_or((option, ""));
-    // Where a secret is may be known.
+    // A reference to a secret is not itself secret.
     let is_reference = value.starts_with("env:") || value.starts_with("file:");
     let is_secret = target.options().iter().any(|option| option.name == name && option.secret);
     if is_secret && !(is_reference && target.refers_to_secrets()) {
@@ -553,16 +551,16 @@ fn rerun(args: &RunArgs, target: &dyn Target, program: &str, nodes: usize, seed:
     shell_words(&words)
 }
 
-/// The words of a run as they may be told to anybody: without the values of secret options.
+/// Returns the arguments of a run with the values of secret options masked.
 pub fn without_secrets(words: &[String]) -> Vec<String> {
     let target = words.iter().find_map(|name| target_by_name(name).ok());
     let mask = |option: &str| {
         let (name, value) = option.split_once('=').unwrap_or((option, ""));
-        // That says where the secret is, and not what it is.
+        // A reference to a secret is not itself secret.
         if value.starts_with("env:") || value.starts_with("file:") {
             return option.to_owned();
         }
-        // Endpoints have options that their target does not have.
+        // `--endpoint` adds a `password` option that the target itself does not declare.
         match &target {
             Some(target) if name != "password" => mask_secret(target.as_ref(), option),
             _ if name == "password" => format!("{name}=***"),
@@ -580,12 +578,11 @@ pub fn without_secrets(words: &[String]) -> Vec<String> {
     words.iter().map(word).collect()
 }
 
-/// Words as a shell reads them back.
+/// Joins arguments into a shell command line, quoting them where needed.
 pub fn shell_words(words: &[String]) -> String {
     words.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" ")
 }
 
-/// The word as a shell reads it back.
 fn quote(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,+@%".contains(c);
     if !word.is_empty() && word.chars().all(plain) {

@@ -1,9 +1,8 @@
-//! The recorder: gives every event its place and time, and has it on disk within milliseconds.
+//! Assigns each event an index and a timestamp, and writes it to disk within milliseconds.
 //!
-//! One lock orders everything: an event's index, its time and its line are made together, so that
-//! the order of the file is the order in which things happened. A thread of its own writes; a
-//! killed controller loses at most the last few milliseconds, and what it leaves is a prefix of
-//! the history, which is a history.
+//! The index, the timestamp and the encoded line are produced under one lock, so the file is in
+//! real-time order. A dedicated thread does the writing. A killed controller loses at most the last few
+//! milliseconds, and the remaining prefix is still a well-formed history.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write;
@@ -18,10 +17,10 @@ use thiserror::Error;
 
 /// How long an event may wait in memory before it is written.
 const LINGER: Duration = Duration::from_millis(5);
-/// Buffered bytes at which the writer is woken at once.
+/// The buffer size at which the writer is woken immediately.
 const WAKE_BYTES: usize = 256 << 10;
 
-/// Why the history cannot be kept. A run without a history is a harness failure.
+/// An error writing the history. It makes the run a harness failure.
 #[derive(Clone, Debug, Error)]
 #[error("cannot write the history {path}: {reason}; free space or choose another --out")]
 pub struct RecorderError {
@@ -32,13 +31,13 @@ pub struct RecorderError {
 /// Counts of client events so far, for the status line.
 #[derive(Debug, Default)]
 pub struct Counts {
-    /// Invocations.
+    /// The number of invocations.
     pub invoked: AtomicU64,
-    /// Completions by outcome.
+    /// The number of successful operations.
     pub ok: AtomicU64,
-    /// Definite failures.
+    /// The number of operations that definitely failed.
     pub fail: AtomicU64,
-    /// Indefinite outcomes.
+    /// The number of operations with an unknown outcome.
     pub info: AtomicU64,
 }
 
@@ -66,16 +65,16 @@ struct State {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, State> {
-        // A panic while holding the lock leaves whole lines only: a line is appended at once.
+        // Poisoning is harmless, because lines are appended whole.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Recorder {
-    /// Opens the file, which must not exist, and starts the clock of the run.
+    /// Creates the file, which must not exist, and starts the run's clock.
     ///
     /// # Errors
-    /// When the file cannot be created.
+    /// Fails if the file cannot be created.
     pub fn create(path: &Path) -> Result<Self, RecorderError> {
         let fail = |error: std::io::Error| RecorderError { path: path.to_owned(), reason: error.to_string() };
         let file = OpenOptions::new().write(true).create_new(true).open(path).map_err(fail)?;
@@ -95,7 +94,7 @@ impl Recorder {
         Ok(Recorder { shared, began: Instant::now(), writer: Mutex::new(Some(writer)) })
     }
 
-    /// Nanoseconds since the run began.
+    /// Returns the nanoseconds since the run started.
     pub fn now(&self) -> u64 {
         u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
@@ -119,8 +118,8 @@ impl Recorder {
         match jsonl::write_event(&mut state.pending, index, &event) {
             Ok(()) => state.next_index += 1,
             Err(error) => {
-                // Values come from JSON-like data, so this cannot happen short of a bug of ours;
-                // a hole in the history must not go unnoticed.
+                // Values are JSON-like, so only a bug in the harness can cause this. A gap in the
+                // history must still be reported.
                 state.pending.truncate(start);
                 state.error.get_or_insert(RecorderError {
                     path: self.shared.path.clone(),
@@ -134,25 +133,25 @@ impl Recorder {
         event
     }
 
-    /// The path of another file beside the history.
+    /// Returns the path of the file `name` in the history's directory.
     pub fn beside(&self, name: &str) -> PathBuf {
         self.shared.path.with_file_name(name)
     }
 
-    /// What was recorded so far.
+    /// Returns the counts of the client events recorded so far.
     pub fn counts(&self) -> &Counts {
         &self.shared.counts
     }
 
-    /// The first trouble with the file, if there was any.
+    /// Returns the first write error, if any.
     pub fn error(&self) -> Option<RecorderError> {
         self.shared.lock().error.clone()
     }
 
-    /// Writes what is left, fsyncs, and closes the file.
+    /// Flushes pending events, fsyncs, and closes the file.
     ///
     /// # Errors
-    /// When any of the history did not reach the disk.
+    /// Fails if any part of the history did not reach the disk.
     pub fn close(&self) -> Result<(), RecorderError> {
         self.shared.lock().closed = true;
         self.shared.wake.notify_one();
@@ -171,8 +170,8 @@ impl Recorder {
 
 impl Drop for Recorder {
     fn drop(&mut self) {
-        // On an early return the events so far are still worth having; the error was reported
-        // by `close` or has no one left to hear it.
+        // Flush the events even after an early return. An error was either reported by an earlier
+        // `close` or cannot be reported any more.
         let _ = self.close();
     }
 }

@@ -1,9 +1,9 @@
-//! Measures what each preset of quorum-kv keeps of its promise, and what that costs: the table in
+//! Measures the consistency, availability and latency of each quorum-kv preset, for the table in
 //! docs/measurements.md.
 //!
-//! `cargo run --release -p ci --bin presets -- [RUNS [TIME [PRESET…]]]`; the `stormglass` binary of the same
-//! build must exist. Each preset runs RUNS times for TIME, such as `10s`, without faults, under partitions,
-//! kills and pauses, and under wrong clocks.
+//! Usage: `cargo run --release -p ci --bin presets -- [RUNS [TIME [PRESET…]]]`. Build `stormglass` with
+//! the same profile first. Each preset runs RUNS times for TIME (such as `10s`) in three settings:
+//! without faults; with partitions, kills and pauses; and with clock faults.
 
 use std::process::ExitCode;
 
@@ -29,8 +29,8 @@ fn main() -> ExitCode {
 fn measure(runs: u64, time: &str, only: &[String]) -> Result<(), Box<dyn std::error::Error>> {
     let stormglass = Stormglass::locate("presets")?;
     println!(
-        "| preset | no faults | partition, kill, pause | wrong clocks | answered in the storm | \
-         read, write without it (p50 ms) | stalest read (ms) |"
+        "| preset | no faults | partition, kill, pause | clock faults | ok under faults | read, write \
+         without faults (p50 ms) | stalest read (ms) |"
     );
     println!("|---|---|---|---|---|---|---|");
     for preset in PRESETS.iter().filter(|preset| only.is_empty() || only.iter().any(|one| one == *preset)) {

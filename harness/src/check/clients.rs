@@ -1,12 +1,12 @@
-//! Mistakes of clients. They prove nothing against the system, but they may hide a violation.
+//! Reports client errors. They prove nothing about the system, but they may hide a violation.
 
 use checkers::{CheckResult, EventType, History};
 use workloads::client::MISTAKE;
 
-/// The name of this judgement in the results.
+/// The name of this check in the results.
 pub(super) const NAME: &str = "clients";
 
-/// `unknown` with the first mistake and their number; `None` if there is none.
+/// Returns `unknown` with the first mismatched answer and the total count, or `None` if there is none.
 pub(super) fn check(history: &History) -> Option<CheckResult> {
     let mut mistakes = history
         .events()

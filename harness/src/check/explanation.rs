@@ -10,12 +10,12 @@ use results::run_results::{CheckerResult, SmallestPart};
 
 use super::Detail;
 
-/// Longest time to look for a smaller violation in one that was found.
+/// The time limit for minimizing a counterexample.
 const SMALLEST_LIMIT: Duration = Duration::from_secs(10);
-/// How many steps a checker may take for each part that it is asked about.
+/// The step budget for checking each candidate subhistory.
 const SMALLEST_STEPS: u64 = 2_000_000;
 
-/// With what the violation looks like in front of the proof, where that can be told: names, and an example of each.
+/// Classifies a register violation, and puts an example of each symptom before the existing evidence.
 pub(super) fn with_symptoms(
     result: CheckResult,
     checker: &dyn Checker,
@@ -23,7 +23,7 @@ pub(super) fn with_symptoms(
     detail: Detail,
     budget: &Budget<'_>,
 ) -> CheckResult {
-    // Other objects have operations of the same names.
+    // Other models use the same operation names with different meanings.
     let model = result.details.get("model").and_then(Value::as_str).unwrap_or_default();
     if !["register", "cas-register"].contains(&model.trim_start_matches("per-key-")) {
         return result;
@@ -38,7 +38,7 @@ pub(super) fn with_symptoms(
         add_possible_values(first, checker, history, budget);
     }
     let mut names: Vec<&str> = symptoms.iter().map(|symptom| symptom.name).collect();
-    // What is wrong elsewhere has no name, and must not hide behind those that have one.
+    // Violations on other keys that match no symptom must still be reported.
     let named: HashSet<&Value> = symptoms.iter().flat_map(|symptom| &symptom.registers).collect();
     let refuted = result.details.get("objects_invalid").and_then(Value::as_int).unwrap_or(1);
     if (named.len() as i64) < refuted {
@@ -51,7 +51,7 @@ pub(super) fn with_symptoms(
     CheckResult { verdict, algorithm, reason, evidence, details }.with(SYMPTOMS, names)
 }
 
-/// Adds to the example of a symptom what the read could have found instead.
+/// Adds the values that the read could have returned to the symptom's example.
 fn add_possible_values(symptom: &mut Symptom, checker: &dyn Checker, history: &History, budget: &Budget<'_>) {
     let Some(read) = symptom.read else { return };
     let budget = Budget { max_steps: SMALLEST_STEPS, ..*budget };
@@ -61,11 +61,11 @@ fn add_possible_values(symptom: &mut Symptom, checker: &dyn Checker, history: &H
     let Some((last, others)) = words.split_last() else { return };
     let words = if others.is_empty() { last.clone() } else { format!("{} or {last}", others.join(", ")) };
     let words = if symptom.more_candidates > 0 { format!("{words}, for example") } else { words };
-    symptom.example.steps.push(format!("it could have found {words}"));
+    symptom.example.steps.push(format!("it could have returned {words}"));
     symptom.example.expected = Some(words);
 }
 
-/// The least that a person has to look at, as operations and as a history of its own.
+/// Minimizes the counterexample, and returns it both as quoted operations and as a history.
 pub(super) fn explain(
     result: &CheckerResult,
     checker: &dyn Checker,
@@ -77,7 +77,7 @@ pub(super) fn explain(
         budget
             .stop
             .and_then(|stop| stop())
-            .or_else(|| (began.elapsed() >= SMALLEST_LIMIT).then(|| "it took too long".to_owned()))
+            .or_else(|| (began.elapsed() >= SMALLEST_LIMIT).then(|| "the time limit was reached".to_owned()))
     };
     let budget = Budget { max_steps: SMALLEST_STEPS, stop: Some(&stop), ..*budget };
     let evidence = result.evidence.first()?;
@@ -98,7 +98,7 @@ pub(super) fn explain(
     Some((part, found.history))
 }
 
-/// Whether the evidence is about linearizability, which says that something is wrong but not what.
+/// Returns whether the evidence shows a linearizability violation without naming a specific anomaly.
 pub(super) fn is_linearizability_violation(result: &CheckResult) -> bool {
     result.evidence.iter().any(|evidence| match evidence {
         Evidence::Linearizability(_) => true,

@@ -1,5 +1,5 @@
-//! The two harmless causes of a value that was never written: a client that reads numbers as text, and
-//! data from before the history.
+//! Hints at two harmless causes of reading a value that was never written: a client that confuses
+//! numbers and strings, and data that predates the history.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use checkers::initial::State;
 use checkers::linearizability::never_written;
 use checkers::{CheckResult, Checker, Evidence, History, Value, ValueRef};
 
-/// The names that checkers have for such a value.
+/// The anomaly names that checkers use for such a value.
 const UNWRITTEN: [&str; 6] =
     ["unwritten-value", "made-up", "garbage-read", "never-added", "never-written", "unexpected"];
 const INITIAL: &str = "if it was there at the start, say so with --initial";
@@ -25,7 +25,7 @@ pub(super) fn add_hint(result: &mut CheckResult, checker: &dyn Checker, history:
 }
 
 fn hint(evidence: &mut Evidence, checker: &dyn Checker, history: &History) -> Option<()> {
-    // Short enough that the terminal has room for the hint.
+    // A shorter sentence leaves room for the hint in the terminal.
     let restated = |call, key: Option<&Value>| {
         let value = never_written(history, checker, call, key)?;
         let QuotedOperation { process, f, .. } = QuotedOperation::at(history, call, false);
@@ -42,7 +42,7 @@ fn hint(evidence: &mut Evidence, checker: &dyn Checker, history: &History) -> Op
             if !UNWRITTEN.contains(&found.problem.as_str()) {
                 match (found.operations.len() == 1).then(|| restated(call, found.key.as_ref()))? {
                     Some(sentence) => found.sentence = sentence,
-                    // A text made by appends has no single write to look for.
+                    // A string built by appends has no single write to look for.
                     None if found.sentence.ends_with("nothing had written") => {}
                     None => return None,
                 }
@@ -61,7 +61,8 @@ fn hint(evidence: &mut Evidence, checker: &dyn Checker, history: &History) -> Op
     Some(())
 }
 
-/// A counter computes its values, so the sign of another initial value is that its first read is wrong.
+/// Suggests `--initial` if a counter's first read is wrong. Counter values are computed, so there is no
+/// write to look for.
 fn counter_hint(evidence: &mut Evidence, checker: &dyn Checker, history: &History) -> Option<()> {
     checker.state().filter(|state| [State::Counter, State::Counter.per_key()].contains(state))?;
     let (sentence, key, call) = match evidence {
@@ -79,7 +80,8 @@ fn counter_hint(evidence: &mut Evidence, checker: &dyn Checker, history: &Histor
     })
 }
 
-/// Names a value in the answer to `call` that requests only contain with the other type.
+/// Returns a hint if the answer to `call` contains a number that was only written as a string, or the
+/// reverse.
 fn other_type(history: &History, call: usize, key: Option<&Value>) -> Option<String> {
     let mut read = BTreeSet::new();
     each_scalar(history.event(history.partner(call)?).value, &mut |value| _ = read.insert(value));
@@ -93,7 +95,7 @@ fn other_type(history: &History, call: usize, key: Option<&Value>) -> Option<Str
             (Some(_), Some((of, _))) if of.as_list().is_none() => continue,
             _ => {}
         }
-        // A client may expect what it has read, in the same type.
+        // The expected value of a `cas` may come from a read, so it does not count as written.
         let value = value.as_pair().filter(|_| f == "cas").map_or(value, |(_, to)| to);
         each_scalar(value, &mut |value| {
             read.remove(&value);
@@ -111,7 +113,7 @@ fn other_type(history: &History, call: usize, key: Option<&Value>) -> Option<Str
     })
 }
 
-/// The text of a number, or the number in a text.
+/// Converts a number to a string, or a numeric string to a number.
 fn with_other_type(value: &Value) -> Option<Value> {
     let is_number = |value: &Value| matches!(value, Value::Int(_) | Value::Float(_));
     match value {

@@ -1,7 +1,7 @@
-//! Runs the checkers of a case within its limits of time and memory.
+//! Runs the checkers of a case within its time and memory limits.
 //!
-//! Checkers are asked to stop at the time limit, but a pass over a large history or freeing a search's
-//! cache can take seconds more. So each runs on a thread that the judge can stop waiting for.
+//! Checkers are asked to stop at the time limit, but finishing a pass over a large history or freeing a
+//! search cache can take seconds more. Each checker therefore runs on a thread that can be abandoned.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -16,17 +16,19 @@ use super::hints::add_hint;
 use super::{CheckInput, Detail, Options};
 use crate::memory;
 
-/// After the limit, checkers have a twentieth of it, and at least this long, to report what they established.
+/// The minimum grace period for reporting partial results. The normal one is 5% of the time limit.
 const MIN_GRACE: Duration = Duration::from_millis(50);
-/// As much as a main thread has.
+/// The usual stack size of a main thread.
 const STACK_BYTES: usize = 8 << 20;
-/// A search counts its tables only, and a table that grows exists twice for a moment.
+/// The available memory is divided by this, because a search counts only its tables and a growing table
+/// briefly exists twice.
 const MEMORY_SHARE: u64 = 3;
 
 /// A checker's result so far, with its counterexample.
 type Progress = (CheckerResult, Option<History>);
 
-/// The result of each checker, and the first counterexample. `is_finished`: the run reached its end.
+/// Returns the result of each checker and the first counterexample. `is_finished` is true if the run
+/// finished.
 pub(super) fn run_checkers(
     input: &mut CheckInput<'_>,
     options: &Options,
@@ -65,7 +67,7 @@ pub(super) fn run_checkers(
     (checker_results, counterexample)
 }
 
-/// What the checkers' threads share.
+/// The state shared by the checker threads.
 struct Work {
     history: Arc<History>,
     began: Instant,
@@ -86,13 +88,13 @@ impl Work {
         updates
     }
 
-    /// The last update before the checker ends or `limit` has passed.
+    /// Waits until the checker ends or `limit` has passed, and returns its last update.
     fn latest(&self, updates: &Receiver<Progress>, limit: Duration) -> Option<Progress> {
         std::iter::from_fn(|| updates.recv_timeout(limit.saturating_sub(self.began.elapsed())).ok()).last()
     }
 
     fn timeout_reason(&self) -> String {
-        format!("the checkers' time limit of {} s is over", self.limit.as_secs_f64())
+        format!("the check reached its time limit of {} s", self.limit.as_secs_f64())
     }
 
     /// Sends the verdict first and again with each explanation, so that the limit only cuts off explanations.
@@ -119,12 +121,12 @@ impl Work {
         let mut result = prepared.check(&budget);
         if self.is_unfinished && checker.needs_the_end() && result.verdict == Verdict::Invalid {
             let reason =
-                format!("the run did not come to its end, until when it may come right: {}", result.reason);
+                format!("the run did not finish, so this may have been temporary: {}", result.reason);
             result = CheckResult::unknown("none", reason);
         }
         let took = began.elapsed();
         let restored = |result: &CheckResult| CheckerResult::new(prepared.restore(result.clone()), took);
-        // Sending fails only when the judge has stopped waiting.
+        // Sending fails only if this thread was abandoned.
         let send = |result: &CheckResult| _ = updates.send((restored(result), None));
         send(&result);
         if result.verdict != Verdict::Invalid {
@@ -188,6 +190,6 @@ mod tests {
             plan: serde_json::Value::Null,
             seed: None,
         });
-        assert_eq!(checked.results.reason, "stuck: the checkers' time limit of 0.01 s is over.");
+        assert_eq!(checked.results.reason, "stuck: the check reached its time limit of 0.01 s.");
     }
 }

@@ -1,4 +1,4 @@
-//! Which violations stand when a run did not reach its end.
+//! Decides which violations remain proven when a run did not finish.
 
 use std::time::Duration;
 
@@ -12,15 +12,16 @@ use crate::run::execute::{FAILURE_EVENT, LOSS_EVENT};
 /// Checkers that allow an element to be missing for a while. Only final reads can prove it `lost`.
 const NEED_FINAL_READS: [&str; 2] = ["set-full", "total-queue"];
 
-/// The failure of the harness that the run recorded.
+/// Returns the harness failure recorded in the history, if any.
 pub(super) fn recorded_failure(log: &NemesisLog) -> Option<String> {
     let mark = log.marks.iter().find(|mark| mark.f == FAILURE_EVENT)?;
     Some(mark.value.get("reason")?.as_str()?.to_owned())
 }
 
-/// The history up to the last sign of life of a lost node; `None` if no node was lost.
+/// Returns the history up to the last contact with a lost node, or `None` if no node was lost.
 ///
-/// The node takes its server and data along. That fault was not requested, and the system need not tolerate it.
+/// Losing a node loses its server and data. That fault was not requested, so the system need not
+/// tolerate it.
 pub(super) fn before_loss(history: &History, log: &NemesisLog) -> Option<History> {
     let mark = log.marks.iter().find(|mark| mark.f == LOSS_EVENT)?;
     let last_seen = u64::try_from(mark.value.get("last_seen")?.as_int()?).ok()?;
@@ -28,7 +29,7 @@ pub(super) fn before_loss(history: &History, log: &NemesisLog) -> Option<History
     Some(History::new(events.map(|event| event.to_event())).unwrap_or_default())
 }
 
-/// Turns violations into `unknown` that the missing final reads could have refuted.
+/// Downgrades a violation to `unknown` if the missing final reads could have refuted it.
 pub(super) fn retract_unproven(checker_results: &mut CheckerResults) {
     for (name, result) in &mut checker_results.0 {
         if result.verdict != Verdict::Invalid || !NEED_FINAL_READS.contains(&name.as_str()) {

@@ -14,9 +14,9 @@ use super::options::{CheckOptions, RunOptions};
 pub struct CommandLine {
     /// The command with its arguments.
     pub command: Command,
-    /// Further flags of `run`.
+    /// Additional flags of `run`.
     pub run: RunOptions,
-    /// Further flags of `check`.
+    /// Additional flags of `check`.
     pub check: CheckOptions,
 }
 

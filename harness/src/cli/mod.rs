@@ -1,4 +1,4 @@
-//! The command line: what was typed, and help with what was typed wrong.
+//! Command-line parsing and help.
 
 pub mod args;
 mod line;

@@ -1,4 +1,4 @@
-//! `stormglass agent`: this binary as a node of a run elsewhere.
+//! `stormglass agent`: manages one node for a controller on another machine.
 
 use crate::agent::{self, AgentOptions, HostClockPermit};
 use crate::cli::args::{AgentArgs, AgentCommand, AgentStartArgs};
@@ -7,14 +7,14 @@ use crate::exit::Exit;
 use crate::net::Spared;
 use crate::output;
 
-/// Lives until the controller has gone, or cleans up after an agent that was killed.
+/// Runs the agent until the controller disconnects, or cleans up after an agent that was killed.
 ///
-/// Must be called before the program has a second thread: it makes processes of itself.
+/// This function forks, so it must be called while the process has only one thread.
 pub fn agent(args: &AgentArgs) -> Exit {
     match (&args.command, &args.life) {
         (Some(AgentCommand::Clean { dir }), _) => match agent::clean(dir) {
             Ok(found) => {
-                output::out(format_args!("clean: there was {found}"));
+                output::out(format_args!("clean: found {found}"));
                 Exit::Valid
             }
             Err(error) => print_error(Exit::HarnessFailure, &error),
@@ -25,7 +25,7 @@ pub fn agent(args: &AgentArgs) -> Exit {
         },
         (None, Some(args)) => start(args),
         (None, None) => {
-            print_error(Exit::BadInput, &"an agent needs a folder and a name: `--dir DIR --name n1`")
+            print_error(Exit::BadInput, &"an agent needs a directory and a name: `--dir DIR --name n1`")
         }
     }
 }
@@ -35,7 +35,8 @@ fn start(args: &AgentStartArgs) -> Exit {
         Some(None) => {
             return print_error(
                 Exit::BadInput,
-                &"--spare wants `ADDRESS PORT ADDRESS PORT`, as in SSH_CONNECTION: theirs, then ours",
+                &"--spare expects `ADDRESS PORT ADDRESS PORT`, as in SSH_CONNECTION: the client, \
+                     then the server",
             );
         }
         spared => spared.flatten(),

@@ -1,4 +1,4 @@
-//! `stormglass bench`: what the harness itself can do, without a system under test.
+//! `stormglass bench`: benchmarks the harness without a system under test.
 
 mod clock;
 
@@ -27,7 +27,7 @@ use crate::{disk, sandbox};
 
 type AnyError = Box<dyn std::error::Error>;
 
-/// Measures and prints.
+/// Runs the selected benchmark and prints its results.
 pub fn bench(args: &BenchArgs) -> Exit {
     let measured = match &args.what {
         Bench::Noop { time_limit, concurrency } => measure("no-op client", Noop, *time_limit, *concurrency),
@@ -44,7 +44,7 @@ pub fn bench(args: &BenchArgs) -> Exit {
     }
 }
 
-/// Files written with a disk of ours and without, in one run.
+/// Compares write throughput with and without the FUSE disk.
 fn measure_disk() -> Result<(), AnyError> {
     sandbox::enter(&sandbox::Options::default())?;
     let dir = std::env::temp_dir().join(format!("stormglass-bench-{}", std::process::id()));
@@ -52,18 +52,19 @@ fn measure_disk() -> Result<(), AnyError> {
     let compared = disk::bench::compare(&dir);
     std::fs::remove_dir_all(&dir)?;
     let (plain, layered) = compared?;
-    println!("{:<34}{:>14}{:>14}", "", "plain", "with a disk");
+    println!("{:<34}{:>14}{:>14}", "", "plain", "FUSE disk");
     for (what, speed) in [
-        ("MiB/s, pieces of 128 KiB", [plain.sequential_mib, layered.sequential_mib]),
+        ("MiB/s, 128 KiB writes", [plain.sequential_mib, layered.sequential_mib]),
         ("appends/s of 100 bytes", [plain.appends, layered.appends]),
-        ("the same, each with fdatasync", [plain.synced_appends, layered.synced_appends]),
+        ("appends/s with fdatasync", [plain.synced_appends, layered.synced_appends]),
     ] {
         println!("{what:<34}{:>14.0}{:>14.0}", speed[0], speed[1]);
     }
     Ok(())
 }
 
-/// Generator, workers and recorder as in a run: the register workload, a history on disk.
+/// Runs the register workload through the real generator, workers and recorder, with the history on
+/// disk.
 fn measure(
     name: &str,
     opener: impl OpenClient + 'static,
@@ -113,7 +114,7 @@ fn measure(
     result
 }
 
-/// Resident memory, bytes.
+/// Returns the resident memory of this process, in bytes.
 fn memory_bytes() -> u64 {
     let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
     let pages = statm.split_whitespace().nth(1).and_then(|pages| pages.parse::<u64>().ok()).unwrap_or(0);
@@ -129,7 +130,7 @@ impl OpenClient for Noop {
     }
 }
 
-/// A TCP echo server on a thread and a runtime of its own.
+/// Starts a TCP echo server on a dedicated thread and runtime.
 fn echo_server() -> Result<Echo, AnyError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0"))?;

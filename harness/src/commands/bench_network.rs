@@ -1,5 +1,5 @@
-//! `stormglass bench network`: what the network between nodes costs, and how well
-//! it keeps to the conditions it was given.
+//! `stormglass bench network`: measures the overhead of the network between nodes and the accuracy of
+//! link conditions.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -14,30 +14,30 @@ use crate::{output, sandbox};
 
 const NODES: usize = 5;
 const ROUNDS: usize = 20_000;
-/// With several connections for each pair, 16 requests in flight on each.
+/// The load on each pair of nodes.
 const LOAD: Load = Load { connections: 4, in_flight: 16, time: Duration::from_secs(2) };
 const DELAY: Delay = Delay { mean_us: 10_000, jitter_us: 0, distribution: Distribution::Uniform };
 const DELAYED: usize = 2000;
 const LOSS: Loss = Loss { share: 0.1, burst: 0.0 };
 const LOSSY: usize = 10_000;
-/// Between two datagrams, about: the kernel adds some 50 us.
+/// The pause between two datagrams. The kernel adds about 50 us.
 const PAUSE: Duration = Duration::from_micros(500);
 const SHORT_PAUSE: Duration = Duration::from_micros(10);
 
-/// What is wanted of our own switch.
+/// The performance goals for the user-space switch, as a table row.
 const GOALS: &str =
-    "wanted                              to 15  from 300000           9.8-10.2     to 11     9-11";
+    "goal                                to 15  from 300000           9.8-10.2     to 11     9-11";
 
-/// What was measured of one kind of network.
+/// The measurements for one kind of network.
 #[derive(Debug, Serialize)]
 struct Measured {
     name: &'static str,
     round_trip: RoundTrips,
-    /// More than without anything between the nodes, in the median.
+    /// The median round-trip time minus that of a plain veth pair.
     #[serde(skip_serializing_if = "Option::is_none")]
     added_us: Option<f64>,
     requests_per_second: f64,
-    /// What the switch took for each frame of those requests.
+    /// The CPU time of the switch per frame during those requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     processor_us_per_frame: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -46,7 +46,7 @@ struct Measured {
     lossy: Option<Journey>,
 }
 
-/// Enters the sandbox, measures one kind of network after the other, and prints.
+/// Enters the sandbox, measures each kind of network, and prints the results.
 pub fn bench(json: bool) -> Result<(), Box<dyn Error>> {
     sandbox::enter(&sandbox::Options::default())?;
     let mut rows = vec![veth()?];
@@ -56,7 +56,7 @@ pub fn bench(json: bool) -> Result<(), Box<dyn Error>> {
     {
         match Network::create(NODES, &options(backend)) {
             Ok(network) => rows.push(measure_backend(name, backend, &network, bare_us)?),
-            Err(error) => output::err(format_args!("{name} is left out: {error}")),
+            Err(error) => output::err(format_args!("skipping {name}: {error}")),
         }
     }
     if json {
@@ -67,7 +67,7 @@ pub fn bench(json: bool) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Without anything between the nodes.
+/// Measures the baseline: nodes connected directly by veth pairs.
 fn veth() -> Result<Measured, Box<dyn Error>> {
     let network = Network::create(NODES, &NetworkOptions::default())?;
     let wires = Wires::lay(&network)?;
@@ -75,7 +75,7 @@ fn veth() -> Result<Measured, Box<dyn Error>> {
     measure("veth", &paths, || 0)
 }
 
-/// With everything that there is to measure.
+/// Measures one port backend, including delay and loss if it supports them.
 fn measure_backend(
     name: &'static str,
     backend: PortBackend,
@@ -99,7 +99,7 @@ fn measure_backend(
     Ok(measured)
 }
 
-/// What every kind has. `frames` counts what our switch has carried so far.
+/// Measures latency and throughput. `frames` returns the number of frames that the switch has forwarded.
 fn measure(
     name: &'static str,
     paths: &[Way<'_>],
@@ -124,13 +124,13 @@ fn options(backend: PortBackend) -> NetworkOptions {
     NetworkOptions { backend, ..NetworkOptions::default() }
 }
 
-/// Processor time that our switch has taken, the only thread of that name.
+/// Returns the CPU time of the thread named `switch`.
 fn switch_time() -> Duration {
     let threads = std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
     let of_switch = threads.map(|thread| thread.path()).filter(|thread| {
         std::fs::read_to_string(thread.join("comm")).is_ok_and(|name| name.trim() == "switch")
     });
-    // Nanoseconds on a processor, waiting for one, and how often.
+    // The first field of `schedstat` is the time on a CPU, in nanoseconds.
     let nanos = of_switch.filter_map(|thread| {
         let times = std::fs::read_to_string(thread.join("schedstat")).ok()?;
         times.split_whitespace().next()?.parse::<u64>().ok()

@@ -1,4 +1,4 @@
-//! `stormglass clean`: removes what runs that were cut off have left on the Docker engine.
+//! `stormglass clean`: removes the Docker resources of aborted runs.
 
 use crate::cli::args::CleanArgs;
 use crate::commands::print_error;
@@ -8,7 +8,7 @@ use crate::world::docker::DockerError;
 use crate::world::docker::leftovers::{self, Belongings};
 use crate::world::docker::owner::Life;
 
-/// Looks, removes, and tells of everything what became of it.
+/// Removes leftover resources and prints the outcome for each run and image.
 pub fn clean(args: &CleanArgs) -> Exit {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
@@ -39,7 +39,7 @@ async fn remove_leftovers(args: &CleanArgs) -> Result<Exit, DockerError> {
         let wanted = args.all || args.run.is_some();
         match reason_to_keep(found).filter(|_| !wanted) {
             Some(reason) => output::out(format_args!(
-                "run {0}: left alone, {reason}; `stormglass clean --run {0}` removes it",
+                "run {0}: skipped, {reason}; `stormglass clean --run {0}` removes it",
                 found.owner.run
             )),
             None if args.dry_run => report(inventory(found), Ok(())),
@@ -57,9 +57,9 @@ fn reason_to_keep(found: &Belongings) -> Option<String> {
     let pid = found.owner.pid;
     match found.life() {
         Life::Gone => None,
-        Life::Lives => Some(format!("process {pid} runs it")),
+        Life::Lives => Some(format!("process {pid} is running it")),
         Life::Elsewhere => {
-            Some(format!("process {pid} ran it, of another container, machine or user, and may still do so"))
+            Some(format!("process {pid} of another container, machine or user may still be running it"))
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::commands::check::file::{self, Input};
 use crate::commands::print_error;
 use crate::exit::Exit;
 
-/// Reads and writes.
+/// Converts the history and writes it to a file or to standard output.
 pub fn convert(args: &ConvertArgs) -> Exit {
     let history = match read(args) {
         Ok(history) => history,
@@ -24,7 +24,7 @@ pub fn convert(args: &ConvertArgs) -> Exit {
     };
     match written {
         Ok(()) => Exit::Valid,
-        // The reader, such as `head`, has all that it wants.
+        // A reader such as `head` closed the pipe early.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Exit::Valid,
         Err(error) => {
             let place = args.out.as_ref().map_or("standard output".into(), |path| path.display().to_string());
@@ -33,7 +33,7 @@ pub fn convert(args: &ConvertArgs) -> Exit {
     }
 }
 
-/// The history of a file, of a run or of a test in Jepsen's store; that of one key if one is named.
+/// Reads the history and applies `--key`.
 fn read(args: &ConvertArgs) -> Result<History, Box<dyn std::error::Error>> {
     let path = match file::find(&args.path)? {
         Input::File(path) => path,
@@ -46,9 +46,9 @@ fn read(args: &ConvertArgs) -> Result<History, Box<dyn std::error::Error>> {
     }
 }
 
-/// What clients did with one key, without the key: what a checker of a single object reads.
+/// Returns the operations on `key` with the key stripped, as a single-object checker expects them.
 fn of_key(history: &History, key: &str) -> Result<History, Box<dyn std::error::Error>> {
-    // A number, or whatever else JSON has; text that looks like one is meant if there is such a key.
+    // Prefer a string key with this spelling. Otherwise parse the key as JSON, for example as a number.
     let text: Value = key.into();
     let value: Value = serde_json::from_str(key).unwrap_or_else(|_| text.clone());
     let has = |wanted: &Value| {
@@ -77,8 +77,10 @@ fn of_key(history: &History, key: &str) -> Result<History, Box<dyn std::error::E
     Ok(builder.finish())
 }
 
-/// Writes our own format. Other people's clocks may step back a little, and ours never does: a time that would be before
-/// the previous one is raised to it. What came before what follows from the order alone.
+/// Writes the history as JSON lines.
+///
+/// Timestamps in imported histories may decrease slightly, which this format forbids, so each is raised
+/// to at least the previous one. Precedence depends only on the order of events.
 pub(crate) fn write_lines(out: &mut impl Write, history: &History) -> io::Result<()> {
     let (mut line, mut latest) = (Vec::new(), 0);
     for (index, event) in history.events().enumerate() {

@@ -1,4 +1,4 @@
-//! `stormglass doctor`: what this machine allows, or the hosts that are named.
+//! `stormglass doctor`: reports the capabilities of this machine or of SSH hosts.
 
 use serde_json::{Value as Json, json};
 
@@ -10,7 +10,7 @@ use crate::nodes::cluster::futures_all;
 use crate::output;
 use crate::world::ssh::{self, SshError, SshOptions};
 
-/// Examines and prints.
+/// Probes the capabilities and prints the findings.
 pub fn doctor(args: &DoctorArgs) -> Exit {
     if !args.hosts.is_empty() {
         return hosts(args);
@@ -30,7 +30,7 @@ pub fn doctor(args: &DoctorArgs) -> Exit {
     Exit::Valid
 }
 
-/// Has each host examine itself.
+/// Runs the probes on each host.
 fn hosts(args: &DoctorArgs) -> Exit {
     let options = SshOptions::from(&args.login);
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
@@ -56,7 +56,7 @@ fn hosts(args: &DoctorArgs) -> Exit {
     exit
 }
 
-/// What a host has found out about itself, a line for each fault.
+/// Formats the findings of a host, one row per fault class.
 fn render_host(host: &str, found: &Json) -> String {
     let mut text = format!("{host}\n");
     let all = |name: &str| found[name].as_array().into_iter().flatten();

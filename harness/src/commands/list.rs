@@ -1,4 +1,4 @@
-//! `stormglass list`: what there is to choose from.
+//! `stormglass list`: prints the available targets, workloads, faults and checkers.
 
 use checkers::registry::{
     ANOMALIES, CHECKERS, FORMATS, Listed, MODELS, OBJECT_CONSISTENCY, TRANSACTION_CONSISTENCY,
@@ -13,7 +13,7 @@ use crate::exit::Exit;
 use crate::nemesis::{Aim, FaultClass, PartitionKind, Pattern};
 use crate::output;
 
-/// Everything that can be listed, in the order in which it is.
+/// All topics, in the order in which they are printed.
 const ALL: [Listing; 9] = [
     Listing::Targets,
     Listing::Workloads,
@@ -26,7 +26,7 @@ const ALL: [Listing; 9] = [
     Listing::Formats,
 ];
 
-/// A name, a sentence, and what more there is to say, as (label, text).
+/// One item of a list. `more` holds details as (label, text).
 struct Entry {
     name: String,
     summary: String,
@@ -46,7 +46,7 @@ impl Entry {
     }
 }
 
-/// Prints names and what they mean.
+/// Prints the names and descriptions for one topic or for all.
 pub fn list(args: &ListArgs) -> Exit {
     let what = args.what.map_or_else(|| ALL.to_vec(), |one| vec![one]);
     if args.json {
@@ -124,7 +124,7 @@ fn entries(listing: Listing) -> Vec<Entry> {
     }
 }
 
-/// Classes with their varieties, then patterns.
+/// Lists the fault classes with their varieties, then the patterns.
 fn faults() -> Vec<Entry> {
     let selectors: Vec<&str> = Aim::ALL.iter().map(|aim| aim.name()).collect();
     let class = |class: FaultClass| {
@@ -151,7 +151,7 @@ fn faults() -> Vec<Entry> {
     FaultClass::ALL.into_iter().map(class).chain(patterns).collect()
 }
 
-/// Those of transactions after the others.
+/// Lists all anomalies, with transaction anomalies last.
 fn anomalies() -> Vec<Entry> {
     let of_transactions = Anomaly::all()
         .filter_map(|anomaly| Some(Entry::new(anomaly.name(), anomaly_summary(anomaly.name())?)));
@@ -162,14 +162,15 @@ fn listed(all: &'static [Listed]) -> impl Iterator<Item = Entry> {
     all.iter().map(|listed| Entry::new(listed.name, listed.summary))
 }
 
-/// Of objects, of transactions by a decision, and of transactions by anomalies alone.
+/// Lists the consistency models: for objects, for transactions with a decision procedure, and for
+/// transactions checked only by anomalies.
 fn consistency() -> Vec<Entry> {
     let of = |all, what: &'static str| listed(all).map(move |entry| entry.with("of", what));
     let decided = |model: &Model| TRANSACTION_CONSISTENCY.iter().any(|level| level.name == model.name());
     let by_anomalies = Model::all().filter(|model| !decided(model) && !model.proscribes().is_empty());
     let by_anomalies = by_anomalies.map(|model| {
         let anomalies: Vec<&str> = model.proscribes().iter().map(Anomaly::name).collect();
-        Entry::new(model.name(), "what none of its anomalies rules out")
+        Entry::new(model.name(), "valid if none of these anomalies is found")
             .with("of", "transactions, by anomalies")
             .with("anomalies", anomalies.join(", "))
     });

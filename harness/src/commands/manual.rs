@@ -1,4 +1,4 @@
-//! `stormglass manual`: what a shell and `man` are told of the command line.
+//! `stormglass manual`: generates shell completions and man pages.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use crate::commands::print_error;
 use crate::exit::Exit;
 use crate::output;
 
-/// Prints completions, or writes pages.
+/// Prints a completion script or writes the man pages.
 pub fn manual(args: &ManualArgs) -> Exit {
     match &args.part {
         Manual::Completions { shell } => {

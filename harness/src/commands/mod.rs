@@ -1,4 +1,4 @@
-//! The commands, one per file. Each returns how the program ends; none of them exits by itself.
+//! The commands, one per file. Each returns an exit code instead of exiting the process.
 
 pub mod agent;
 pub mod bench;
@@ -20,9 +20,9 @@ use results::text::visible_lines;
 use crate::exit::Exit;
 use crate::output;
 
-/// Says what is wrong, on standard error, in the form `error: …`.
+/// Prints `error: …` to standard error and returns `exit`.
 pub(crate) fn print_error(exit: Exit, error: &dyn std::fmt::Display) -> Exit {
-    // It may quote the log of a server.
+    // The message may quote a server log, so escape control characters.
     output::err(format_args!("error: {}", visible_lines(&error.to_string())));
     exit
 }

@@ -1,10 +1,10 @@
-//! `stormglass node`: this binary as one of the servers under test.
+//! `stormglass node`: runs a built-in server.
 
 use crate::cli::args::{NodeArgs, Server};
 use crate::commands::print_error;
 use crate::exit::Exit;
 
-/// Serves until killed.
+/// Runs the server until it is killed.
 pub fn node(args: NodeArgs) -> Exit {
     let ended = match args.server {
         Server::RaftKv(args) => raft_kv::server::run(args),

@@ -1,4 +1,4 @@
-//! `stormglass report`: writes the report of a stored run again, of whatever there is.
+//! `stormglass report`: regenerates the report of a stored run, even an incomplete one.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::output;
 
 type AnyError = Box<dyn std::error::Error>;
 
-/// Writes `report.html` and `summary.md` from what is stored.
+/// Writes `report.html` and `summary.md` from the stored files.
 pub fn report(args: &ReportArgs) -> Exit {
     match write_report(args) {
         Ok(path) => {
@@ -35,7 +35,7 @@ fn write_report(args: &ReportArgs) -> Result<String, AnyError> {
     let history = match dir.read_history() {
         Ok(Some((history, 0))) => Some(history),
         Ok(Some((history, _))) => {
-            notes.push("the last line of history.jsonl was never finished, and is left out".to_owned());
+            notes.push("the last line of history.jsonl is incomplete and was ignored".to_owned());
             Some(history)
         }
         Ok(None) => {
@@ -50,7 +50,7 @@ fn write_report(args: &ReportArgs) -> Result<String, AnyError> {
     let results = match dir.read_results() {
         Ok(Some(results)) => Some(results),
         Ok(None) => {
-            notes.push("it was not judged".to_owned());
+            notes.push("the run was not checked".to_owned());
             None
         }
         Err(error) => {
@@ -63,10 +63,12 @@ fn write_report(args: &ReportArgs) -> Result<String, AnyError> {
         output::err(format_args!("note: {note}"));
     }
     let (history, results) = match (history, results) {
-        (None, None) => return Err(format!("nothing of this run can be shown: {}", notes.join("; ")).into()),
+        (None, None) => {
+            return Err(format!("cannot create a report for this run: {}", notes.join("; ")).into());
+        }
         (None, Some(results)) if results.plan[super::check::CHECK_FLAGS_FIELD].is_array() => {
             return Err(
-                "this is a judgement stored by `check`, without its history; run that check again".into()
+                "this is a result stored by `check`, without its history; run that check again".into()
             );
         }
         (history, Some(results)) => (history.unwrap_or_default(), results),
@@ -76,13 +78,13 @@ fn write_report(args: &ReportArgs) -> Result<String, AnyError> {
         }
     };
     if damaged && dir.join(results::store::file::REPORT).exists() {
-        return Err(format!("{}; the report that there is stays as it is", notes.join("; ")).into());
+        return Err(format!("{}; the existing report is unchanged", notes.join("; ")).into());
     }
     write_pages(&dir, &results, &history)?;
     Ok(dir.join(results::store::file::REPORT).display().to_string())
 }
 
-/// What can be said of a run that nobody has judged: all but a verdict.
+/// Builds results with statistics but no verdict, for a run that was never checked.
 fn unchecked_results(
     dir: &RunDir,
     history: &checkers::History,
@@ -102,11 +104,11 @@ fn unchecked_results(
         plan,
     })
     .results;
-    // Whatever else was looked at, no promise was.
+    // No checker ran, so the verdict must be `unknown`.
     (results.verdict, results.exit_code) = (Verdict::Unknown, Exit::Unknown.code());
     results.headline = None;
     results.reason = format!(
-        "There is no verdict: {}. `stormglass check {}` judges what there is.",
+        "There is no verdict: {}. Run `stormglass check {}` to check the recorded history.",
         notes.join("; "),
         args.run.display()
     );

@@ -1,4 +1,4 @@
-//! `stormglass run`: the main job.
+//! `stormglass run`: tests a system under faults.
 
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -29,11 +29,11 @@ use crate::run::execute::{FAILURE_EVENT, crash_recorder};
 use crate::run::{Progress, Verbosity, execute};
 use crate::world::Ground;
 
-/// What is said at the first Ctrl-C.
+/// The message for the first Ctrl-C.
 const INTERRUPTED: &str =
-    "interrupted: healing, then judging what was recorded; once more to leave at once, unjudged";
+    "interrupted: healing faults and checking the history; press Ctrl-C again to exit without checking";
 
-/// Plans, makes a world, runs, judges, reports.
+/// Plans the run, sets up its environment, executes it, checks the history, and reports the result.
 ///
 /// Must be called before the program has a second thread: the sandbox's user namespace can only
 /// be entered by a single-threaded process.
@@ -41,9 +41,9 @@ pub fn run(args: &RunArgs) -> ExitCode {
     run_with(args, &RunOptions::default())
 }
 
-/// As [`run`], with further flags.
+/// Like [`run`], with the additional flags.
 pub fn run_with(args: &RunArgs, options: &RunOptions) -> ExitCode {
-    // 32 bits are seed enough, and short enough to be typed.
+    // A 32-bit seed is random enough and short enough to type.
     let drawn_seed = u64::from(rand::random::<u32>());
     let mut plan =
         match Plan::new(args, &program(), drawn_seed).and_then(|plan| plan.with_options(args, options)) {
@@ -68,7 +68,7 @@ pub fn run_with(args: &RunArgs, options: &RunOptions) -> ExitCode {
     }
 }
 
-/// How the user calls us, so that the rerun command can be pasted.
+/// Returns the name under which the program was invoked, so that the rerun command can be pasted.
 fn program() -> String {
     std::env::args().next().filter(|name| !name.is_empty()).unwrap_or_else(|| "stormglass".to_owned())
 }
@@ -105,7 +105,7 @@ fn run_on(backend: Ground, args: &RunArgs, plan: &Plan) -> Result<(RunDir, RunRe
     let world =
         node_dirs(plan, &dir).and_then(|nodes| backend.make_world(&nodes, &on_crash, &runtime, &interrupt));
     let record = plan.record(world.as_ref().map_or("", |world| &world.description), &sandbox);
-    // The plan is there even of a run that fails at once.
+    // Write the plan even if the environment could not be set up.
     let mut cleanup = Ok(());
     let ran = write_plan(&dir, plan, &record).and_then(|()| {
         let ran;
@@ -127,11 +127,11 @@ fn run_on(backend: Ground, args: &RunArgs, plan: &Plan) -> Result<(RunDir, RunRe
     if let Trouble::Failed(reason) = &trouble {
         tracing::error!(reason, "the harness failed");
     }
-    progress.phase("judging");
+    progress.phase("checking");
     let history = dir.read_history()?.map(|(history, _)| history);
     let history = history.ok_or_else(|| {
         format!(
-            "the history in {} was deleted during the run, so nothing can be judged",
+            "the history in {} was deleted during the run, so there is nothing to check",
             dir.path().display()
         )
     })?;
@@ -157,19 +157,19 @@ fn run_on(backend: Ground, args: &RunArgs, plan: &Plan) -> Result<(RunDir, RunRe
     };
     discard_data(plan, &dir, &results);
     progress.stop();
-    // Beside the verdict, which stands: a person has something to do.
+    // A failed cleanup does not change the verdict, but the user must act on it.
     if let Err(left) = cleanup {
         output::err(format_args!("warning: after the run, {left}"));
     }
     Ok((dir, results))
 }
 
-/// The runtime of faults and server processes.
+/// Creates the runtime for faults and server processes.
 fn nemesis_runtime() -> std::io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_multi_thread().worker_threads(1).thread_name("nemesis").enable_all().build()
 }
 
-/// Each node's name and folder, by absolute path.
+/// Returns the name and the absolute directory of each node.
 fn node_dirs(plan: &Plan, dir: &RunDir) -> Result<Vec<(String, PathBuf)>, AnyError> {
     let node_dir = |name: &String| Ok((name.clone(), std::path::absolute(dir.node_dir(name)?)?));
     plan.nodes.iter().map(node_dir).collect()
@@ -181,7 +181,8 @@ fn write_plan(dir: &RunDir, plan: &Plan, record: &Json) -> Result<(), AnyError> 
     Ok(())
 }
 
-/// Some result file cannot be written. A violation stands; any other verdict is quoted in the error.
+/// Handles a failure to write a result file. A violation is still reported; any other verdict is quoted
+/// in the error.
 fn handle_write_error(
     dir: &RunDir,
     mut results: RunResults,
@@ -202,13 +203,13 @@ fn handle_write_error(
     Ok(results)
 }
 
-/// Writes what was found, for programs and for people.
+/// Writes `results.json`, the counterexample, the report and the summary.
 pub(crate) fn write_results(dir: &RunDir, checked: &CheckOutput, history: &History) -> Result<(), AnyError> {
     dir.write_results(&checked.results)?;
     let name = results::store::file::COUNTEREXAMPLE;
     match &checked.counterexample {
         Some(part) => dir.write_file(name, &lines(part)?)?,
-        // One of an earlier judgement would contradict this one.
+        // A counterexample from an earlier check would contradict this result.
         None => match std::fs::remove_file(dir.join(name)) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error.into()),
             _ => {}
@@ -217,14 +218,14 @@ pub(crate) fn write_results(dir: &RunDir, checked: &CheckOutput, history: &Histo
     write_pages(dir, &checked.results, history)
 }
 
-/// A history as it is stored.
+/// Encodes a history as JSON lines.
 pub(crate) fn lines(history: &History) -> std::io::Result<Vec<u8>> {
     let mut lines = Vec::new();
     write_lines(&mut lines, history)?;
     Ok(lines)
 }
 
-/// Writes what was found for people alone.
+/// Writes `report.html` and `summary.md`.
 pub(crate) fn write_pages(dir: &RunDir, results: &RunResults, history: &History) -> Result<(), AnyError> {
     results::report::write(dir, results, history)?;
     let summary = Summary { results, report: Some(results::store::file::REPORT) };
@@ -232,7 +233,7 @@ pub(crate) fn write_pages(dir: &RunDir, results: &RunResults, history: &History)
     Ok(())
 }
 
-/// Data directories are evidence after a failure, and dead weight after a success.
+/// Removes the data directories after a valid run. After any other result they are kept as evidence.
 fn discard_data(plan: &Plan, dir: &RunDir, results: &RunResults) {
     if results.exit_code != Exit::Valid.code() {
         return;
@@ -269,8 +270,8 @@ fn print_outcome(args: &RunArgs, dir: &RunDir, results: &RunResults) -> ExitCode
     ExitCode::from(results.exit_code)
 }
 
-/// Prints the summary; with `json` the whole result as one object on standard output, and the
-/// summary on standard error.
+/// Prints the summary. With `json`, prints the full result to standard output and the summary to
+/// standard error.
 pub(crate) fn print_results(results: &RunResults, report: Option<&str>, run: Option<&str>, json: bool) {
     let summary = Summary { results, report };
     if json {
@@ -285,7 +286,7 @@ pub(crate) fn print_results(results: &RunResults, report: Option<&str>, run: Opt
     }
 }
 
-/// The path as seen from here, if it is below.
+/// Formats `path` relative to the working directory if it is inside that directory.
 fn display_path(path: &std::path::Path) -> String {
     let here = std::env::current_dir().ok();
     let relative = here.as_deref().and_then(|here| path.strip_prefix(here).ok());

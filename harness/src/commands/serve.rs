@@ -1,4 +1,4 @@
-//! `stormglass serve`: a page over a folder of runs.
+//! `stormglass serve`: a web interface for a directory of runs.
 
 use std::process::ExitCode;
 
@@ -11,10 +11,10 @@ use crate::output;
 use crate::serve::guard::Guard;
 use crate::serve::serve as answer;
 
-/// From where a token is taken that is not to be seen in a list of processes.
+/// The environment variable for the token. Unlike `--token`, it does not appear in process listings.
 const TOKEN: &str = "STORMGLASS_TOKEN";
 
-/// Serves until it is interrupted.
+/// Serves requests until Ctrl-C.
 pub fn serve(args: &ServeArgs) -> ExitCode {
     let token = args.token.clone().or_else(|| std::env::var(TOKEN).ok()).filter(|token| !token.is_empty());
     let guard = match Guard::new(args.listen.ip(), token.clone()) {
@@ -23,7 +23,7 @@ pub fn serve(args: &ServeArgs) -> ExitCode {
     };
     if !args.dir.is_dir() {
         let problem =
-            format!("{}: there is no such folder; `stormglass run` makes `runs`", args.dir.display());
+            format!("{}: no such directory; `stormglass run` stores its runs in `runs`", args.dir.display());
         return print_error(Exit::BadInput, &problem).into();
     }
     let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build() {
@@ -35,7 +35,7 @@ pub fn serve(args: &ServeArgs) -> ExitCode {
     let served = runtime.block_on(async {
         let listener = TcpListener::bind(args.listen).await?;
         let address = listener.local_addr()?;
-        // The port, if it was left to the system.
+        // Print the bound address, because the system may have chosen the port.
         let query = if token.is_some() { "/?token=…" } else { "/" };
         output::out(format_args!("http://{address}{query}"));
         answer(listener, &args.dir, guard, async {
@@ -43,7 +43,7 @@ pub fn serve(args: &ServeArgs) -> ExitCode {
         })
         .await
     });
-    // A page that watches a run would be waited for.
+    // A normal shutdown would wait for pages that follow a live run.
     runtime.shutdown_background();
     match served {
         Ok(()) => Exit::Valid.into(),

@@ -1,4 +1,4 @@
-//! `stormglass suite` and `stormglass merge`: many runs, and whether each came to what was expected.
+//! `stormglass suite` and `stormglass merge`.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -18,10 +18,10 @@ use crate::suite::progress::SuiteProgress;
 use crate::suite::stored::{self, StoredError, result_dir};
 use crate::suite::{Runner, Suite};
 
-/// Where GitHub's runners take Markdown for the page of a job.
+/// The environment variable that names the job summary file in GitHub Actions.
 const STEP_SUMMARY: &str = "GITHUB_STEP_SUMMARY";
 
-/// Reads the file, runs its cases, prints a table.
+/// Runs the cases of a suite file and prints a table of the results.
 pub fn suite(args: &SuiteArgs) -> ExitCode {
     let mut suite = match Suite::read(&args.file, SystemTime::now()) {
         Ok(suite) => suite,
@@ -30,7 +30,7 @@ pub fn suite(args: &SuiteArgs) -> ExitCode {
     if !args.only.is_empty() {
         suite.cases.retain(|case| args.only.iter().any(|pattern| pattern.matches(&case.name)));
         if suite.cases.is_empty() {
-            return print_error(Exit::BadInput, &"--only: no case has such a name").into();
+            return print_error(Exit::BadInput, &"--only: no case matches").into();
         }
     }
     let mut size = Size::default();
@@ -80,14 +80,11 @@ pub fn suite(args: &SuiteArgs) -> ExitCode {
     }
 }
 
-/// Joins the results of shards.
+/// Combines the results of a suite's shards.
 pub fn merge(args: &MergeArgs) -> ExitCode {
     if let Some(part) = args.results.iter().find(|part| overlap(part, &args.out)) {
-        let problem = format!(
-            "--out {} lies in {}, or that in it; choose another folder",
-            args.out.display(),
-            part.display()
-        );
+        let problem =
+            format!("--out {} overlaps {}; choose another directory", args.out.display(), part.display());
         return print_error(Exit::BadInput, &problem).into();
     }
     let parts = args.results.iter().enumerate();
@@ -107,9 +104,9 @@ pub fn merge(args: &MergeArgs) -> ExitCode {
     }
 }
 
-/// Whether one of two folders lies in the other.
+/// Returns whether the shard's directory contains `out` or is inside it.
 fn overlap(part: &Path, out: &Path) -> bool {
-    // The parent of a bare name is no path by itself.
+    // The parent of a bare file name is empty, so make the paths absolute first.
     let (Ok(part), Ok(out)) = (std::path::absolute(part), std::path::absolute(out)) else { return false };
     let folder = if part.is_dir() { Some(part.as_path()) } else { part.parent() };
     let Some(Ok(part)) = folder.map(Path::canonicalize) else { return false };
@@ -117,12 +114,13 @@ fn overlap(part: &Path, out: &Path) -> bool {
     part.starts_with(&out) || out.starts_with(&part)
 }
 
-/// Where the runs are kept that a part has brought: shards begin together, and give their runs the same names.
+/// Returns the subdirectory for a shard's runs. Shards that start together give their runs the same
+/// names.
 fn shard_runs_dir(number: usize) -> String {
     format!("runs/{}", number + 1)
 }
 
-/// The results of a part, which lead to where its runs will be.
+/// Reads a shard's results and points their run paths to the merged directory.
 fn part(number: usize, path: &Path) -> Result<SuiteResults, StoredError> {
     let mut results = stored::read(path)?;
     let runs = results.cases.iter_mut().flat_map(|case| case.runs.iter_mut().chain(&mut case.controls));
@@ -132,7 +130,7 @@ fn part(number: usize, path: &Path) -> Result<SuiteResults, StoredError> {
     Ok(results)
 }
 
-/// Copies the runs that shards have kept, so that the joined page leads to them.
+/// Copies the runs that the shards kept, so that the links on the merged page work.
 fn copy_runs(parts: &[PathBuf], out: &Path) -> std::io::Result<()> {
     for (number, part) in parts.iter().enumerate() {
         let from = if part.is_dir() { part.join("runs") } else { part.with_file_name("runs") };
@@ -157,7 +155,7 @@ fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Says what came of a suite, here and on the page of the pipeline.
+/// Prints the results and appends them to the GitHub job summary, if there is one.
 fn print_results(results: &SuiteResults, out: &Path, json: bool) -> ExitCode {
     if json {
         print_json(results);

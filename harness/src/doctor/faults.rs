@@ -1,4 +1,4 @@
-//! Which faults can happen where, from what was found.
+//! Derives from the capabilities which faults each backend supports.
 
 use std::fmt::Write;
 
@@ -7,10 +7,9 @@ use serde::Serialize;
 use super::{Finding, missing_reason};
 use crate::nemesis::FaultClass;
 
-/// Why disks of other nodes do not go wrong.
-const ONLY_LOCAL_DISKS: &str = "only local nodes keep their data on a disk of ours";
+const ONLY_LOCAL_DISKS: &str = "disk faults need the local backend";
 
-/// Kinds of faults that only nodes know whose links are ours from end to end.
+/// The fault kinds that need the user-space switch, which only local nodes have.
 pub(crate) const SWITCH_ONLY_FAULTS: &[(FaultClass, &str)] = &[
     (FaultClass::Partition, "one-client"),
     (FaultClass::Network, "duplicate"),
@@ -40,13 +39,14 @@ impl Backend {
         }
     }
 
-    /// What a class of faults needs there, each of these; of several names in one, any will do.
+    /// Returns the capabilities that a fault class needs on this backend. At least one from each inner
+    /// list must work.
     const fn needs(self, class: FaultClass) -> &'static [&'static [&'static str]] {
         match (self, class) {
             (Backend::Local, FaultClass::Clock) => &[&["sandbox"], &["ptrace"]],
             (Backend::Local, FaultClass::Disk) => &[&["sandbox"], &["FUSE"]],
             (Backend::Local, FaultClass::Network) => &[&["sandbox"], &["TAP", "AF_PACKET"]],
-            // A bridge of the kernel can at least be cut.
+            // A kernel bridge supports partitions, though not link conditions.
             (Backend::Local, FaultClass::Partition) => &[&["sandbox"], &["TAP", "AF_PACKET", "nftables"]],
             (Backend::Local, _) => &[&["sandbox"]],
             (Backend::Docker, FaultClass::Partition) => &[&["Docker"], &["nftables"]],
@@ -61,52 +61,52 @@ impl Backend {
     }
 }
 
-/// Whether a class of faults can happen on a kind of node.
+/// Whether a backend supports a fault class.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct FaultFinding {
-    /// The class.
+    /// The name of the fault class.
     pub fault: &'static str,
-    /// The kind of node.
+    /// The backend to which the finding applies.
     pub backend: Backend,
-    /// Whether it works; `None` where only the host can tell, which is asked when a run begins.
+    /// Whether the fault works. `None` if that depends on the host, which is probed when a run starts.
     pub works: Option<bool>,
-    /// What is missing.
+    /// The reason why the fault is unavailable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missing: Option<String>,
 }
 
-/// Tells of each class and each kind of node whether the one can happen on the other.
+/// Returns a finding for every combination of fault class and backend.
 pub fn faults(findings: &[Finding]) -> Vec<FaultFinding> {
     let pairs = FaultClass::ALL.into_iter().flat_map(|fault| Backend::ALL.map(|backend| (fault, backend)));
     let found = pairs.map(|(fault, backend)| {
         let found = find(findings, fault, backend);
-        // What was found here says nothing of a host.
+        // Local findings do not apply to remote hosts.
         let is_known = backend != Backend::Ssh || fault == FaultClass::Disk;
         if is_known { found } else { FaultFinding { works: None, missing: None, ..found } }
     });
     found.collect()
 }
 
-/// The same for a host that is asked itself.
+/// Returns a finding for every fault class, given the capabilities of an SSH host.
 pub fn faults_on_host(findings: &[Finding]) -> Vec<FaultFinding> {
     FaultClass::ALL.into_iter().map(|fault| find(findings, fault, Backend::Ssh)).collect()
 }
 
-/// Why a fault cannot happen to nodes of this kind, as far as it can be told from here; tries what it
-/// needs. Without `kind`, any of the class will do.
+/// Probes the capabilities that a fault needs and returns why it is unavailable, as far as this machine
+/// can determine. Without `kind`, one available kind of the class is enough.
 pub(crate) fn unavailable_reason(class: FaultClass, kind: Option<&str>, backend: Backend) -> Option<String> {
     if backend != Backend::Local {
         if class == FaultClass::Disk {
             return Some(ONLY_LOCAL_DISKS.to_owned());
         }
         if kind.is_some_and(|kind| SWITCH_ONLY_FAULTS.contains(&(class, kind))) {
-            return Some("only the links of local nodes are ours from end to end".to_owned());
+            return Some("it needs the local backend".to_owned());
         }
     }
-    // Hosts tell for themselves. And without a sandbox or Docker there is no run, which has its own error.
+    // SSH hosts probe themselves. A missing sandbox or Docker fails the run with a separate error.
     let needs = backend.needs(class).iter().filter(|_| backend != Backend::Ssh);
-    // What an ordinary user may not do is no sign of what containers may.
+    // Containers may have privileges that an ordinary user lacks.
     let is_conclusive = backend != Backend::Docker || nix::unistd::geteuid().is_root();
     let needs = needs.filter(|any| is_conclusive || matches!(any, ["ptrace"]));
     needs.filter(|any| !matches!(any, ["sandbox"] | ["Docker"])).find_map(|any| {
@@ -127,7 +127,7 @@ fn find(findings: &[Finding], fault: FaultClass, backend: Backend) -> FaultFindi
     FaultFinding { fault: fault.name(), backend, works: Some(missing.is_none()), missing }
 }
 
-/// The same as a table, a line for each class, with what is missing below it.
+/// Formats the findings as a table with one row per fault class and footnotes for missing capabilities.
 pub fn render_faults(findings: &[FaultFinding]) -> String {
     let mut table = format!("{:<12}", "fault");
     for backend in Backend::ALL {
@@ -141,7 +141,7 @@ pub fn render_faults(findings: &[FaultFinding]) -> String {
         for finding in row {
             let cell = match (finding.works, &finding.missing) {
                 (Some(true), _) => "yes".to_owned(),
-                (None, _) => "the host tells".to_owned(),
+                (None, _) => "depends on host".to_owned(),
                 (_, None) => "no".to_owned(),
                 (_, Some(missing)) => {
                     let known = reasons.iter().position(|reason| reason == missing);
@@ -168,12 +168,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_works_where_all_it_needs_works() {
+    fn fault_is_available_if_its_capabilities_work() {
         let finding = |name, works| Finding {
             name,
             works,
             detail: "tried".to_owned(),
-            fix: (!works).then_some("mend it"),
+            fix: (!works).then_some("fix it"),
             faults: &[],
         };
         let findings = [

@@ -1,5 +1,4 @@
-//! What the kernel lets us do. Every function here runs in a child of its own
-//! and may change that child's world as it likes.
+//! Probes for kernel features. Each runs in a separate child process and may change that process freely.
 
 use std::fs::OpenOptions;
 use std::os::fd::AsRawFd;
@@ -11,10 +10,9 @@ use nix::mount::{MsFlags, mount};
 use crate::net::trial as net;
 use crate::sandbox::{Privilege, trial};
 
-/// A world to try things in: all namespaces but that of processes, which
-/// begins with the next child.
+/// Enters new namespaces for a probe. The new PID namespace applies only to the next child.
 fn enter_namespaces() -> Result<Privilege, String> {
-    trial::enter_room().map_err(|error| format!("no namespaces to try it in: {error}"))
+    trial::enter_room().map_err(|error| format!("cannot create namespaces for the probe: {error}"))
 }
 
 pub(super) fn sandbox() -> Result<String, String> {
@@ -26,62 +24,62 @@ pub(super) fn sandbox() -> Result<String, String> {
         Err(error) => Err(error.to_string()),
     })?;
     let by = match privilege {
-        Privilege::Own => "by our own privilege",
+        Privilege::Own => "with existing privileges",
         Privilege::UserNamespace => "in a user namespace",
     };
     Ok(format!(
-        "process, mount, IPC, host name and network namespaces {by}, ready after {} us",
+        "created PID, mount, IPC, UTS and network namespaces {by} in {} us",
         started.elapsed().as_micros()
     ))
 }
 
 pub(super) fn user_namespace() -> Result<String, String> {
     trial::enter_user_namespace().map_err(|error| error.to_string())?;
-    Ok("made, with ourselves as its root".to_owned())
+    Ok("created one and became root in it".to_owned())
 }
 
 pub(super) fn tap() -> Result<String, String> {
     enter_namespaces()?;
     net::tap().map_err(|error| error.cause())?;
-    Ok("device made".to_owned())
+    Ok("created a device".to_owned())
 }
 
 pub(super) fn packet() -> Result<String, String> {
     enter_namespaces()?;
     net::packet_port().map_err(|error| error.to_string())?;
-    Ok("port opened on a veth pair".to_owned())
+    Ok("opened a port on a veth pair".to_owned())
 }
 
 pub(super) fn nftables() -> Result<String, String> {
     enter_namespaces()?;
     net::nftables().map_err(|error| match error.errno() {
         Errno::EPROTONOSUPPORT | Errno::EINVAL | Errno::EOPNOTSUPP => {
-            format!("the kernel does not have it ({})", error.errno())
+            format!("not supported by the kernel ({})", error.errno())
         }
         _ => error.to_string(),
     })?;
-    Ok("the kernel answered".to_owned())
+    Ok("supported by the kernel".to_owned())
 }
 
 pub(super) fn iptables() -> Result<String, String> {
     enter_namespaces()?;
     crate::agent::iptables::probe()?;
-    Ok("it lists its rules".to_owned())
+    Ok("listed the rules".to_owned())
 }
 
-/// For what happens in the host's own network, which no namespace of ours replaces.
+/// Checks for root, which is needed to change the host's network outside any namespace.
 pub(super) fn root() -> Result<String, String> {
     if nix::unistd::geteuid().is_root() {
-        Ok("we are".to_owned())
+        Ok("running as root".to_owned())
     } else {
-        Err("we are not, and the host's packet filter is for root alone".to_owned())
+        Err("not running as root, which the host's packet filter requires".to_owned())
     }
 }
 
 pub(super) fn packet_queue() -> Result<String, String> {
     enter_namespaces()?;
     net::packet_queue().map_err(|error| error.to_string())?;
-    Ok("queue opened, in which packets wait for us".to_owned())
+    Ok("opened a queue".to_owned())
 }
 
 pub(super) fn fuse() -> Result<String, String> {
@@ -92,8 +90,7 @@ pub(super) fn fuse() -> Result<String, String> {
         .open("/dev/fuse")
         .map_err(|error| format!("could not open /dev/fuse: {error}"))?;
     let options = format!("fd={},rootmode=40000,user_id=0,group_id=0", device.as_raw_fd());
-    // Nobody serves the mount, so nothing below it may be touched; it goes with
-    // this process.
+    // No server backs this mount, so any access to it would hang. It disappears with this process.
     mount(
         Some("stormglass"),
         "/tmp",
@@ -102,10 +99,10 @@ pub(super) fn fuse() -> Result<String, String> {
         Some(options.as_str()),
     )
     .map_err(|error| format!("could not mount: {error}"))?;
-    Ok("mounted and gone again".to_owned())
+    Ok("mounted a file system".to_owned())
 }
 
 pub(super) fn ptrace() -> Result<String, String> {
     crate::clock::probe().map_err(|error| error.to_string())?;
-    Ok("set the clock of a child wrong".to_owned())
+    Ok("changed the clock of a child process".to_owned())
 }

@@ -1,15 +1,14 @@
-//! What this machine can do, found out by doing it.
+//! Probes the capabilities of this machine.
 //!
-//! Every capability that a fault depends on is tried once, in a child process
-//! with namespaces of its own and a time limit, so that nothing is left behind:
-//! not a module's version number is read, but a device opened, a mount made, a
-//! process attached to.
+//! Each capability is tested by using it (opening a device, mounting a file system, attaching to a
+//! process), not by reading version numbers. A probe runs in a child process with separate namespaces
+//! and a timeout, so it leaves nothing behind.
 //!
-//! * `trial`: a bounded child process
-//! * `kernel`: what the kernel lets us do
-//! * `services`: Docker and SSH
-//! * `table`: findings as text
-//! * `faults`: which faults can happen where
+//! * `probe`: runs a probe in a child process
+//! * `kernel`: probes for kernel features
+//! * `services`: probes for Docker and SSH
+//! * `table`: formats the findings
+//! * `faults`: the faults that each backend supports
 
 mod faults;
 mod kernel;
@@ -23,27 +22,26 @@ pub use faults::{Backend, FaultFinding, faults, faults_on_host, render_faults};
 pub(crate) use faults::{SWITCH_ONLY_FAULTS, unavailable_reason};
 pub use table::render;
 
-/// What was found out about one capability.
+/// The result of probing one capability.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Finding {
-    /// The capability, in one or two words.
+    /// The short name of the capability.
     pub name: &'static str,
-    /// Whether it worked when tried.
+    /// Whether the probe succeeded.
     pub works: bool,
-    /// What happened when it was tried.
+    /// A description of what the probe did or why it failed.
     pub detail: String,
-    /// What to do about it, if it does not work.
+    /// How to enable the capability, if the probe failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fix: Option<&'static str>,
-    /// What cannot be done without it.
+    /// The faults and features that need the capability.
     pub faults: &'static [&'static str],
 }
 
-/// A capability and how to try it.
 struct Capability {
     name: &'static str,
-    /// Says what worked, or what did not.
+    /// Returns a description of the success or the failure.
     attempt: fn() -> Result<String, String>,
     fix: &'static str,
     faults: &'static [&'static str],
@@ -66,15 +64,15 @@ const CAPABILITIES: &[Capability] = &[
     Capability {
         name: "TAP",
         attempt: kernel::tap,
-        fix: "`chmod 666 /dev/net/tun` as root; until then AF_PACKET ports serve instead",
-        // Without it local networks are slower, and can do the same.
+        fix: "run `chmod 666 /dev/net/tun` as root; without TAP, Stormglass uses AF_PACKET",
+        // Without TAP, local networks are slower but support the same faults.
         faults: &[],
     },
     Capability {
         name: "AF_PACKET",
         attempt: kernel::packet,
         fix: "run as root or allow user namespaces, on a kernel with CONFIG_VETH and CONFIG_PACKET",
-        faults: &["partition, delay, loss on local nodes without TAP", "client cuts on local nodes"],
+        faults: &["partition, delay, loss on local nodes without TAP", "client partitions on local nodes"],
     },
     Capability {
         name: "nftables",
@@ -86,7 +84,7 @@ const CAPABILITIES: &[Capability] = &[
         name: "iptables",
         attempt: kernel::iptables,
         fix: "install it (Debian: apt install iptables)",
-        // Where there is nftables, nobody needs it.
+        // It is only a fallback for nftables.
         faults: &[],
     },
     Capability {
@@ -128,20 +126,19 @@ const ROOT: Capability = Capability {
     faults: &["partition, delay, loss on ssh nodes"],
 };
 
-/// Tries every capability. Takes well under a second, and a few seconds at most
-/// when something hangs.
+/// Probes every capability. This takes well under a second, or a few seconds if a probe hangs.
 ///
-/// Its trials are forked, so call it while the process has one thread.
+/// The probes fork, so call this function while the process has only one thread.
 pub fn examine() -> Vec<Finding> {
     CAPABILITIES.iter().map(Capability::examine).collect()
 }
 
-/// The same, and what only somebody who lives on a host needs.
+/// Like [`examine`], but also probes what an agent on an SSH host needs.
 pub fn examine_as_node() -> Vec<Finding> {
     CAPABILITIES.iter().chain([&ROOT]).map(Capability::examine).collect()
 }
 
-/// Why a capability is missing, and how to get it; `None` if it works. Tries it, as [`examine`] does.
+/// Probes one capability. Returns why it is missing and how to enable it, or `None` if it works.
 pub(crate) fn missing_reason(name: &str) -> Option<String> {
     let finding = CAPABILITIES.iter().find(|capability| capability.name == name)?.examine();
     finding.fix.map(|fix| format!("{}; to fix: {fix}", finding.detail))

@@ -1,4 +1,4 @@
-//! A bounded child process to try something in.
+//! Runs a probe in a child process with a timeout.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -12,29 +12,28 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::waitpid;
 use nix::unistd::{ForkResult, Pid, fork, getpid, pipe2, setpgid};
 
-/// Trials take milliseconds; this is for those that hang.
+/// Probes take milliseconds, so only a hung probe reaches this timeout.
 const TIME_LIMIT: Duration = Duration::from_secs(3);
-/// A message of that length is written to a pipe in one piece.
+/// Pipe writes up to this size are atomic.
 const MAX_MESSAGE_BYTES: usize = 4096;
 
 const WORKS: u8 = b'+';
 const FAILS: u8 = b'-';
 
-/// Makes the attempt in a child process, which is killed afterwards with all
-/// its children.
+/// Runs `attempt` in a child process, then kills the child and its descendants.
 pub(super) fn in_child(attempt: fn() -> Result<String, String>) -> Result<String, String> {
     let (answer, report) =
-        pipe2(OFlag::O_CLOEXEC).map_err(|error| format!("no pipe for the trial: {error}"))?;
-    // SAFETY: the child allocates, which fork allows while no other thread
-    // holds the allocator; `examine` asks for a process of one thread.
-    match unsafe { fork() }.map_err(|error| format!("no process for the trial: {error}"))? {
+        pipe2(OFlag::O_CLOEXEC).map_err(|error| format!("cannot create a pipe for the probe: {error}"))?;
+    // SAFETY: the child allocates, which is safe after fork if no other thread holds the allocator's
+    // lock. `examine` requires a single-threaded process.
+    match unsafe { fork() }.map_err(|error| format!("cannot start the probe: {error}"))? {
         ForkResult::Child => {
             drop(answer);
             run_child(attempt, File::from(report))
         }
         ForkResult::Parent { child } => {
             drop(report);
-            // Both sides set the group, so that it is set whoever comes first.
+            // Parent and child both set the process group, because either may run first.
             let _ = setpgid(child, child);
             let message = await_message(File::from(answer));
             let _ = kill(Pid::from_raw(-child.as_raw()), Signal::SIGKILL);
@@ -48,7 +47,7 @@ fn run_child(attempt: fn() -> Result<String, String>, mut report: File) -> ! {
     let _ = setpgid(getpid(), getpid());
     let _ = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
     let outcome = catch_unwind(AssertUnwindSafe(attempt))
-        .unwrap_or_else(|_| Err("the trial itself failed; please report this".to_owned()));
+        .unwrap_or_else(|_| Err("the probe panicked; please report this bug".to_owned()));
     let (verdict, text) = match outcome {
         Ok(detail) => (WORKS, detail),
         Err(reason) => (FAILS, reason),
@@ -57,11 +56,11 @@ fn run_child(attempt: fn() -> Result<String, String>, mut report: File) -> ! {
     message.extend(text.into_bytes());
     message.truncate(MAX_MESSAGE_BYTES);
     let _ = report.write_all(&message);
-    // SAFETY: _exit takes any number; exit handlers are the parent's.
+    // SAFETY: `_exit` has no preconditions. It skips the exit handlers, which belong to the parent.
     unsafe { libc::_exit(0) }
 }
 
-/// One read, not to the end: a grandchild that hangs would keep the pipe open.
+/// Reads once instead of waiting for EOF, because a hung grandchild would keep the pipe open.
 fn await_message(mut answer: File) -> Result<String, String> {
     let limit = PollTimeout::try_from(TIME_LIMIT).unwrap_or(PollTimeout::MAX);
     let ready = {
@@ -77,7 +76,7 @@ fn await_message(mut answer: File) -> Result<String, String> {
     match message[..length].split_first() {
         Some((&WORKS, detail)) => Ok(text(detail)),
         Some((_, reason)) => Err(text(reason)),
-        None => Err("the trial was killed".to_owned()),
+        None => Err("the probe was killed".to_owned()),
     }
 }
 
@@ -86,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_trial_that_hangs_is_given_up() {
+    fn hung_probe_times_out() {
         let answer = in_child(|| {
             loop {
                 nix::unistd::pause();
@@ -96,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trial_reports_either_way() {
+    fn probe_reports_success_and_failure() {
         assert_eq!(in_child(|| Ok("fine".to_owned())), Ok("fine".to_owned()));
         assert_eq!(in_child(|| Err("not so".to_owned())), Err("not so".to_owned()));
     }

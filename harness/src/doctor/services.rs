@@ -1,4 +1,4 @@
-//! Programs of others that some nodes need.
+//! Probes for the external programs that some backends need.
 
 use std::io::{Read, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -14,12 +14,12 @@ pub(super) fn docker() -> Result<String, String> {
     let socket = match host.strip_prefix("unix://") {
         Some(path) => path,
         None if host.is_empty() => DOCKER_SOCKET,
-        // Asking a machine elsewhere is not for a doctor of this one.
-        None => return Ok(format!("DOCKER_HOST is {host:?}; not asked")),
+        // `doctor` examines only this machine and does not contact a remote daemon.
+        None => return Ok(format!("DOCKER_HOST is {host:?}; not probed")),
     };
     let client = match program("docker") {
         Some(path) => format!("client is {}", path.display()),
-        None => "no client either".to_owned(),
+        None => "no docker client in $PATH".to_owned(),
     };
     let answer = ping(socket).map_err(|error| format!("{socket}: {error}; {client}"))?;
     if answer.starts_with("HTTP/1.1 200") || answer.starts_with("HTTP/1.0 200") {
@@ -47,7 +47,7 @@ pub(super) fn ssh_client() -> Result<String, String> {
     }
 }
 
-/// The first program of that name in `$PATH`.
+/// Searches `$PATH` for an executable.
 fn program(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
     std::env::split_paths(&path).map(|dir| dir.join(name)).find(|file| {

@@ -1,4 +1,4 @@
-//! Findings as text.
+//! Formats findings for a terminal.
 
 use std::fmt::Write;
 
@@ -9,7 +9,7 @@ const COLUMNS: usize = 100;
 const NAME_COLUMNS: usize = 17;
 const VERDICT_COLUMNS: usize = 5;
 
-/// Findings as a table for a terminal, at most 100 columns wide.
+/// Formats the findings as a table, at most 80 columns wide.
 pub fn render(findings: &[Finding]) -> String {
     let mut table = String::new();
     for finding in findings {
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_table_says_what_is_missing_and_what_to_do() {
+    fn table_shows_missing_capabilities_and_fixes() {
         let findings = [
             Finding {
                 name: "TAP",

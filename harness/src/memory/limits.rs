@@ -1,4 +1,4 @@
-//! How much more memory this process may use.
+//! Determines how much more memory this process may use.
 
 use std::fs::read_to_string;
 use std::path::{Path, PathBuf};
@@ -8,12 +8,12 @@ use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit};
 /// Version 1 of cgroups writes "no limit" as a number above this.
 const UNLIMITED: u64 = 1 << 60;
 
-/// Bytes left under the tightest limit; `None` without a limit.
+/// Returns the bytes left under the tightest limit, or `None` if there is no limit.
 pub(crate) fn available() -> Option<u64> {
     under_rlimits().into_iter().chain(Cgroups::of_this_process().available()).min()
 }
 
-/// Bytes left under `ulimit -v` and `ulimit -d`.
+/// Returns the bytes left under `ulimit -v` and `ulimit -d`.
 pub(super) fn under_rlimits() -> Option<u64> {
     let left = |(resource, used)| {
         let (limit, _) = getrlimit(resource).ok().filter(|(soft, _)| *soft != RLIM_INFINITY)?;
@@ -62,7 +62,7 @@ impl Cgroups {
         Cgroups(limited)
     }
 
-    /// Bytes left, less a reserve for the kernel's own use and for the time between two looks.
+    /// Returns the bytes left, minus a reserve for the kernel and for growth between two polls.
     pub(super) fn available(&self) -> Option<u64> {
         let left = |group: &Cgroup| {
             let stat = read_to_string(&group.stat).ok()?;

@@ -17,9 +17,9 @@ use crate::exit::Exit;
 use limits::Cgroups;
 pub(crate) use limits::available;
 
-const UNKNOWN: &str = "Memory ran out before a verdict. Raise the memory limit (ulimit -v, or the \
-                       container's limit) or check a shorter history.";
-/// Faster than a process can touch new memory, so the watcher wakes up in time.
+const UNKNOWN: &str = "Memory ran out before a verdict. Raise the memory limit (ulimit -v, or the container's limit) or \
+     check a shorter history.";
+/// An upper bound on how fast a process can touch new memory, so that the watcher wakes up in time.
 const BYTES_PER_MS: u64 = 8 << 20;
 
 /// What to print and return when memory runs out.
@@ -61,7 +61,7 @@ pub(crate) fn guard(json: bool) {
     }
     let cgroups = Cgroups::of_this_process();
     if cgroups.available().is_some() {
-        // Without the thread a check that fits still succeeds.
+        // If the thread cannot start, a check that fits in memory still succeeds.
         let _ = std::thread::Builder::new().stack_size(256 << 10).spawn(move || watch(&cgroups));
     }
 }
@@ -87,7 +87,7 @@ pub(crate) fn keep_violation(reason: &str) {
     }
 }
 
-/// The result is printed; a checker that is still running must not print a second one.
+/// Marks the result as printed, so that an abandoned checker cannot trigger a second one.
 pub(crate) fn finish(code: u8) {
     *fallback() = Some(Fallback { json: false, output: String::new(), code });
 }

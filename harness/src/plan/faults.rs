@@ -1,4 +1,4 @@
-//! The storm of a plan: which faults, which of them can happen here, and when they come.
+//! Plans the faults of a run: which are requested, which are available, and when they occur.
 
 mod triggers;
 
@@ -16,22 +16,21 @@ use crate::nemesis::{FaultSpec, Schedule, ScheduleOptions, Strike};
 use crate::net::address::MAX_LANES;
 use crate::world::endpoints::NOT_OURS;
 
-/// The fault interval of a run that is long enough for it.
+/// The default fault interval for runs that are long enough.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
-/// A shorter run has this many default intervals.
+/// In shorter runs, the default interval is the time limit divided by this.
 const INTERVALS_PER_RUN: u32 = 4;
 /// The default interval is not shortened below this.
 const MIN_INTERVAL: Duration = Duration::from_millis(20);
 
-/// What a plan knows of its faults.
+/// The part of a plan that concerns faults.
 pub(super) struct FaultPlan {
-    /// Classes that the run must show to have had.
+    /// The classes that must take effect for the run to be `valid`.
     pub(super) classes: Vec<FaultClass>,
-    /// The same for those narrowed to a kind, as `class:kind`.
+    /// The specific kinds that must take effect, as `class:kind`.
     pub(super) kinds: Vec<String>,
-    /// The faults over time.
     pub(super) schedule: Schedule,
-    /// What was asked for and cannot happen here, a sentence each.
+    /// One message for each requested fault that is unavailable.
     pub(super) impossible: Vec<String>,
     pub(super) timing: FaultTiming,
 }
@@ -39,38 +38,37 @@ pub(super) struct FaultPlan {
 /// How the faults of a run are spread over time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FaultTiming {
-    /// What `--fault-interval` is or defaults to; `None` if no schedule was drawn.
+    /// The effective `--fault-interval`, or `None` if no schedule was generated.
     pub(crate) interval: Option<Duration>,
-    /// Whether the system must be available for half of the load: with a profile and with `all`.
+    /// Whether the system must be available for half of the load phase. True for profiles and `all`.
     pub(crate) limits_downtime: bool,
 }
 
 impl FaultTiming {
-    /// The interval as `plan.json` has it, where every run has one.
+    /// Returns the interval for `plan.json`, where the field is always present.
     pub(super) fn recorded_interval(self) -> Duration {
         self.interval.unwrap_or(DEFAULT_INTERVAL)
     }
 }
 
-/// How many clients a partition separates along with their home nodes. A partition between servers that do
-/// not talk to each other would otherwise cut no traffic.
+/// Returns how many clients are partitioned along with their home nodes. Otherwise a partition between
+/// servers that do not talk to each other would cut no traffic.
 pub(super) fn partitioned_clients(target: &dyn Target, classes: &[FaultClass], clients: u32) -> u32 {
     let applies = target.has_independent_servers() && classes.contains(&FaultClass::Partition);
     // The other lanes are left for clients that the schedule names.
     if applies { clients.min(MAX_LANES as u32 / 2) } else { 0 }
 }
 
-/// What a storm comes over.
+/// The cluster for which faults are planned.
 pub(super) struct ClusterInfo<'a> {
     pub(super) target: &'a dyn Target,
     pub(super) nodes: &'a [String],
     pub(super) place: Place,
-    /// How many clients there are.
     pub(super) clients: u32,
     pub(super) seed: u64,
 }
 
-/// Plans what was typed.
+/// Loads or generates the schedule that the arguments request.
 pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPlan, PlanError> {
     let ClusterInfo { target, nodes, place, clients, .. } = *cluster;
     if place == Place::Endpoints {
@@ -97,7 +95,7 @@ pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPla
         planned.schedule.lone_clients().and_then(|lone| lone.range(clients..).next().copied())
     {
         return Err(PlanError::Bad(format!(
-            "`client-{client}` is to be cut off, and there is none: with --concurrency {clients} the last is \
+            "cannot partition `client-{client}`: with --concurrency {clients} the last client is \
              client-{}",
             clients.saturating_sub(1)
         )));
@@ -106,12 +104,12 @@ pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPla
     Ok(planned)
 }
 
-/// Nothing, for servers that are not ours.
+/// Returns an empty schedule, because `--endpoint` does not support faults.
 fn without_faults(args: &RunArgs) -> Result<FaultPlan, PlanError> {
     if args.faults.as_deref().is_some_and(|faults| faults.trim() != "none") {
         return Err(PlanError::Bad(format!("--faults: {NOT_OURS}")));
     }
-    let impossible = vec![format!("no fault can happen here: {NOT_OURS}")];
+    let impossible = vec![format!("running without faults: {NOT_OURS}")];
     Ok(FaultPlan {
         classes: Vec::new(),
         kinds: Vec::new(),
@@ -121,7 +119,7 @@ fn without_faults(args: &RunArgs) -> Result<FaultPlan, PlanError> {
     })
 }
 
-/// Refuses a run without some of its faults, if all are required.
+/// Enforces `--require-faults`.
 pub(super) fn require_available(impossible: &[String], required: bool) -> Result<(), PlanError> {
     match impossible.first() {
         Some(first) if required => Err(PlanError::Bad(format!("--require-faults: {first}"))),
@@ -150,7 +148,8 @@ fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPlan, PlanErr
             let kind = kind.map_or_else(String::new, |kind| format!(":{kind}"));
             unavailable.push(unavailable_message(&format!("{}{kind}", spec.classes()[0]), why));
         }
-        // What somebody counts on stays in the schedule: the run shall say that it did not happen.
+        // A required fault stays in the schedule even if unavailable, so that the run reports it as
+        // missing.
         if why.is_none() || strictness != Strictness::Optional {
             faults.push(spec);
         }
@@ -206,18 +205,18 @@ fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPlan, PlanErr
     Ok(FaultPlan { classes, kinds, schedule, impossible: unavailable, timing })
 }
 
-/// Whether a profile leaves out this class, as it leaves out partitions for a single node.
+/// Returns whether this class would have no effect. Profiles omit such classes, as they omit partitions
+/// for a single node.
 fn has_no_effect(class: FaultClass, args: &RunArgs, target: &dyn Target) -> bool {
     match class {
         FaultClass::Network => target.has_independent_servers(),
-        // Servers pass their failpoints when they write, and this workload only asks who leads.
+        // Servers reach failpoints when they write, and this workload only queries the leader.
         FaultClass::Failpoint => args.workload.as_deref() == Some("election"),
         _ => false,
     }
 }
 
-/// The intervals to try when none is given, longest first. They are whole milliseconds, as the command that
-/// repeats the run has them.
+/// Returns the candidates for `--fault-interval auto`, longest first, in whole milliseconds.
 fn default_intervals(time_limit: Duration) -> impl Iterator<Item = Duration> {
     let longest = DEFAULT_INTERVAL.min(time_limit / INTERVALS_PER_RUN).as_millis() as u64;
     let shrinking = std::iter::successors(Some(longest), |ms| Some(ms * 4 / 5));
@@ -233,30 +232,29 @@ fn no_room(args: &RunArgs, interval: Duration, class: FaultClass, kind: Option<&
     let kind = kind.map(|kind| format!(":{kind}")).unwrap_or_default();
     let most = args.max_faults.map(|most| format!(" and --max-faults {most}")).unwrap_or_default();
     format!(
-        "--time-limit {:?} leaves no room for {class}{kind} with --fault-interval {:?}{most}; take a longer \
-         time or a shorter interval",
+        "--time-limit {:?} leaves no room for {class}{kind} with --fault-interval {:?}{most}; increase \
+         the time limit or shorten the interval",
         args.time_limit, interval
     )
 }
 
-/// What somebody wants.
 struct FaultRequest {
     specs: Vec<FaultSpec>,
     strictness: Strictness,
 }
 
-/// How much somebody counts on each of the faults.
+/// How strictly the requested faults are required.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Strictness {
-    /// Each was asked for by its name: no run without it.
+    /// Each fault must fit in the schedule and take effect.
     Required,
-    /// Each belongs to a storm that was asked for by its name: one that cannot happen is missed.
+    /// The faults come from a profile. One that is unavailable is reported as missing.
     Profile,
-    /// Whatever can happen.
+    /// Unavailable faults are dropped.
     Optional,
 }
 
-/// The faults asked for. With none typed, those of the profile.
+/// Returns the faults from `--faults` and `--partition`, defaulting to the profile's.
 fn request(args: &RunArgs, nodes: &[String]) -> Result<FaultRequest, PlanError> {
     let possible = |specs: Vec<FaultSpec>| -> Vec<FaultSpec> {
         specs.into_iter().filter(|spec| nodes.len() >= spec.least_nodes()).collect()
@@ -268,7 +266,7 @@ fn request(args: &RunArgs, nodes: &[String]) -> Result<FaultRequest, PlanError> 
         (None, profile) => {
             let profile = profile.unwrap_or(Profile::Default);
             let strictness = match profile {
-                // The plain storm is a promise: each of its classes must be seen.
+                // Every class of the default profile must take effect.
                 Profile::Default => Strictness::Required,
                 Profile::Gentle | Profile::Clock | Profile::Disk => Strictness::Profile,
                 Profile::Brutal => Strictness::Optional,
@@ -280,10 +278,14 @@ fn request(args: &RunArgs, nodes: &[String]) -> Result<FaultRequest, PlanError> 
         (Some(list), _) => {
             let names: Vec<&str> = list.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
             if names.is_empty() {
-                return Err(PlanError::Bad("--faults: no fault is named; write `none` for none".to_owned()));
+                return Err(PlanError::Bad(
+                    "--faults: the list is empty; write `none` to run without faults".to_owned(),
+                ));
             }
             if let Some(alone) = names.iter().find(|name| ["none", "all"].contains(name)) {
-                return Err(PlanError::Bad(format!("--faults {list}: `{alone}` cannot be one of several")));
+                return Err(PlanError::Bad(format!(
+                    "--faults {list}: `{alone}` cannot be combined with other faults"
+                )));
             }
             let specs = names.into_iter().map(str::parse).collect::<Result<Vec<FaultSpec>, _>>()?;
             FaultRequest { specs, strictness: Strictness::Required }
@@ -296,7 +298,7 @@ fn request(args: &RunArgs, nodes: &[String]) -> Result<FaultRequest, PlanError> 
     Ok(request)
 }
 
-/// Refuses what makes no sense with this cluster or this system.
+/// Rejects a fault that needs more nodes or names an unknown failpoint.
 fn validate(spec: &FaultSpec, target: &dyn Target, nodes: &[String]) -> Result<(), PlanError> {
     let least = spec.least_nodes();
     if nodes.len() < least {
@@ -306,7 +308,7 @@ fn validate(spec: &FaultSpec, target: &dyn Target, nodes: &[String]) -> Result<(
             _ => "a partition (any)".to_owned(),
         };
         return Err(PlanError::Bad(format!(
-            "--faults: {name} needs at least {least} nodes; there are {}",
+            "--faults: {name} needs at least {least} nodes; the cluster has {}",
             nodes.len()
         )));
     }
@@ -314,13 +316,14 @@ fn validate(spec: &FaultSpec, target: &dyn Target, nodes: &[String]) -> Result<(
         let points = target.failpoints();
         let known: Vec<&str> = points.iter().map(|point| point.name).collect();
         if !known.contains(&point.as_str()) {
-            return Err(PlanError::unknown("failpoint of this target", point, &known));
+            return Err(PlanError::unknown("failpoint for this target", point, &known));
         }
     }
     Ok(())
 }
 
-/// Why a fault cannot happen to this system there; `None` if it can, or if only the hosts know.
+/// Returns why a fault is unavailable for this target and backend, or `None` if it is available or
+/// depends on the hosts.
 fn unavailable_reason(
     class: FaultClass,
     kind: Option<&str>,
@@ -329,7 +332,7 @@ fn unavailable_reason(
 ) -> Option<String> {
     match class {
         FaultClass::Membership if target.membership().is_none() => {
-            Some(format!("{} cannot change its members while it runs", target.name()))
+            Some(format!("{} does not support membership changes", target.name()))
         }
         FaultClass::Failpoint if target.failpoints().is_empty() => {
             Some(format!("{} has no failpoints", target.name()))
@@ -348,7 +351,7 @@ const fn backend(place: Place) -> Backend {
     }
 }
 
-/// The sentence for a fault that was asked for in vain.
+/// Formats the message for an unavailable fault.
 pub(super) fn unavailable_message(what: &str, why: &str) -> String {
-    format!("the fault `{what}` cannot happen here: {why}")
+    format!("the fault `{what}` is unavailable: {why}")
 }

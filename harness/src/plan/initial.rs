@@ -1,4 +1,4 @@
-//! `--initial`: from what was typed to `plan.json`, and back.
+//! Parses `--initial`, and stores it in and loads it from `plan.json`.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::cli::options::RunOptions;
 const FIELD: &str = "initial";
 
 impl Plan {
-    /// The same plan with the further flags of `run`.
+    /// Applies the additional flags of `run`.
     pub(crate) fn with_options(mut self, args: &RunArgs, options: &RunOptions) -> Result<Self, PlanError> {
         if options.initial.is_empty() {
             return Ok(self);
@@ -38,7 +38,7 @@ pub(crate) fn bad(problem: impl std::fmt::Display) -> PlanError {
     PlanError::Bad(format!("--initial: {problem}"))
 }
 
-/// Each text is `VALUE` or `KEY=VALUE`.
+/// Parses the values of `--initial`, each either `VALUE` or `KEY=VALUE`.
 pub(crate) fn parse(typed: &[String]) -> Result<Initial, PlanError> {
     let mut values = BTreeMap::new();
     for text in typed {
@@ -56,14 +56,15 @@ pub(crate) fn parse(typed: &[String]) -> Result<Initial, PlanError> {
     Ok(values.into_iter().fold(all, |all, (key, value)| all.with_key(key.unwrap_or_default(), value)))
 }
 
-/// The readers take the keyword `:x` for the text `x`.
+/// Strips quotes or a leading colon, because the history readers treat the keyword `:x` as the string
+/// `x`.
 fn key_name(typed: &str) -> &str {
     let typed = typed.trim();
     let quoted = typed.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
     quoted.or_else(|| typed.strip_prefix(':')).unwrap_or(typed)
 }
 
-/// JSON, or a plain word as text. Anything else is more likely a mistake than text.
+/// Parses JSON, or a bare word as a string. Anything else is probably a typo and is rejected.
 fn value(text: &str) -> Result<Value, PlanError> {
     let word = text.strip_prefix(':').unwrap_or(text);
     let is_word = word.starts_with(char::is_alphabetic)
@@ -78,7 +79,8 @@ fn value(text: &str) -> Result<Value, PlanError> {
     }
 }
 
-/// Whether some of the checkers, which a message calls `chosen`, has a state, and the values fit all that do.
+/// Verifies that at least one checker has a state and that `initial` fits every such checker. `chosen`
+/// describes the checkers in error messages.
 pub(crate) fn validate(
     initial: &Initial,
     checkers: &[Box<dyn Checker>],
@@ -87,13 +89,13 @@ pub(crate) fn validate(
     let states: Vec<State> = checkers.iter().filter_map(|checker| checker.state()).collect();
     if states.is_empty() {
         return Err(bad(format_args!(
-            "the {chosen} has no initial state that can be set; leave the option out"
+            "the {chosen} has no initial state that can be set; remove the option"
         )));
     }
     states.iter().try_for_each(|state| initial.fits(state)).map_err(bad)
 }
 
-/// The initial state that a plan records.
+/// Returns the initial state recorded in a plan.
 pub(crate) fn recorded(plan: &Json) -> Result<Initial, PlanError> {
     let initial = Option::<Initial>::deserialize(&plan[FIELD]);
     Ok(initial
@@ -101,7 +103,7 @@ pub(crate) fn recorded(plan: &Json) -> Result<Initial, PlanError> {
         .unwrap_or_default())
 }
 
-/// The plan with this initial state; an empty one is left out.
+/// Returns `plan` with this initial state. An empty state is omitted.
 pub(crate) fn record(initial: &Initial, mut plan: Json) -> Json {
     if let Some(fields) = plan.as_object_mut() {
         fields.remove(FIELD);
@@ -119,14 +121,14 @@ mod tests {
     }
 
     #[test]
-    fn values_and_keys_survive_the_plan() {
+    fn initial_state_round_trips_through_the_plan() {
         let initial = parsed(&["\"a=b\"", ":x=-1", "7=free", "y=nil"]).unwrap();
         assert_eq!(initial, Initial::of("a=b").with_key("x", -1).with_key("7", "free").with_key("y", ()));
         assert_eq!(recorded(&record(&initial, json!({}))).unwrap(), initial);
     }
 
     #[test]
-    fn a_mistake_is_not_taken_for_text() {
+    fn rejects_malformed_values() {
         for texts in [&["[1 2]"][..], &["1,2"], &["x=1,y=2"], &[""], &["x="], &["1", "2"], &["x=1", "x=2"]] {
             assert!(parsed(texts).is_err(), "{texts:?}");
         }

@@ -1,4 +1,4 @@
-//! What the harness takes for itself while it measures others: on one machine they share the processors.
+//! Measures the CPU usage of the harness, which competes with local servers for the same cores.
 
 use std::time::{Duration, Instant};
 
@@ -6,19 +6,20 @@ use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeVal;
 use serde_json::{Value as Json, json};
 
-/// Counts the processor time of this process, all its threads and no server.
+/// Measures the CPU time of all threads of this process, excluding the servers.
 pub struct Stopwatch {
     began: Instant,
     used: Option<Duration>,
 }
 
 impl Stopwatch {
-    /// Begins.
+    /// Starts measuring.
     pub fn start() -> Self {
         Stopwatch { began: Instant::now(), used: used() }
     }
 
-    /// What was used since, as the record has it; `null` if the kernel did not tell.
+    /// Returns the usage since the start as the value of an `cpu_usage` event, or `null` if it is
+    /// unavailable.
     pub fn stop(self) -> Json {
         let Some((before, after)) = self.used.zip(used()) else { return Json::Null };
         let cores = std::thread::available_parallelism().map_or(1, usize::from);

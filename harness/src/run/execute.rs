@@ -1,4 +1,4 @@
-//! The phases of a run, from the first namespace to the last process.
+//! Executes the phases of a run, from deployment to teardown.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -31,9 +31,9 @@ use crate::plan::Plan;
 use crate::recorder::{Recorder, RecorderError};
 use crate::world::{LeftBehind, Links, World};
 
-/// Longest time for the final reads.
+/// The time limit for the final reads.
 const FINAL_LIMIT: Duration = Duration::from_secs(30);
-/// Stream of the seed's generator that the load draws from; the schedule has its own.
+/// The random stream for the workload. The schedule uses other streams of the same seed.
 const LOAD_STREAM: u64 = 100;
 
 /// The history event that says why the harness failed.
@@ -43,52 +43,52 @@ pub(crate) const LOSS_EVENT: &str = "node-lost";
 /// The history event that says whether the system settled before the final reads.
 pub(crate) const SETTLE_EVENT: &str = "settle";
 
-/// What kept us from finishing a run: ours, never the system's.
+/// A harness failure that ended a run. It says nothing about the correctness of the system under test.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ExecuteError {
     /// The cluster did not come up.
     #[error("deploying {target} failed: {source}")]
     Deploy {
-        /// What was deployed.
+        /// The name of the target.
         target: String,
-        /// What failed.
+        /// The underlying error.
         source: Box<ClusterError>,
     },
-    /// No client can work.
-    #[error("no client can work: {0}")]
+    /// The initial test of a client failed.
+    #[error("the client cannot use the system: {0}")]
     Client(String),
-    /// The history.
+    /// The history could not be written.
     #[error(transparent)]
     Recorder(#[from] RecorderError),
-    /// The load loop.
-    #[error("the load ended: {0}")]
+    /// The load loop failed.
+    #[error("the workload was aborted: {0}")]
     Load(#[from] LoadError),
-    /// A runtime or a thread.
+    /// A runtime or thread could not be started.
     #[error("cannot start the runtime: {0}")]
     Runtime(#[from] std::io::Error),
-    /// A fault of ours that would not go away.
+    /// An injected fault could not be healed.
     #[error("the faults could not be healed: {0}")]
     Unhealed(String),
     /// The host or container of a node is gone.
     #[error("the host or container of {node} was lost ({reason})")]
     Lost {
-        /// Which node.
+        /// The name of the node.
         node: String,
-        /// What was observed.
+        /// How the loss was detected.
         reason: String,
     },
-    /// A task of ours panicked.
-    #[error("a task of the harness failed: {0}")]
+    /// A harness task panicked.
+    #[error("a harness task failed: {0}")]
     Task(#[from] tokio::task::JoinError),
 }
 
-/// Runs the plan in a world that was made for it. Everything observed goes to `recorder`. Returns what
-/// could not be fetched or cleaned up afterwards, too: that takes nothing from what was observed.
+/// Runs the plan in a prepared environment and records all events in `recorder`. The second result lists
+/// what could not be fetched or cleaned up afterwards, which does not affect the history.
 ///
 /// # Errors
-/// Trouble of ours. Whatever was recorded until then is in the history; the cluster is down in
-/// any case.
+/// Fails if the harness fails. The history keeps the events up to that point, and the cluster is always
+/// torn down.
 pub fn execute(
     plan: &Plan,
     world: World,
@@ -98,8 +98,8 @@ pub fn execute(
     progress: &Progress,
     interrupt: &Interrupt,
 ) -> (Result<(), ExecuteError>, Result<(), LeftBehind>) {
-    // Faults and server processes have a runtime of their own: a busy load must not delay them,
-    // nor they the load.
+    // Faults and server processes use a different runtime than the load, so that neither delays the
+    // other.
     let load_runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
 
     let World { seats, links, keeper, description: _ } = world;
@@ -128,7 +128,8 @@ pub fn execute(
     if let Some(traffic) = links.traffic() {
         storm::record(recorder, "traffic", traffic, None, None);
     }
-    // Not before it was seen that nothing was there: what a user has there is not ours.
+    // Delete keys only if the client test confirmed that none existed before. Otherwise they may be the
+    // user's.
     let cleaned = match phases.clients_started.get() {
         true => fault_runtime.block_on(plan.target.leave(&plan.options)),
         false => Ok(()),
@@ -147,11 +148,12 @@ pub fn execute(
     (result, closed)
 }
 
-/// Records servers that die by themselves, with the reason that a fault has given them.
+/// Returns a callback that records server crashes, including the reason if a fault made the crash
+/// expected.
 pub fn crash_recorder(recorder: &Arc<Recorder>, excuses: &Arc<Excuses>) -> OnCrash {
     let (recorder, excuses) = (Arc::clone(recorder), Arc::clone(excuses));
     Arc::new(move |node, end, tail| {
-        tracing::warn!(node, pid = end.pid, status = end.status, "a server died by itself");
+        tracing::warn!(node, pid = end.pid, status = end.status, "a server crashed");
         let mut value = json!({"node": node, "pid": end.pid, "status": end.status, "log_tail": tail});
         if let Some(why) = excuses.of(node, Some(end)) {
             value["excuse"] = json!(why);
@@ -170,7 +172,7 @@ struct Phases<'a> {
     excuses: &'a Excuses,
     /// Raised by Ctrl-C and by the loss of a node.
     interrupt: &'a Interrupt,
-    /// Whether clients may have left something at the servers.
+    /// Whether clients may have written data to the servers.
     clients_started: Cell<bool>,
 }
 
@@ -201,7 +203,7 @@ impl Phases<'_> {
         storm::record(self.recorder, LOSS_EVENT, value, None, None);
         tracing::error!(node, reason, "a node was lost");
         let error = ExecuteError::Lost { node: node.to_owned(), reason };
-        self.progress.println(&format!("{error}; ending the run and judging what was recorded before"));
+        self.progress.println(&format!("{error}; ending the run and checking the history up to that point"));
         error
     }
 
@@ -217,7 +219,7 @@ impl Phases<'_> {
                 source: Box::new(source),
             })?,
             () = self.interrupt.raised() => {
-                // It holds the nodes that it starts; teardown wants them now.
+                // The task holds the nodes that it is starting, and teardown needs them.
                 deploy.abort();
                 let _ = deploy.await;
                 return Ok(());
@@ -266,7 +268,7 @@ impl Phases<'_> {
             self.progress.println(&format!("healing: {error}"));
         }
         if !unhealed.ours.is_empty() {
-            // The system must not be blamed for a world that we left broken.
+            // The system must not be blamed for a fault that the harness failed to heal.
             return Err(ExecuteError::Unhealed(unhealed.ours.join("; ")));
         }
         if self.interrupt.is_raised() {
@@ -300,7 +302,7 @@ impl Phases<'_> {
             let replicas: serde_json::Map<_, _> = replicas.collect();
             storm::record(self.recorder, "replicas", json!(replicas), None, None);
         }
-        // A run that was cut short has no end, and whoever judges it again must see that.
+        // An interrupted run has no `done` phase, so that a later check sees that it is incomplete.
         if !self.interrupt.is_raised() {
             self.phase("done");
         }
@@ -358,9 +360,9 @@ impl Phases<'_> {
         )
     }
 
-    /// The load goes on, as fast as it is answered, until every client was served, or the limit;
-    /// what came of it is recorded. Nothing is demanded for clients that are at home on `lost` nodes.
-    /// Returns whether the system recovered.
+    /// Continues the workload without a rate limit until every client has succeeded or the recovery
+    /// limit passes. Clients whose home node is in `lost` are exempt. Records the outcome and returns
+    /// whether the system recovered.
     async fn recover(
         &self,
         load: &mut Load,

@@ -1,8 +1,7 @@
-//! The loop that owns the load: asks the generator, hands operations to workers, hears of their
-//! completions.
+//! The load loop: polls the generator, dispatches operations to workers, and collects their completions.
 //!
-//! Everything here runs on one thread. That keeps an operation at about a microsecond of our own
-//! time, and makes the order in which the generator hears of events the order of the history.
+//! Everything here runs on one thread. That keeps the overhead at about a microsecond per operation, and
+//! the generator sees events in history order.
 
 mod answers;
 
@@ -22,50 +21,50 @@ use crate::interrupt::Interrupt;
 use crate::recorder::{Recorder, RecorderError};
 pub(crate) use answers::compared;
 
-/// How long a worker that could not connect waits before it says so, so that a dead node is not
-/// asked a hundred thousand times a second.
+/// The delay before a worker reports a failed connection. Without it, a dead node would get about
+/// 100,000 attempts per second.
 const PAUSE_AFTER_FAILED_OPEN: Duration = Duration::from_millis(50);
-/// Beyond its time limit a call is given this long to notice that it was dropped.
+/// The extra time beyond the operation timeout to wait for outstanding operations.
 const DRAIN_SLACK: Duration = Duration::from_secs(2);
 
-/// Opens clients: one for each process.
+/// A factory that opens one client for each process.
 #[async_trait]
 pub trait OpenClient: Send + Sync {
-    /// A client for `process`, at home on the node `home`.
+    /// Opens a client for `process` whose home node has the index `home`.
     ///
     /// # Errors
-    /// In words, when no connection can be had; the operation waiting for it then fails, since it
-    /// was never sent.
+    /// Returns a message if the connection fails. The pending operation was never sent, so it is
+    /// recorded as `fail`.
     async fn open(&self, home: usize, process: Process) -> Result<Box<dyn Client>, String>;
 }
 
-/// What the load loop needs to know of the run.
+/// The settings of the load loop.
 #[derive(Clone)]
 pub struct LoadOptions {
-    /// Number of worker threads.
+    /// The number of client threads.
     pub concurrency: u32,
-    /// Names of the nodes; thread *t* is at home on node *t* mod *n*.
+    /// The node names. The home node of thread *t* is node *t* mod *n*.
     pub nodes: Vec<Name>,
-    /// Longest time that a call may take; it is `info` then.
+    /// The timeout after which an operation is recorded as `info`.
     pub op_timeout: Duration,
 }
 
-/// Why the load ended early, for a reason of ours.
+/// A harness failure in the load loop.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LoadError {
-    /// The history cannot be kept.
+    /// The history could not be written.
     #[error(transparent)]
     Recorder(#[from] RecorderError),
-    /// A worker is gone: a bug of ours.
-    #[error("a worker ended by itself; this is a bug in a client or in the runner")]
+    /// A worker exited or hung, which indicates a bug.
+    #[error("a worker stopped unexpectedly; this is a bug in a client or in the harness")]
     WorkerLost,
-    /// Worker processes are numbered in 32 bits.
+    /// The 32-bit process numbers are exhausted.
     #[error("out of process numbers after 4,294,967,294 processes")]
     OutOfProcesses,
 }
 
-/// The workers and their bookkeeping; lives through all phases of a run.
+/// The workers and their state, shared by all phases of a run.
 pub struct Load {
     options: LoadOptions,
     recorder: Arc<Recorder>,
@@ -127,11 +126,11 @@ impl Load {
         }
     }
 
-    /// Runs `generator` until it ends, the interrupt is raised or the run's time `end` (ns) has
-    /// come; then waits for the calls in flight.
+    /// Runs `generator` until it finishes, the interrupt is raised, or the run's clock reaches `end` (in
+    /// nanoseconds). Then waits for outstanding operations.
     ///
     /// # Errors
-    /// Trouble of ours; never anything that the system under test does.
+    /// Fails only if the harness fails, never because of the system under test.
     pub async fn run(
         &mut self,
         generator: &mut dyn Generator,
@@ -146,7 +145,7 @@ impl Load {
             if let Some(error) = self.recorder.error() {
                 return Err(error.into());
             }
-            // Hand out all that can be handed out, then let the workers run.
+            // Dispatch as many operations as possible before yielding to the workers.
             let wake_at = match self.poll_generator(generator, now) {
                 Next::Invoke(thread, op) => {
                     self.invoke(generator, thread, op)?;
@@ -197,7 +196,8 @@ impl Load {
         self.workers[t as usize].send(Call { process, op }).map_err(|_| LoadError::WorkerLost)
     }
 
-    /// Waits for a completion, until `until` (ns of the run) at the most, and takes all there are.
+    /// Waits for a completion or for the run's clock to reach `until`, then processes all available
+    /// completions.
     async fn wait_for_completions(
         &mut self,
         generator: &mut dyn Generator,
@@ -205,7 +205,7 @@ impl Load {
         interrupt: &Interrupt,
     ) -> Result<(), LoadError> {
         let now = self.recorder.now();
-        // Bounded, so that trouble with the recorder is noticed on an idle run too.
+        // Wake up every second, so that an idle run also notices recorder errors.
         let wait = until.map_or(1_000_000_000, |t| t.saturating_sub(now)).min(1_000_000_000);
         let first = tokio::select! {
             biased;
@@ -228,7 +228,7 @@ impl Load {
         let id = Thread::Client(thread);
         generator.update(id, &event);
         if event.event_type == EventType::Info {
-            // The process may yet act; its thread goes on under a new name.
+            // The operation may still take effect, so the thread continues as a new process.
             let next = u64::from(self.processes[thread as usize].number().unwrap_or(0))
                 + u64::from(self.options.concurrency);
             self.processes[thread as usize] = Process::client(next).ok_or(LoadError::OutOfProcesses)?;
@@ -243,8 +243,8 @@ impl Load {
             match tokio::time::timeout_at(deadline, self.completions.recv()).await {
                 Ok(Some(completion)) => self.complete(generator, completion)?,
                 Ok(None) => return Err(LoadError::WorkerLost),
-                // Every call has a time limit of its own, so this is a client that blocks the
-                // thread or never yields. Its operation stays open, which is `info`.
+                // Every operation has a timeout, so a client must be blocking the thread. Its operation
+                // stays open and counts as `info`.
                 Err(_) => return Err(LoadError::WorkerLost),
             }
         }
@@ -282,7 +282,8 @@ impl Worker {
                 Outcome::Info(error) => (EventType::Info, call.op.value, Some(error)),
             };
             if event_type == EventType::Info {
-                // A dead process does not speak again, and its connection may still carry an answer.
+                // The next process needs a new connection, because this one may still deliver a late
+                // answer.
                 self.client = None;
             }
             let extra = error.map(|error| Box::new(Extra { error: Some(error), ..Extra::default() }));
@@ -309,7 +310,7 @@ impl Worker {
                         None
                     }
                     Ok(Err(reason)) => Some(reason),
-                    Err(_) => Some("no connection within the time limit of an operation".to_owned()),
+                    Err(_) => Some("could not connect within the operation timeout".to_owned()),
                 };
                 match (problem, slot) {
                     (None, Some(client)) => client,

@@ -1,15 +1,15 @@
-//! A run: deploy, load under faults, heal, recover, read at the end, tear down.
+//! The phases of a run: deploy, load under faults, heal, recovery, final reads and teardown.
 //!
-//! | module | what lives there |
+//! | module | purpose |
 //! |---|---|
-//! | [`load`] | the loop that owns the load, and its workers |
+//! | [`load`] | the load loop and its workers |
 //! | [`mod@execute`] | the phases, in order |
-//! | `pacing` | what the load reports to the nemesis, and when it ends |
-//! | [`cpu_usage`] | what the harness takes for itself |
-//! | [`recovery`] | whether the system serves again |
-//! | `settle` | whether failovers are complete before the final reads |
-//! | [`monitor`] | who was primary, and when logs were written |
-//! | [`progress`] | what a person sees meanwhile |
+//! | `pacing` | reports progress to the nemesis and ends the load |
+//! | [`cpu_usage`] | measures the CPU time of the harness |
+//! | [`recovery`] | detects that the system serves requests again |
+//! | `settle` | waits for failovers before the final reads |
+//! | [`monitor`] | records primaries and log growth |
+//! | [`progress`] | the progress display |
 
 pub mod cpu_usage;
 pub mod execute;

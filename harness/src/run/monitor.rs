@@ -1,7 +1,7 @@
-//! Looks on while a run goes: who is primary, and how far the servers' logs have come.
+//! Records which nodes are primary and how the server logs grow during a run.
 //!
-//! The report draws the one beside the faults, and knows from the other when each line of a log was written, whatever
-//! the server's own clock said then.
+//! The report draws the primaries next to the faults. It uses the log sizes to date each log line
+//! independently of the server's clock.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -19,20 +19,20 @@ use crate::recorder::Recorder;
 
 /// How often each node is asked whether it is primary.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Whoever has not answered by then claims nothing.
+/// A node that does not answer within this time is not counted as primary.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often logs are measured.
+/// How often the log sizes are sampled.
 const LOG_SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Who says that it is primary, with its term where there is one.
+/// The nodes that claim to be primary, with their terms if known.
 type Claims = BTreeMap<String, Option<u64>>;
 
-/// Looks on until it is dropped.
+/// Monitors the cluster until the future is dropped.
 pub async fn watch(cluster: Arc<Cluster>, recorder: Arc<Recorder>) {
     tokio::join!(primaries(&cluster, &recorder), logs(&cluster, &recorder));
 }
 
-/// Records who is primary whenever that has changed.
+/// Records an event whenever the set of primaries changes.
 async fn primaries(cluster: &Cluster, recorder: &Recorder) {
     if !cluster.target().elects_primary() {
         return;
@@ -68,9 +68,9 @@ fn note(claims: &Mutex<Claims>, name: &str, claim: Option<Option<u64>>, recorder
     storm::record(recorder, "primaries", json!(*claims), None, None);
 }
 
-/// Writes down how long each log is, whenever one has grown.
+/// Records the size of each log whenever it changes.
 async fn logs(cluster: &Cluster, recorder: &Recorder) {
-    // Without it a report has logs that are not ordered by time, and everything else.
+    // The file is optional: without it, the report only cannot order log lines by time.
     let Ok(file) = File::create(recorder.beside(LOG_TIMES)) else { return };
     let mut file = LineWriter::new(file);
     let mut known: BTreeMap<&String, u64> = BTreeMap::new();

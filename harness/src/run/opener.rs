@@ -1,4 +1,4 @@
-//! Clients of the target, for the load loop.
+//! Opens the target's clients for the load loop.
 
 use async_trait::async_trait;
 use checkers::Process;
@@ -14,15 +14,15 @@ use crate::world::Links;
 pub struct TargetClients {
     /// The system under test.
     pub target: Arc<dyn Target>,
-    /// Its nodes.
+    /// The addresses of the nodes.
     pub cluster: Vec<NodeAddress>,
-    /// Its options.
+    /// The target's options.
     pub options: TargetOptions,
-    /// By which way each client goes to them.
+    /// Determines the addresses by which each client reaches the nodes.
     pub links: Arc<dyn Links>,
-    /// Number of client threads: process *p* is one of thread *p* mod this.
+    /// The number of client threads. Process *p* runs on thread *p* mod `concurrency`.
     pub concurrency: u32,
-    /// Whether clients ask who leads, and nothing else.
+    /// Whether clients only query the current leader.
     pub ask_for_leaders: bool,
 }
 

@@ -1,4 +1,5 @@
-//! The load's side of pacing: it reports successes to the nemesis, and goes on while the nemesis needs it.
+//! The load's side of pacing: reports successes to the nemesis and extends the load while faults are
+//! pending.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,14 +15,14 @@ use crate::nemesis::storm::{self, Delays, LoadStatus, Pacing};
 use crate::plan::Plan;
 use crate::recorder::Recorder;
 
-/// The file with the steps as they ran.
+/// The file that lists the steps with their actual times.
 const ACTUAL_SCHEDULE: &str = "schedule-actual.json";
-/// After the time limit, how often an idle load asks whether it may end, ns.
+/// How often an idle load checks whether it may end after the time limit, in nanoseconds.
 const POLL_INTERVAL: u64 = 20_000_000;
-/// Shorter waits and extensions are not worth a line, s.
+/// The shortest wait or extension that is reported, in seconds.
 const MIN_REPORTED_SECONDS: f64 = 0.5;
 
-/// How the schedule of this plan adapts to the system.
+/// Returns the pacing settings for a plan.
 pub(super) fn of(plan: &Plan) -> Pacing {
     let classes = plan.fault_classes.iter().map(ToString::to_string);
     Pacing {
@@ -38,7 +39,7 @@ pub(super) fn of(plan: &Plan) -> Pacing {
 pub(super) struct UnderFaults<G> {
     load: G,
     status: Arc<LoadStatus>,
-    /// The time limit, in ns of the run.
+    /// The time limit, in nanoseconds since the run started.
     end: u64,
     last_polled: u64,
     is_over: bool,
@@ -60,7 +61,7 @@ impl<G: Generator> UnderFaults<G> {
         }
     }
 
-    /// How long the load went on after its time limit.
+    /// Returns how long the load continued past its time limit.
     pub(super) fn extension(&self) -> Duration {
         Duration::from_nanos(self.last_polled.saturating_sub(self.end))
     }
@@ -101,7 +102,7 @@ fn is_lock_held(event: &Event) -> bool {
     event.f == *"acquire" && error.is_some_and(|error| error.starts_with("held"))
 }
 
-/// What the user should know of the waits, a sentence each. `interval` is `None` for a schedule from a file.
+/// Returns messages for the user about delayed faults. `interval` is `None` for a schedule from a file.
 pub(super) fn notes(delays: &Delays, extension: Duration, interval: Option<Duration>) -> Vec<String> {
     let Delays { steps_planned, waited_seconds: waited, slowest_recovery_seconds: recovery, .. } = *delays;
     let steps_begun = delays.begun.len();

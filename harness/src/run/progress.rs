@@ -1,4 +1,4 @@
-//! What a person sees while a run goes on: a live line on a terminal, plain lines elsewhere.
+//! The progress display of a run: a live status line on a terminal, periodic plain lines otherwise.
 
 use std::io::IsTerminal;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed, Ordering::SeqCst};
@@ -17,19 +17,19 @@ pub use crate::compat::commands::progress::*;
 
 /// How often the live line is drawn.
 const DRAW_INTERVAL: Duration = Duration::from_millis(200);
-/// How often a plain line is printed where there is no terminal.
+/// How often a plain line is printed if standard error is not a terminal.
 const PRINT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How much is said.
+/// How much progress output to print.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verbosity {
-    /// Nothing.
+    /// Prints nothing.
     Quiet,
-    /// Phases and progress.
+    /// Prints phases and progress.
     Normal,
 }
 
-/// Says on standard error where the run is.
+/// Reports the progress of a run on standard error.
 pub struct Progress {
     shared: Arc<Shared>,
     ticker: Option<JoinHandle<()>>,
@@ -55,7 +55,7 @@ impl Shared {
 }
 
 impl Progress {
-    /// Begins to speak.
+    /// Starts the display.
     pub fn start(verbosity: Verbosity) -> Self {
         let live = verbosity != Verbosity::Quiet && std::io::stderr().is_terminal();
         let bar = live.then(|| {
@@ -80,17 +80,17 @@ impl Progress {
         Progress { shared, ticker }
     }
 
-    /// From now on the line tells of this load and these faults.
+    /// Adds operation counts and active faults to the status line.
     pub fn watch(&self, recorder: Arc<Recorder>, storm: Arc<Storm>) {
         *self.shared.watched.lock().unwrap_or_else(PoisonError::into_inner) = Some((recorder, storm));
     }
 
-    /// The load and the faults are over: whoever they were about can go.
+    /// Stops showing counts and faults, and releases the recorder and the fault runner.
     pub fn unwatch(&self) {
         *self.shared.watched.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
-    /// A new phase begins.
+    /// Shows that a new phase has started.
     pub fn phase(&self, name: &str) {
         *self.shared.phase.lock().unwrap_or_else(PoisonError::into_inner) = name.to_owned();
         if self.shared.bar.is_none() {
@@ -98,18 +98,18 @@ impl Progress {
         }
     }
 
-    /// Says a line, above the live one.
+    /// Prints a line above the status line.
     pub fn println(&self, line: &str) {
         self.shared.println(line);
     }
 
-    /// Will say this line when called, from any thread.
+    /// Returns a closure that prints `line` and can be called from any thread.
     pub fn deferred_println(&self, line: &'static str) -> impl FnOnce() + Send + 'static {
         let shared = Arc::clone(&self.shared);
         move || shared.println(line)
     }
 
-    /// Falls silent, and clears the live line.
+    /// Stops the updates and clears the status line.
     pub fn stop(&mut self) {
         self.shared.stop.store(true, SeqCst);
         if let Some(ticker) = self.ticker.take() {
@@ -152,7 +152,7 @@ fn tick(shared: &Shared) {
                 (last_count, last_time) = (all, now);
                 let faults = storm.in_force();
                 let faults = if faults.is_empty() { "no faults".to_owned() } else { faults.join(", ") };
-                let waiting = storm.waiting_for().map(|what| format!("; the next waits for {what}"));
+                let waiting = storm.waiting_for().map(|what| format!("; next fault waits for {what}"));
                 let faults = faults + &waiting.unwrap_or_default();
                 format!(
                     "{:6.1}s  {phase:<12} {rate:>7.0} ops/s   ok {ok}  fail {fail}  info {info}   {faults}",

@@ -1,4 +1,4 @@
-//! After the faults: does the system serve again?
+//! Detects whether the system serves requests again after the faults.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +7,7 @@ use workloads::{Context, Generator, Next, Thread};
 
 /// Passes a workload's operations through until every client thread has had an `ok`.
 ///
-/// Each thread must, because each is at home on some node: one node that serves does not make a
-/// system that serves.
+/// Threads have different home nodes, and one working node does not mean that the system has recovered.
 pub struct UntilServing<G> {
     load: G,
     waiting: BTreeSet<Thread>,
@@ -17,7 +16,7 @@ pub struct UntilServing<G> {
 }
 
 impl<G: Generator> UntilServing<G> {
-    /// Watches these client threads under this load.
+    /// Wraps `load` and waits for the given client threads.
     pub fn new(load: G, threads: impl Iterator<Item = u32>) -> Self {
         UntilServing {
             load,
@@ -27,22 +26,24 @@ impl<G: Generator> UntilServing<G> {
         }
     }
 
-    /// How many threads have not been served yet.
+    /// Returns the number of threads without a successful operation.
     pub fn waiting(&self) -> usize {
         self.waiting.len()
     }
 
-    /// When the last of the threads was served, ns since the run began; `None` if one was not.
+    /// Returns when the last thread succeeded, in nanoseconds since the run started, or `None` if one is
+    /// still waiting.
     pub fn served_at(&self) -> Option<u64> {
         self.served_at
     }
 
-    /// How many threads tried something and have not been served.
+    /// Returns the number of threads that invoked operations without success.
     pub fn refused(&self) -> usize {
         self.waiting.intersection(&self.asked).count()
     }
 
-    /// How many threads had nothing to try: of those nothing is known.
+    /// Returns the number of threads that got no operation to invoke, and whose recovery is therefore
+    /// unknown.
     pub fn never_asked(&self) -> usize {
         self.waiting.difference(&self.asked).count()
     }

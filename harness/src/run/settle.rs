@@ -12,9 +12,9 @@ use crate::nodes::Cluster;
 use crate::nodes::cluster::futures_all;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Longest time for one round of questions.
+/// The timeout for one round of status requests.
 const ROUND_LIMIT: Duration = Duration::from_secs(15);
-/// A shorter wait is not worth a line in the terminal.
+/// Shorter waits are not reported.
 const ANNOUNCE_AFTER: Duration = Duration::from_secs(1);
 
 /// The state to which a cluster must return after the faults.
@@ -25,14 +25,15 @@ pub(super) struct Settled<'a> {
 }
 
 impl<'a> Settled<'a> {
-    /// Learns it from a cluster that has not had a fault yet.
+    /// Takes the expected state from a cluster before its first fault.
     pub(super) async fn from_healthy(cluster: &'a Cluster) -> Self {
         let statuses = cluster.statuses().await;
         let primaries = statuses.iter().filter(|(_, status)| status.as_ref().is_ok_and(|s| s.primary));
         Settled { cluster, has_one_primary: primaries.count() <= 1 }
     }
 
-    /// Waits for that state. The error says what was missing at the limit. `exempt` nodes may stay down.
+    /// Waits until the cluster has settled. Nodes in `exempt` may stay down. The error describes the
+    /// condition that was still unmet at `limit`.
     pub(super) async fn wait(
         &self,
         exempt: &[String],
@@ -46,7 +47,7 @@ impl<'a> Settled<'a> {
             let round = timeout(ROUND_LIMIT, self.check(&running)).await;
             let Err(missing) = round.unwrap_or_else(|_| Err("the servers do not answer".to_owned())) else {
                 // Nothing restarts a server in this phase, so waiting for it is pointless.
-                return down.map_or(Ok(()), |node| Err(format!("the server of {node} is not running")));
+                return down.map_or(Ok(()), |node| Err(format!("the server on {node} is not running")));
             };
             if began.elapsed() >= limit {
                 return Err(format!("{missing} after {:.1} s (--recovery-limit)", limit.as_secs_f64()));
@@ -62,7 +63,7 @@ impl<'a> Settled<'a> {
         }
     }
 
-    /// The nodes whose servers run, and one whose server should and does not.
+    /// Returns the running nodes and, if there is any, one node that is unexpectedly down.
     async fn running(&self, exempt: &[String]) -> (Vec<NodeAddress>, Option<&'a String>) {
         let (mut running, mut down) = (Vec::new(), None);
         for (name, address) in self.cluster.names().iter().zip(self.cluster.addresses()) {

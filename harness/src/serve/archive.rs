@@ -1,4 +1,4 @@
-//! A run as a zip file, sent while it is made: a run may be larger than the memory.
+//! Streams a run as a zip file, because a run may not fit in memory.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read, Write};
@@ -17,21 +17,20 @@ use zip::write::SimpleFileOptions;
 use super::guard::resolve;
 use super::{HttpError, Site};
 
-/// How much is sent at once.
 const CHUNK_BYTES: usize = 128 << 10;
-/// How many pieces wait for a slow reader.
+/// The number of chunks buffered for a slow client.
 const MAX_QUEUED_CHUNKS: usize = 8;
-/// How deep a run's folders are followed.
+/// The maximum directory depth in the archive.
 const MAX_DEPTH: usize = 12;
 
-/// Everything of a run.
+/// Handles `GET /zip/{run}`.
 pub(super) async fn zip(
     State(site): State<Arc<Site>>,
     AxumPath(run): AxumPath<String>,
 ) -> Result<Response, HttpError> {
     let dir = resolve(&site.root, &run)?;
     if !dir.is_dir() || dir == site.root {
-        return Err(HttpError::not_found(format!("{run} is no run")));
+        return Err(HttpError::not_found(format!("{run} is not a run")));
     }
     let name: String =
         run.chars().map(|c| if c.is_ascii_alphanumeric() || c == '-' { c } else { '-' }).collect();
@@ -39,7 +38,7 @@ pub(super) async fn zip(
     tokio::task::spawn_blocking(move || {
         let failures = chunks.clone();
         if let Err(error) = pack(&dir, chunks) {
-            // The connection ends without its end, so that nobody takes this for a whole file.
+            // Abort the response, so that the client does not mistake it for a complete file.
             let _ = failures.blocking_send(Err(error));
         }
     });
@@ -51,7 +50,7 @@ pub(super) async fn zip(
     Ok((headers, body).into_response())
 }
 
-/// Whatever is written goes to whoever reads.
+/// A writer that feeds the response body.
 struct Pipe(Sender<io::Result<Bytes>>);
 
 impl Write for Pipe {
@@ -87,7 +86,7 @@ fn add<W: Write + io::Seek>(
             add(archive, &entry.path(), &name, depth - 1)?;
         } else if kind.is_file() {
             let file = File::open(entry.path())?;
-            // It may grow while it is read.
+            // The file may grow while it is read.
             let length = file.metadata()?.len();
             let options = SimpleFileOptions::default().large_file(length >= u64::from(u32::MAX));
             archive.start_file(name, options)?;

@@ -1,4 +1,5 @@
-//! Files of runs. Only our own pages are pages; whatever else a server under test has left is text or bytes.
+//! Serves the files of runs. Only Stormglass's reports are served as HTML, never files from a node's
+//! directory.
 
 use std::sync::Arc;
 
@@ -13,13 +14,13 @@ use tokio::io::AsyncReadExt;
 use super::guard::{open, resolve};
 use super::{HttpError, Site};
 
-/// A page is on its own here: a server under test may have written it, and it must not ask for other runs.
+/// Sandboxes each page. A server under test may have written it, so it must not be able to fetch other
+/// runs.
 const POLICY: &str = "sandbox allow-scripts allow-downloads allow-popups; default-src 'none'; \
                       style-src 'unsafe-inline'; script-src 'unsafe-inline'";
-/// How much is read at once.
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// A file.
+/// Handles `GET /files/{path}`.
 pub(super) async fn file(
     State(site): State<Arc<Site>>,
     AxumPath(path): AxumPath<String>,
@@ -28,7 +29,7 @@ pub(super) async fn file(
     let opened = open(&found).await?;
     let metadata =
         opened.metadata().await.map_err(|error| HttpError::not_found(format!("{path}: {error}")))?;
-    // Files grow while a run goes on; what is sent is what there was.
+    // Files grow during a run, so send only the length seen at the start.
     let chunks = stream::unfold(opened.take(metadata.len()), |mut file| async move {
         let mut chunk = vec![0; CHUNK_BYTES];
         match file.read(&mut chunk).await {
@@ -46,7 +47,6 @@ pub(super) async fn file(
     Ok(response)
 }
 
-/// What a browser takes a file for.
 fn content_type(path: &str) -> &'static str {
     let name = path.rsplit('/').next().unwrap_or_default();
     let is_node_file = path.split('/').any(|part| part == stored::NODES);
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_server_has_written_is_never_a_page() {
+    fn node_files_are_never_served_as_html() {
         assert_eq!(content_type("raft-kv-register/x/report.html"), "text/html; charset=utf-8");
         assert_eq!(content_type("raft-kv-register/x/nodes/n1/report.html"), "application/octet-stream");
         assert_eq!(content_type("raft-kv-register/x/nodes/n1/server.log"), "text/plain; charset=utf-8");

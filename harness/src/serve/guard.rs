@@ -1,4 +1,4 @@
-//! Who may ask, and for which files.
+//! Access control and path validation.
 
 use std::net::IpAddr;
 use std::path::{Component, Path, PathBuf};
@@ -14,38 +14,41 @@ use tokio::fs::File;
 
 use super::{HttpError, Site};
 
-/// The cookie that has the token, once it was in an address.
+/// The cookie that stores the token after it was given in a URL.
 const COOKIE: &str = "stormglass-token";
 /// A shorter token could be guessed.
 const MIN_TOKEN_LENGTH: usize = 16;
 
-/// Who may ask.
+/// The access policy of the server.
 #[derive(Debug)]
 pub enum Guard {
-    /// Whoever is on this machine, and means this machine.
+    /// Accepts requests that are addressed to `localhost` or a loopback address.
     Local,
-    /// Whoever knows the token.
+    /// Accepts requests that present this token.
     Token(String),
 }
 
-/// Why nobody is served.
+/// An insecure server configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum GuardError {
-    /// Others could read all runs.
+    /// The address is not a loopback address, and there is no token.
     #[error(
-        "--listen {0}: whoever reaches this address could read all runs; give a token with --token or STORMGLASS_TOKEN"
+        "--listen {0} would expose all runs to the network; give a token with --token or STORMGLASS_TOKEN"
     )]
     Open(IpAddr),
-    /// The token could be guessed.
-    #[error("the token has {0} characters, and needs {MIN_TOKEN_LENGTH}; `openssl rand -hex 16` makes one")]
+    /// The token is short enough to be guessed.
+    #[error(
+        "the token has {0} characters but needs at least {MIN_TOKEN_LENGTH}; generate one with `openssl \
+         rand -hex 16`"
+    )]
     Short(usize),
 }
 
 impl Guard {
-    /// For this address, with the token if there is one.
+    /// Returns the policy for a listen address and an optional token.
     ///
     /// # Errors
-    /// Others could get in.
+    /// Fails if the token is too short, or is missing for a non-loopback address.
     pub fn new(address: IpAddr, token: Option<String>) -> Result<Self, GuardError> {
         match token {
             Some(token) if token.len() < MIN_TOKEN_LENGTH => Err(GuardError::Short(token.len())),
@@ -57,7 +60,8 @@ impl Guard {
 
     fn admits(&self, request: &Request) -> bool {
         match self {
-            // A page of somebody else's can give its own name this machine's address; then that name is asked for.
+            // Checking the Host header prevents DNS rebinding, where another site resolves its name to
+            // this machine.
             Guard::Local => host(request.headers()).is_some_and(is_loopback_host),
             Guard::Token(token) => {
                 let given = [in_header(request.headers()), in_cookie(request.headers()), in_query(request)];
@@ -93,33 +97,35 @@ fn in_query(request: &Request) -> Option<&str> {
     request.uri().query()?.split('&').find_map(|part| part.strip_prefix("token="))
 }
 
-/// Whether two tokens are the same, in a time that tells nothing of where they differ.
+/// Compares hashes, so that the timing does not reveal where the tokens differ.
 fn same(given: &str, token: &str) -> bool {
     Sha256::digest(given) == Sha256::digest(token)
 }
 
-/// Whether a page of somebody else's asks, which could ask for much though it may not read the answer. To follow a link is
-/// another thing, unless it is followed inside that page.
+/// Returns whether another site made the request. It could not read the response, but it could cause
+/// heavy load. Top-level navigation from a link is allowed; navigation in a frame is not.
 fn is_cross_site(headers: &HeaderMap) -> bool {
     let has_header = |name: &str, text: &str| headers.get(name).is_some_and(|value| value == text);
     let follows_a_link = has_header("sec-fetch-mode", "navigate") && has_header("sec-fetch-dest", "document");
     has_header("sec-fetch-site", "cross-site") && !follows_a_link
 }
 
-/// Lets requests through that may be answered, and has no answer do more than it should.
+/// Middleware that rejects unauthorized requests and adds security headers to responses.
 pub(super) async fn authorize(State(site): State<Arc<Site>>, request: Request, next: Next) -> Response {
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
-        return HttpError(StatusCode::METHOD_NOT_ALLOWED, "here is only something to read".to_owned())
+        return HttpError(StatusCode::METHOD_NOT_ALLOWED, "this server is read-only".to_owned())
             .into_response();
     }
     if is_cross_site(request.headers()) || !site.guard.admits(&request) {
         let help = match site.guard {
-            Guard::Local => "this page is for this machine; ask for http://127.0.0.1 or http://localhost",
-            Guard::Token(_) => "add ?token=… to the address, as `stormglass serve` has printed it",
+            Guard::Local => {
+                "this server accepts only local requests; use http://127.0.0.1 or http://localhost"
+            }
+            Guard::Token(_) => "missing or wrong token; add ?token=… to the URL",
         };
         return HttpError(StatusCode::FORBIDDEN, help.to_owned()).into_response();
     }
-    // A link with a wrong one must not take away the right one that the browser has.
+    // A link with a wrong token must not overwrite a valid cookie.
     let shown = match &site.guard {
         Guard::Token(token) if in_query(&request).is_some_and(|given| same(given, token)) => {
             Some(token.clone())
@@ -140,9 +146,10 @@ pub(super) async fn authorize(State(site): State<Arc<Site>>, request: Request, n
     response
 }
 
-/// The path of something below `root`; links that lead out of it lead nowhere.
+/// Resolves a requested path inside `root`. Paths and symlinks that lead outside are reported as not
+/// found.
 pub(super) fn resolve(root: &Path, requested: &str) -> Result<PathBuf, HttpError> {
-    let not_found = || HttpError::not_found(format!("there is no {requested}"));
+    let not_found = || HttpError::not_found(format!("not found: {requested}"));
     let relative = Path::new(requested);
     if !relative.components().all(|part| matches!(part, Component::Normal(_))) {
         return Err(not_found());
@@ -151,7 +158,7 @@ pub(super) fn resolve(root: &Path, requested: &str) -> Result<PathBuf, HttpError
     if found.starts_with(root) { Ok(found) } else { Err(not_found()) }
 }
 
-/// Opens a file, and nothing else that has a name: a pipe that a server has left would never answer.
+/// Opens a regular file and rejects anything else. Reading a FIFO left by a server would block forever.
 pub(super) async fn open(path: &Path) -> Result<File, HttpError> {
     let not_found = |error: &dyn std::fmt::Display| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -160,7 +167,7 @@ pub(super) async fn open(path: &Path) -> Result<File, HttpError> {
     let opened = tokio::fs::OpenOptions::new().read(true).custom_flags(libc::O_NONBLOCK).open(path).await;
     let opened = opened.map_err(|error| not_found(&error))?;
     let metadata = opened.metadata().await.map_err(|error| not_found(&error))?;
-    if metadata.is_file() { Ok(opened) } else { Err(not_found(&"this is no file")) }
+    if metadata.is_file() { Ok(opened) } else { Err(not_found(&"not a regular file")) }
 }
 
 #[cfg(test)]
@@ -168,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_this_machine_is_open_without_a_token() {
+    fn only_loopback_is_served_without_a_token() {
         let address = |text: &str| text.parse::<IpAddr>().unwrap();
         assert!(matches!(Guard::new(address("127.0.0.1"), None), Ok(Guard::Local)));
         assert!(matches!(Guard::new(address("::1"), None), Ok(Guard::Local)));
@@ -189,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn no_path_leads_out_of_the_folder() {
+    fn paths_cannot_escape_the_root() {
         let home = tempfile::tempdir().unwrap();
         let root = home.path().canonicalize().unwrap().join("runs");
         std::fs::create_dir_all(root.join("a")).unwrap();

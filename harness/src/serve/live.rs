@@ -1,4 +1,4 @@
-//! A run that goes on, told as its history grows, in server-sent events.
+//! Follows the history of a running test and streams statistics as server-sent events.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::convert::Infallible;
@@ -19,19 +19,18 @@ use tokio::io::{AsyncReadExt, AsyncSeekExt};
 use super::guard::{open, resolve};
 use super::{HttpError, Site};
 
-/// How often the history is looked at.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How much of it is read at once.
+/// The maximum number of bytes read per poll.
 const CHUNK_BYTES: u64 = 8 << 20;
-/// How often a history that does not grow is looked at, before nobody waits for it any more.
+/// The stream ends after this many polls without new events.
 const MAX_IDLE_POLLS: usize = 240;
 
-/// News of a run until it is over.
+/// Handles `GET /live/{run}`: streams updates until the run ends.
 pub(super) async fn live(
     State(site): State<Arc<Site>>,
     AxumPath(run): AxumPath<String>,
 ) -> Result<Sse<impl Stream<Item = Result<Event, Infallible>>>, HttpError> {
-    // A link may lead out of the folder, and the history of a run is none.
+    // Resolve the history file itself, because it could be a symlink that leads outside the root.
     let history = resolve(&site.root, &format!("{run}/{}", stored::HISTORY))?;
     let dir = history.parent().unwrap_or(&site.root).to_owned();
     let update = stream::unfold(Some(Reader::new(dir)), |reader| async move {
@@ -43,7 +42,7 @@ pub(super) async fn live(
     Ok(Sse::new(update).keep_alive(KeepAlive::default()))
 }
 
-/// One line of a history, as much as is needed of it.
+/// The fields of a history event that the live view needs.
 #[derive(Deserialize)]
 struct Line {
     time: u64,
@@ -57,11 +56,11 @@ struct Line {
     outcome: Option<String>,
 }
 
-/// What happened in one second.
+/// The statistics for one second of the run.
 #[derive(Default)]
 struct Second {
     counts: [u64; 3],
-    /// Latencies of what was ok, ns.
+    /// The latencies of successful operations, in nanoseconds.
     latencies: Vec<u64>,
 }
 
@@ -98,10 +97,10 @@ impl Reader {
         }
     }
 
-    /// Waits for news, and tells them.
+    /// Waits for new events and returns the next update.
     async fn next(&mut self) -> Value {
         loop {
-            // Asked first: what is written before the results is in the history when it is read below.
+            // Check this first: if the results exist, the read below sees the complete history.
             let checked = self.dir.join(stored::RESULTS).exists();
             let read = self.read().await;
             if read > 0 && read < CHUNK_BYTES || !self.has_sent || checked && read == 0 {
@@ -118,7 +117,7 @@ impl Reader {
         }
     }
 
-    /// Reads on, and returns how much there was.
+    /// Processes newly appended events and returns the number of bytes read.
     async fn read(&mut self) -> u64 {
         let Ok(mut file) = open(&self.dir.join(stored::HISTORY)).await else { return 0 };
         if file.seek(std::io::SeekFrom::Start(self.at)).await.is_err() {
@@ -188,7 +187,7 @@ impl Reader {
             }))
         });
         let seconds: Vec<Value> = seconds.collect();
-        // Nothing more comes of seconds that are long over.
+        // Old seconds receive no more events.
         let current = self.time / 1_000_000_000;
         self.seconds.retain(|number, _| number + 10 >= current);
         let [ok, fail, info] = self.totals;

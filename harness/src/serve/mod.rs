@@ -1,13 +1,13 @@
-//! `stormglass serve`: a local web page over a folder of runs.
+//! The web server behind `stormglass serve`.
 //!
-//! | module | what lives there |
+//! | module | purpose |
 //! |---|---|
-//! | [`guard`] | who may ask, and for which files |
-//! | `files` | files of runs, as what they are and nothing more |
-//! | `archive` | a run as a zip file |
-//! | `live` | a run that goes on, as its history grows |
+//! | [`guard`] | access control and path validation |
+//! | `files` | serves the files of runs |
+//! | `archive` | streams a run as a zip file |
+//! | `live` | streams the statistics of a running test |
 //!
-//! Nothing here changes anything: every request reads.
+//! The server is read-only.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -31,18 +31,18 @@ mod live;
 
 use guard::Guard;
 
-/// What all requests share.
+/// The state shared by all requests.
 pub(crate) struct Site {
-    /// The folder, without links in its path.
+    /// The canonical path of the directory of runs.
     root: PathBuf,
     catalog: Mutex<Catalog>,
     guard: Guard,
 }
 
-/// Serves the runs below `root` until `stop`; who watches a run then is not waited for.
+/// Serves the runs in `root` until `stop` completes, without waiting for open live streams.
 ///
 /// # Errors
-/// What the operating system says of the connection.
+/// Fails if `root` cannot be resolved or the listener fails.
 pub async fn serve(
     listener: tokio::net::TcpListener,
     root: &Path,
@@ -67,7 +67,7 @@ pub async fn serve(
     }
 }
 
-/// Why there is no answer, for a person.
+/// An error response with a plain-text message.
 pub(crate) struct HttpError(StatusCode, String);
 
 impl HttpError {
@@ -82,7 +82,7 @@ impl IntoResponse for HttpError {
     }
 }
 
-/// All runs and suites.
+/// Handles `GET /runs`: lists all runs and suites.
 async fn runs(State(site): State<Arc<Site>>) -> Result<Json<Value>, HttpError> {
     let listed = tokio::task::spawn_blocking(move || {
         let listing = site.catalog.lock().unwrap_or_else(PoisonError::into_inner).list();
@@ -96,7 +96,7 @@ async fn runs(State(site): State<Arc<Site>>) -> Result<Json<Value>, HttpError> {
     listed.await.map(Json).map_err(|error| HttpError(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
 }
 
-/// The results of one run, whole.
+/// Handles `GET /results/{run}`: returns the run's `results.json`.
 async fn run_results(
     State(site): State<Arc<Site>>,
     AxumPath(run): AxumPath<String>,

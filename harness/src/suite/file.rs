@@ -1,4 +1,5 @@
-//! What a suite file says. All of it is checked, each run as `stormglass run` would, before anything runs.
+//! Parses suite files. Every case is validated as `stormglass run` would validate it, before anything
+//! runs.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -19,81 +20,80 @@ use crate::cli::CommandLine;
 use crate::cli::args::{Command, RunArgs};
 use crate::plan::{Plan, PlanError};
 
-/// How many runs show a rate, if nothing is said.
 const DEFAULT_RUNS: usize = 1;
-/// About how long a run takes beside its load, s.
+/// The typical duration of a run excluding its load phase, in seconds.
 const OVERHEAD_SECONDS: f64 = 2.0;
-/// The same at most.
+/// The time allowed for the parts of a run that have no limit flag.
 const MAX_OVERHEAD: Duration = Duration::from_secs(10 * 60);
 
-/// Why there is no suite.
+/// An error in a suite file.
 #[derive(Debug, Error)]
 #[error("{}:{line}: {reason}", .file.display())]
 pub struct SuiteError {
-    /// The file.
+    /// The path of the suite file.
     pub file: PathBuf,
-    /// The line, from 1 on; 0 for the file as a whole.
+    /// The 1-based line number, or 0 if the error concerns the whole file.
     pub line: usize,
-    /// What is wrong, and what would be right.
+    /// The error message.
     pub reason: String,
 }
 
-/// Several runs of one command, by which something is to be shown.
+/// A command that is run with several seeds, and its expected result.
 #[derive(Clone, Debug)]
 pub struct Case {
-    /// Its name, which no other case has.
+    /// The name, unique within the suite.
     pub name: String,
-    /// Where this really happened, or who warns of it.
+    /// A reference to a real incident or publication that the case reproduces.
     pub precedent: String,
-    /// What `stormglass run` is told, without a seed.
+    /// The arguments of `stormglass run`, without `--seed`.
     pub run: Vec<String>,
-    /// What each run should come to.
+    /// The expected result of each run.
     pub expected: Expectation,
-    /// The seeds, a run for each.
+    /// The seeds to run with.
     pub seeds: Vec<u64>,
-    /// How many runs there are with each seed.
+    /// The number of runs per seed.
     pub repeat: usize,
-    /// How many of all runs must be as expected.
+    /// The minimum number of runs that must have the expected result.
     pub least: usize,
-    /// The same for what must be valid, because what is to be shown is not there.
+    /// The arguments of the control, which lacks the cause of the violation and must be valid.
     pub control: Vec<String>,
-    /// How many of those, with the same seeds.
+    /// The number of control runs. They use the same seeds.
     pub controls: usize,
-    /// Violations that are known and may occur.
+    /// The known issues that this case tolerates.
     pub known: Vec<KnownIssue>,
-    /// Why it cannot run here.
+    /// The reason why the case cannot run on this machine, if any.
     pub missing: Option<String>,
-    /// About how long a run takes, s.
+    /// The estimated duration of one run, in seconds.
     pub seconds: f64,
-    /// The longest that one may take, whatever happens.
+    /// The timeout after which a run is killed.
     pub longest: Duration,
 }
 
 impl Case {
-    /// How many runs there are, controls apart.
+    /// Returns the number of runs, excluding controls.
     pub fn runs(&self) -> usize {
         self.seeds.len() * self.repeat
     }
 
-    /// Has other seeds, from 1 on, and keeps the share of runs that must be as expected.
+    /// Replaces the seeds with `1..=runs` and scales `least` proportionally.
     pub fn with_runs(&mut self, runs: usize) {
         self.least = (self.least * runs).div_ceil(self.seeds.len().max(1));
         self.seeds = (1..=runs as u64).collect();
     }
 
-    /// Has each run several times.
+    /// Runs each seed `times` times and scales `least` proportionally.
     pub fn repeated(&mut self, times: usize) {
         self.least = (self.least * times).div_ceil(self.repeat);
         self.repeat = times;
     }
 }
 
-/// A suite.
+/// A parsed and validated suite file.
 #[derive(Clone, Debug)]
 pub struct Suite {
-    /// What stands above its table.
+    /// The heading of the summary.
     pub title: String,
-    /// Its cases, in their order.
+    /// The cases, with matrices and bug patterns expanded.
     pub cases: Vec<Case>,
 }
 
@@ -126,7 +126,7 @@ struct CaseTable {
     controls: Option<usize>,
 }
 
-/// The seeds of a case, and how many of their runs must be as expected.
+/// Returns the seeds of a case and the minimum number of runs that must have the expected result.
 pub(super) fn seeds_and_minimum(
     runs: Option<usize>,
     seeds: Option<&[u64]>,
@@ -134,21 +134,25 @@ pub(super) fn seeds_and_minimum(
 ) -> Result<(Vec<u64>, usize), String> {
     within(runs.unwrap_or(DEFAULT_RUNS), MAX_RUNS, "runs")?;
     let seeds = match (seeds, runs) {
-        (Some(_), Some(_)) => return Err("runs and seeds say the same; write one of them".to_owned()),
+        (Some(_), Some(_)) => {
+            return Err("`runs` and `seeds` cannot be combined; remove one of them".to_owned());
+        }
         (Some(seeds), None) => seeds.to_vec(),
         (None, runs) => (1..=runs.unwrap_or(DEFAULT_RUNS) as u64).collect(),
     };
     if seeds.iter().collect::<BTreeSet<_>>().len() < seeds.len() {
-        return Err("a seed is there twice; to repeat runs, say --repeat".to_owned());
+        return Err("duplicate seed; use --repeat to run a seed several times".to_owned());
     }
     let (runs, least) = (seeds.len(), least.unwrap_or(seeds.len()));
     if runs == 0 || least > runs {
-        return Err(format!("{least} of {runs} runs cannot be as expected"));
+        return Err(format!(
+            "cannot require {least} of {runs} runs; `runs` must be at least 1 and at least `least`"
+        ));
     }
     Ok((seeds, least))
 }
 
-/// Bugs of the catalogue, which knows their runs.
+/// A `[[bugs]]` table. The bug catalogue supplies the commands.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct BugsTable {
@@ -183,10 +187,10 @@ impl Source<'_> {
 }
 
 impl Suite {
-    /// Reads a suite file. `now` tells whose excuse is over.
+    /// Reads a suite file. `now` determines which known issues have expired.
     ///
     /// # Errors
-    /// The first thing that is wrong, with its line.
+    /// Returns the first error, with its line number.
     pub fn read(file: &Path, now: SystemTime) -> Result<Self, SuiteError> {
         let text = user_file::read_text(file, CONFIG_MIB).map_err(|error| SuiteError {
             file: file.to_owned(),
@@ -220,14 +224,13 @@ impl Suite {
             let at = table.cases.iter().rfind(|case| case.name.get_ref() == &twice.name);
             let at = at.map_or(0, |case| case.name.span().start);
             return Err(
-                source.error(at, format!("two cases are called `{}`; give one another name", twice.name))
+                source.error(at, format!("duplicate case name `{}`; rename one of the cases", twice.name))
             );
         }
         if cases.is_empty() {
-            return Err(source.error(
-                0,
-                "there is no case; write [[case]], [[matrix]], or [[bugs]] for those of the catalogue",
-            ));
+            return Err(
+                source.error(0, "the suite has no cases; add a [[case]], [[matrix]] or [[bugs]] table")
+            );
         }
         for known in &table.known {
             add_known_issue(&source, known, &mut cases, &mut size, now)?;
@@ -236,7 +239,7 @@ impl Suite {
     }
 }
 
-/// Gives a known issue to the cases that it is about.
+/// Attaches a known issue to the cases that match its pattern.
 fn add_known_issue(
     source: &Source<'_>,
     table: &KnownTable,
@@ -262,7 +265,7 @@ fn add_known_issue(
     for known in cases.iter_mut().filter(|known| pattern.matches(&known.name)) {
         if known.expected != Expectation::Valid {
             let reason = format!(
-                "`{}` is expected to be {}; a known issue is one of a case that should be valid",
+                "`{}` is expected to be {}; known issues apply only to cases that expect `valid`",
                 known.name, known.expected
             );
             return Err(error(case, reason));
@@ -272,7 +275,7 @@ fn add_known_issue(
         found = true;
         known.known.push(issue.clone());
     }
-    if found { Ok(()) } else { Err(error(case, format!("no case is called `{}`", case.get_ref()))) }
+    if found { Ok(()) } else { Err(error(case, format!("no case matches `{}`", case.get_ref()))) }
 }
 
 fn parse_case(source: &Source<'_>, table: &CaseTable) -> Result<Case, SuiteError> {
@@ -301,31 +304,31 @@ fn parse_case(source: &Source<'_>, table: &CaseTable) -> Result<Case, SuiteError
     })
 }
 
-/// What is known of a command that can be planned.
+/// The availability and duration of a validated command.
 #[derive(Default)]
 pub(super) struct Estimate {
-    /// Why it cannot run here.
+    /// The reason why it cannot run on this machine, if any.
     pub(super) missing: Option<String>,
-    /// About how long it takes, s.
+    /// The estimated duration, in seconds.
     pub(super) seconds: f64,
-    /// The longest that it may take.
+    /// The timeout after which the run is killed.
     pub(super) longest: Duration,
 }
 
-/// The words of a command, and what is known of it.
+/// Splits a command into arguments and validates it.
 fn words(source: &Source<'_>, text: &Spanned<String>) -> Result<(Vec<String>, Estimate), SuiteError> {
     let at = text.span().start;
-    let words = shlex::split(text.get_ref()).ok_or_else(|| source.error(at, "a quote is not closed"))?;
+    let words = shlex::split(text.get_ref()).ok_or_else(|| source.error(at, "unclosed quote"))?;
     let estimate = check(&words).map_err(|error| source.error(at, error))?;
     Ok((words, estimate))
 }
 
-/// Plans a run as it will be planned, and says what is missing for it.
+/// Validates the arguments of a run by planning it. A missing program is not an error.
 pub(super) fn check(words: &[String]) -> Result<Estimate, PlanError> {
     let typed = ["stormglass", "run"].into_iter().chain(words.iter().map(String::as_str));
     let (args, options) = match CommandLine::try_parse_from(typed) {
         Ok(CommandLine { command: Command::Run(args), run, .. }) => (args, run),
-        Ok(_) => return Err(PlanError::Bad("this is no run".to_owned())),
+        Ok(_) => return Err(PlanError::Bad("not a `run` command".to_owned())),
         Err(error) => {
             let text = error.to_string();
             let first = text.lines().next().unwrap_or_default();
@@ -334,10 +337,10 @@ pub(super) fn check(words: &[String]) -> Result<Estimate, PlanError> {
     };
     let RunArgs { seed, json, quiet, verbose, out, .. } = &*args;
     if seed.is_some() || *json || *quiet || *verbose || out != Path::new("runs") {
-        let message = "--seed, --out, --json, --quiet and --verbose are the suite's to say";
+        let message = "--seed, --out, --json, --quiet and --verbose are set by the suite; remove them";
         return Err(PlanError::Bad(message.to_owned()));
     }
-    // Each part bounds itself; this is for a run that does not.
+    // Every phase has a time limit, so this timeout only catches a hung run.
     let longest = args.time_limit * 2 + args.recovery_limit + args.check_limit + MAX_OVERHEAD;
     let seconds = args.time_limit.as_secs_f64() + OVERHEAD_SECONDS;
     match Plan::new(&args, "stormglass", 1).and_then(|plan| plan.with_options(&args, &options)) {
@@ -387,8 +390,9 @@ fn bug_cases(source: &Source<'_>, table: &BugsTable, size: &mut Size) -> Result<
             });
         }
         if cases.len() == before {
-            return Err(source
-                .error(at, format!("no bug is called `{}`; see `stormglass list bugs`", name.get_ref())));
+            return Err(
+                source.error(at, format!("no bug matches `{}`; see `stormglass list bugs`", name.get_ref()))
+            );
         }
     }
     Ok(cases)

@@ -1,14 +1,15 @@
-//! How large a suite may be. Sizes are counted before anything of that size is allocated.
+//! Size limits for suites, enforced before the memory is allocated.
 
-/// Cases of a suite, counting every combination of a matrix.
+/// The maximum number of cases, counting every combination of a matrix.
 pub(crate) const MAX_CASES: usize = 10_000;
-/// Runs of a suite, including repetitions and controls.
+/// The maximum number of runs, including repetitions and controls.
 pub(crate) const MAX_RUNS: usize = 1_000_000;
-/// Runs at the same time; each has a thread and a cluster.
+/// The maximum number of parallel runs. Each needs a thread and a cluster.
 pub(crate) const MAX_JOBS: usize = 1_024;
-/// `[[known]]` entries of a suite, and `but` entries of a matrix. Each is compared with every case.
+/// The maximum number of `[[known]]` entries per suite and `but` entries per matrix. Each is matched
+/// against every case.
 pub(crate) const MAX_PATTERNS: usize = 1_000;
-/// Text that matrices and known issues copy into cases, in MiB.
+/// The maximum amount of text that matrices and known issues may copy into cases.
 const MAX_COPIED_MIB: usize = 16;
 
 /// The size of a suite so far.
@@ -35,7 +36,7 @@ impl Size {
     }
 }
 
-/// Refuses a count above its limit.
+/// Returns an error if `count` exceeds `limit`.
 pub(super) fn within(count: usize, limit: usize, what: &str) -> Result<(), String> {
     if count > limit {
         return Err(format!("{count} {what} exceed the limit of {limit}; reduce them, or split the suite"));

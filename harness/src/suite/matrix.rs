@@ -1,4 +1,4 @@
-//! Cases by the dozen: every target with every workload, every storm and every option.
+//! Expands a `[[matrix]]` into one case per combination of target, workload, faults and options.
 
 use glob::Pattern;
 use results::suite::Expectation;
@@ -9,13 +9,13 @@ use super::file::{Case, Estimate, Source, SuiteError, check, seeds_and_minimum};
 use super::limits::{MAX_PATTERNS, Size, within};
 use crate::plan::PlanError;
 
-/// What `Plan` says of a workload that a target does not have.
-const UNSUPPORTED_WORKLOAD: &str = "workload of this target";
+/// The `what` of the plan error for a workload that the target does not support.
+const UNSUPPORTED_WORKLOAD: &str = "workload for this target";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct MatrixTable {
-    /// Stands before the names of its cases.
+    /// A prefix for the case names.
     #[serde(default)]
     name: String,
     targets: Spanned<Vec<String>>,
@@ -23,14 +23,14 @@ pub(super) struct MatrixTable {
     workloads: Vec<String>,
     #[serde(default)]
     faults: Vec<String>,
-    /// Further words of the command, such as `--opt reads=any`.
+    /// Alternative sets of extra arguments, such as `--opt reads=any`.
     #[serde(default)]
     options: Vec<String>,
-    /// The words that all have.
+    /// The arguments shared by all cases.
     #[serde(default)]
     run: String,
     expect: Option<Spanned<String>>,
-    /// Cases of which something else is expected.
+    /// Exceptions for individual cases.
     #[serde(default, rename = "but")]
     exceptions: Vec<Exception>,
     runs: Option<usize>,
@@ -43,18 +43,18 @@ pub(super) struct MatrixTable {
 struct Exception {
     case: Spanned<String>,
     expect: Option<Spanned<String>>,
-    /// Why there shall be no such case.
+    /// The reason for omitting the matching cases.
     skip: Option<String>,
 }
 
-/// What a matrix has of one kind, and the words that each stands for.
+/// The values of one dimension, and a function that turns a value into arguments.
 type Axis<'a> = (&'a [String], &'a dyn Fn(&str) -> Result<Vec<String>, String>);
 
-/// What is written of one case: its name and its words.
+/// The name and arguments of one case.
 type Cell = (String, Vec<String>);
 
 impl MatrixTable {
-    /// Its cases. A target is left out of workloads that it does not have, if others have them.
+    /// Returns the cases, omitting combinations in which the target does not support the workload.
     pub(super) fn cases(&self, source: &Source<'_>, size: &mut Size) -> Result<Vec<Case>, SuiteError> {
         let at = self.targets.span().start;
         let fail = |reason: String| source.error(at, reason);
@@ -105,16 +105,18 @@ impl MatrixTable {
                 longest,
             });
         }
-        // Whoever has no case at all was not meant to be left out.
+        // A target or workload that ends up without any case is probably a mistake.
         for name in self.targets.get_ref().iter().chain(&self.workloads) {
             let has = |words: &Vec<String>| words.contains(name);
             if unsupported.iter().any(has) && !cases.iter().any(|case| has(&case.run)) {
-                return Err(fail(format!("`{name}` fits to nothing here; see `stormglass list targets`")));
+                return Err(fail(format!(
+                    "`{name}` has no supported combination in this matrix; see `stormglass list targets`"
+                )));
             }
         }
         if let Some((.., exception, _)) = exceptions.iter().find(|(.., met)| !met) {
             let name = exception.case.get_ref();
-            return Err(source.error(exception.case.span().start, format!("no case is called `{name}`")));
+            return Err(source.error(exception.case.span().start, format!("no case matches `{name}`")));
         }
         Ok(cases)
     }
@@ -132,10 +134,9 @@ impl MatrixTable {
         size.add_text(cases.saturating_mul(self.name.len() + self.run.len() + values + expectation))
     }
 
-    /// Every combination.
+    /// Returns every combination.
     fn cells(&self) -> Result<Vec<Cell>, String> {
-        let split =
-            |text: &str| shlex::split(text).ok_or_else(|| format!("a quote is not closed in `{text}`"));
+        let split = |text: &str| shlex::split(text).ok_or_else(|| format!("unclosed quote in `{text}`"));
         let common = split(&self.run)?;
         let flagged = |flag: &str, value: &str| vec![flag.to_owned(), value.to_owned()];
         let axes: [Axis<'_>; 4] = [

@@ -1,13 +1,13 @@
-//! Many runs from a file, and whether each came to what was expected.
+//! Executes the runs in a suite file and compares their results with the expected ones.
 //!
-//! | module | what lives there |
+//! | module | purpose |
 //! |---|---|
-//! | [`mod@file`], [`matrix`] | what a suite file says, checked |
-//! | `limits` | how large a suite may be |
-//! | [`order`] | which run comes when, and of which shard |
-//! | [`runner`] | carries them out, each a process of its own |
-//! | [`stored`] | the results on disk, also of a suite that was cut off |
-//! | [`progress`] | what a person sees meanwhile |
+//! | [`mod@file`], [`matrix`] | parse and validate suite files |
+//! | `limits` | size limits |
+//! | [`order`] | ordering and sharding |
+//! | [`runner`] | executes each run in a child process |
+//! | [`stored`] | stores complete and partial results |
+//! | [`progress`] | the progress display |
 
 pub mod file;
 pub(crate) mod limits;

@@ -1,4 +1,4 @@
-//! Which run comes when, and which cases are of which shard.
+//! Orders the runs of a suite and assigns cases to shards.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -9,27 +9,29 @@ use super::{Case, Suite};
 #[doc(hidden)]
 pub use crate::compat::commands::order::*;
 
-/// A run that is still to do.
+/// A pending run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Job {
-    /// The number of its case.
+    /// The index of the case in the suite.
     pub case: usize,
-    /// Whether it is a run of the control.
+    /// Whether this is a control run.
     pub control: bool,
-    /// Its seed.
+    /// The seed to run with.
     pub seed: u64,
-    /// Which of several runs with this seed, from 1 on.
+    /// The 1-based repetition of this seed.
     pub attempt: usize,
 }
 
-/// All runs, those of one case together, so that what was cut off has whole cases.
+/// Returns all runs grouped by case, so that an interrupted suite has complete cases.
 pub fn by_case(suite: &Suite) -> VecDeque<Job> {
     let cases = suite.cases.iter().enumerate().filter(|(_, case)| case.missing.is_none());
     cases.flat_map(|(number, case)| of_case(number, case)).collect()
 }
 
-/// The same with what tells most first, for whoever has no time for all: first a run of each case, beginning with those
-/// that were not as expected the last time and with the short ones, then a second of each, and so on.
+/// Returns all runs with the most informative first, for a suite with a time budget.
+///
+/// Each round has one run of every case. Within a round, the cases in `previously_failed` come first, then shorter
+/// cases before longer ones.
 pub fn by_priority(suite: &Suite, previously_failed: &BTreeSet<String>) -> VecDeque<Job> {
     let mut jobs: Vec<((usize, bool, u64, usize), Job)> = Vec::new();
     for (number, case) in suite.cases.iter().enumerate().filter(|(_, case)| case.missing.is_none()) {
@@ -57,7 +59,8 @@ fn of_case(number: usize, case: &Case) -> impl Iterator<Item = Job> + '_ {
     )
 }
 
-/// Keeps the cases of one shard. All shards take about as long; each case is whole in one of them.
+/// Keeps only the cases of one shard. Shards are balanced by estimated duration, and a case is never
+/// split.
 pub fn keep_shard(suite: &mut Suite, shard: Shard) {
     let cost = |case: &Case| case.seconds * (case.runs() + case.controls) as f64;
     let mut order: Vec<usize> = (0..suite.cases.len()).collect();
@@ -66,7 +69,7 @@ pub fn keep_shard(suite: &mut Suite, shard: Shard) {
     let mut selected = BTreeSet::new();
     for case in order {
         let lightest = (0..loads.len()).min_by(|a, b| f64::total_cmp(&loads[*a], &loads[*b])).unwrap_or(0);
-        // Cases that cost nothing are spread as well.
+        // The minimum cost spreads zero-cost cases too.
         loads[lightest] += cost(&suite.cases[case]).max(0.001);
         if lightest + 1 == shard.index {
             selected.insert(case);
@@ -103,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn every_case_is_in_one_shard_and_shards_take_equally_long() {
+    fn shards_are_disjoint_complete_and_balanced() {
         let seconds: Vec<f64> = (1..=20).map(f64::from).collect();
         let mut seen = Vec::new();
         for index in 1..=4 {
@@ -118,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn what_tells_most_comes_first() {
+    fn failed_and_short_cases_come_first() {
         let suite = suite(&[9.0, 1.0, 5.0]);
         let order = by_priority(&suite, &BTreeSet::from(["2".to_owned()]));
         let actual: Vec<(usize, bool, u64)> =

@@ -1,4 +1,5 @@
-//! Many runs at once, for a person: a line for each that goes on and one for all; plain lines without a terminal.
+//! The progress display of a suite: a line per active run and an overall bar on a terminal, plain lines
+//! otherwise.
 
 use std::io::IsTerminal;
 use std::time::Duration;
@@ -10,12 +11,12 @@ use results::text::{shorten, visible};
 use super::{Case, SuiteEvent};
 use crate::output;
 
-/// How long a line may be about one run.
+/// The maximum length of the line for a finished run.
 const LINE_CHARS: usize = 500;
-/// How often times are drawn anew.
+/// How often the elapsed times are redrawn.
 const DRAW_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Says on standard error how far a suite is.
+/// Reports the progress of a suite on standard error.
 pub struct SuiteProgress {
     lines: Option<(MultiProgress, ProgressBar, Vec<ProgressBar>)>,
 }
@@ -25,7 +26,7 @@ fn style(template: &str) -> ProgressStyle {
 }
 
 impl SuiteProgress {
-    /// Begins, with so many runs at once.
+    /// Starts the display for `jobs` parallel runs.
     pub fn start(jobs: usize) -> Self {
         if !std::io::stderr().is_terminal() {
             return SuiteProgress { lines: None };
@@ -43,7 +44,7 @@ impl SuiteProgress {
         SuiteProgress { lines: Some((all, whole, workers)) }
     }
 
-    /// Takes note.
+    /// Updates the display for an event.
     pub fn update(&self, event: &SuiteEvent<'_>) {
         match (&self.lines, event) {
             (Some((_, whole, _)), SuiteEvent::Planned(all, done)) => {
@@ -52,11 +53,11 @@ impl SuiteProgress {
                 whole.reset_eta();
             }
             (_, SuiteEvent::Anew) => {
-                output::err("nothing was cut off that this program had begun; the suite begins anew")
+                output::err("this build has no interrupted suite to resume; starting from the beginning")
             }
             (None, SuiteEvent::Planned(_, 0)) => {}
             (None, SuiteEvent::Planned(all, done)) => {
-                output::err(format_args!("{done} of {all} runs were done before"))
+                output::err(format_args!("resuming: {done} of {all} runs are already done"))
             }
             (Some((_, _, workers)), SuiteEvent::Began(worker, case, job)) => {
                 if let Some(line) = workers.get(*worker) {
@@ -79,7 +80,7 @@ impl SuiteProgress {
                         if let Some(line) = workers.get(*worker) {
                             line.set_message("");
                         }
-                        // What is as it should be needs no line where there is a bar.
+                        // With a progress bar, only unexpected results get a line.
                         if !expected {
                             let _ = all.println(line);
                         }
@@ -100,7 +101,7 @@ impl SuiteProgress {
 }
 
 fn control_suffix(control: bool) -> &'static str {
-    if control { " without it" } else { "" }
+    if control { " (control)" } else { "" }
 }
 
 fn ended(case: &Case, control: bool, expected: bool, run: &SuiteRun) -> String {

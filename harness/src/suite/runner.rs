@@ -1,5 +1,5 @@
-//! Carries out a suite. Each run is a process of its own: its sandbox wants that, and what goes wrong with one
-//! touches no other.
+//! Executes a suite. Each run is a child process, because the sandbox requires that and because it
+//! isolates failures.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::fs::File;
@@ -23,61 +23,61 @@ use crate::plan::{shell_words, without_secrets};
 #[doc(hidden)]
 pub use crate::compat::commands::suite::*;
 
-/// How often a run is looked at.
+/// How often a child process is polled for its exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Whose files are kept.
+/// When to keep the files of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Keep {
-    /// Those of runs that were not as expected
+    /// Keep runs with an unexpected result
     OnFailure,
-    /// Those of every run
+    /// Keep every run
     Always,
-    /// None
+    /// Keep no runs
     Never,
 }
 
-/// What whoever watches is told.
+/// A progress event of a running suite.
 pub enum SuiteEvent<'a> {
-    /// How many runs there will be, and how many there were before.
+    /// The total number of runs, and the number completed before resuming.
     Planned(usize, usize),
-    /// There is nothing to go on with: the last time came to its end, or another build of the program ran it.
+    /// There is nothing to resume: the previous execution finished, or a different build ran it.
     Anew,
-    /// A worker begins a run.
+    /// The worker with this index started a run.
     Began(usize, &'a Case, Job),
-    /// It is over.
+    /// The worker with this index finished a run.
     Ended(usize, &'a Case, Job, &'a SuiteRun),
 }
 
-/// Told of what happens, from several threads.
+/// A callback for progress events, called from several threads.
 pub type Watcher<'w> = dyn Fn(SuiteEvent<'_>) + Sync + 'w;
 
-/// How a suite is carried out.
+/// Executes suites with these settings.
 pub struct Runner<'a> {
-    /// This program, as it is named in commands that run it again.
+    /// The program name to show in rerun commands.
     pub program: PathBuf,
-    /// Where results and runs are kept.
+    /// The directory for results and runs.
     pub out: PathBuf,
-    /// How many runs go on at once.
+    /// The number of parallel runs.
     pub jobs: usize,
-    /// Whose files are kept.
+    /// When to keep the files of a run.
     pub keep: Keep,
-    /// How often a run is tried again in which the harness failed. One that found a violation never is.
+    /// The number of retries after a harness failure. A run that found a violation is never retried.
     pub retry_harness: usize,
-    /// How long all may take.
+    /// The time budget for the whole suite.
     pub budget: Option<Duration>,
-    /// Whether to go on where an earlier suite was cut off.
+    /// Whether to continue an interrupted execution.
     pub resume: bool,
-    /// Which part of the suite this is.
+    /// The shard to record in the results.
     pub shard: Option<Shard>,
-    /// Who is told.
+    /// Receives progress events.
     pub watcher: &'a Watcher<'a>,
 }
 
-/// What came of controls, by their words and seed.
+/// The results of control runs, by arguments, seed and repetition.
 type ControlCache = Mutex<HashMap<(Vec<String>, u64, usize), SuiteRun>>;
 
-/// What the workers share.
+/// The state shared by the workers.
 struct Shared<'s> {
     suite: &'s Suite,
     began: Instant,
@@ -85,15 +85,15 @@ struct Shared<'s> {
     finished: Mutex<FinishedRuns>,
     results: Mutex<SuiteResults>,
     known: ControlCache,
-    /// How long runs took the last time, s, by case.
+    /// The longest run of each case in the previous execution, in seconds.
     previous_durations: HashMap<String, f64>,
 }
 
 impl Runner<'_> {
-    /// Runs all of it.
+    /// Executes the suite and stores its results.
     ///
     /// # Errors
-    /// When results cannot be written.
+    /// Fails if the results cannot be written.
     pub fn run(&self, suite: &Suite) -> Result<SuiteResults, StoredError> {
         let blank = self.blank(suite);
         let mut results = blank.clone();
@@ -136,7 +136,7 @@ impl Runner<'_> {
                 case.skipped = Some(Skipped::Budget);
             }
         }
-        // Without results the suite has not come to its end, and can be gone on with.
+        // Return before writing results.json, so that the suite counts as unfinished and can be resumed.
         settled.map_err(|error| StoredError::of(&self.out, error))?;
         stored::write(&self.out, &results)?;
         Ok(results)
@@ -151,7 +151,7 @@ impl Runner<'_> {
             let command = command(if job.control { &case.control } else { &case.run });
             let line = Finished { case: case.name.clone(), command, control: job.control, run };
             if !lock(&shared.finished).add(&line) {
-                // What is not kept need not be done.
+                // Further results could not be stored, so start no more runs.
                 lock(&shared.jobs).clear();
             }
             let mut results = lock(&shared.results);
@@ -160,7 +160,7 @@ impl Runner<'_> {
         }
     }
 
-    /// The next run for which there is time.
+    /// Takes the next run that fits in the remaining budget.
     fn next(&self, shared: &Shared<'_>) -> Option<Job> {
         let mut jobs = lock(&shared.jobs);
         let left = self.budget.map(|budget| budget.saturating_sub(shared.began.elapsed()).as_secs_f64());
@@ -174,7 +174,7 @@ impl Runner<'_> {
     fn run_job(&self, case: &Case, job: Job, known: &ControlCache) -> SuiteRun {
         let (words, expected) =
             if job.control { (&case.control, &Expectation::Valid) } else { (&case.run, &case.expected) };
-        // Several bugs have one control.
+        // Several bugs may share a control.
         let same = (words.clone(), job.seed, job.attempt);
         if let Some(run) = lock(known).get(&same).filter(|_| job.control) {
             return run.clone();
@@ -201,7 +201,7 @@ impl Runner<'_> {
         };
         match dir {
             Some(dir) if keeps => run.folder = Some(relative_run_dir(&dir)),
-            // What is left of it does no harm.
+            // Leftover files are harmless.
             Some(dir) => drop(std::fs::remove_dir_all(dir)),
             None => {}
         }
@@ -211,7 +211,7 @@ impl Runner<'_> {
         run
     }
 
-    /// Runs a command, and returns what came of it, with the folder that it left.
+    /// Executes one run and returns its result and directory.
     fn start(
         &self,
         words: &[String],
@@ -221,14 +221,15 @@ impl Runner<'_> {
         let mut stdout = tempfile::tempfile().map_err(|error| error.to_string())?;
         let mut stderr = tempfile::tempfile().map_err(|error| error.to_string())?;
         let copy = |file: &File| file.try_clone().map(Stdio::from).map_err(|error| error.to_string());
-        // The file may be another one by now: this is the program that runs.
+        // The binary on disk may have been replaced since the suite started.
         let mut command = Command::new("/proc/self/exe");
         command.arg0(&self.program);
         command.arg("run").args(words).args(["--seed", &seed.to_string(), "--json", "--quiet", "--out"]);
         command.arg(self.out.join(RUNS));
         command.stdin(Stdio::null()).stdout(copy(&stdout)?).stderr(copy(&stderr)?);
-        // A suite that is killed takes its runs along, which tidy up.
-        // SAFETY: between fork and exec there is one system call, and no memory is asked for.
+        // If the suite is killed, its runs get SIGTERM and clean up.
+        //
+        // SAFETY: the closure makes one system call between fork and exec, and does not allocate.
         unsafe {
             command.pre_exec(|| set_pdeathsig(Signal::SIGTERM).map_err(std::io::Error::from));
         }
@@ -238,7 +239,7 @@ impl Runner<'_> {
             match child.try_wait().map_err(|error| error.to_string())? {
                 Some(status) => break status,
                 None if began.elapsed() >= longest => {
-                    // Its sandbox goes with it.
+                    // Killing the child also destroys its sandbox.
                     let _ = child.kill();
                     let _ = child.wait();
                     return Err(format!("the run did not end within {} s", longest.as_secs()));
@@ -258,17 +259,17 @@ impl Runner<'_> {
             Some(results) => Ok((SuiteRun::from(&results), dir)),
             None => {
                 let stderr = String::from_utf8_lossy(&read(&mut stderr)?).into_owned();
-                let last = stderr.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("it said nothing");
+                let last = stderr.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("no error output");
                 Err(format!("{status}: {last}"))
             }
         }
     }
 }
 
-/// Where runs are kept, below the folder of the suite.
+/// The subdirectory of a suite that holds its runs.
 const RUNS: &str = "runs";
 
-/// The folder of a run as seen from that of the suite.
+/// Returns the path of a run relative to the suite's directory.
 fn relative_run_dir(dir: &Path) -> String {
     let parts: Vec<_> =
         dir.components().rev().take(2).map(|part| part.as_os_str().to_string_lossy()).collect();
@@ -276,18 +277,18 @@ fn relative_run_dir(dir: &Path) -> String {
     std::iter::once(RUNS).chain(named).collect::<Vec<&str>>().join("/")
 }
 
-/// A run that panicked leaves the others' results as they are.
+/// Ignores poisoning, because a panic in one worker does not affect the other results.
 fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Whether a run need not be tried again. What broke a promise has broken it, however often it is tried; also when the
-/// harness failed afterwards.
+/// Returns whether a result is final. A violation is final even if the harness failed afterwards.
 fn is_final(run: &SuiteRun) -> bool {
     run.exit_code <= 3 || !run.anomalies.is_empty()
 }
 
-/// Puts what is done already where it belongs, and leaves the rest to do. What ended in a failure of ours is done again.
+/// Moves previously finished runs from `jobs` to `results`. Runs that ended in a harness failure are
+/// repeated.
 fn restore_finished(results: &mut SuiteResults, jobs: &mut VecDeque<Job>, finished: Vec<Finished>) {
     for Finished { case, command, control, run } in finished {
         let Some(number) = results.cases.iter().position(|known| known.name == case) else { continue };
@@ -304,7 +305,7 @@ fn restore_finished(results: &mut SuiteResults, jobs: &mut VecDeque<Job>, finish
     }
 }
 
-/// The cases that were not as expected the last time.
+/// Returns the cases that had unexpected results in the previous execution.
 fn previously_failed(out: &Path) -> BTreeSet<String> {
     let before = stored::read(out).unwrap_or_default();
     let previously_failed =
@@ -312,7 +313,7 @@ fn previously_failed(out: &Path) -> BTreeSet<String> {
     previously_failed.map(|case| case.name).collect()
 }
 
-/// How long the longest run of each case took the last time, s.
+/// Returns the longest run of each case in the previous execution, in seconds.
 fn previous_durations(out: &Path) -> HashMap<String, f64> {
     let mut previous_durations = HashMap::new();
     for finished in stored::finished(out).into_iter().filter(|finished| !finished.control) {
@@ -322,7 +323,7 @@ fn previous_durations(out: &Path) -> HashMap<String, f64> {
     previous_durations
 }
 
-/// What tells a program from another build of it.
+/// Identifies a build by the size and modification time of its binary.
 fn build_id(program: &Path) -> String {
     let metadata = std::fs::metadata(program).ok();
     let changed =

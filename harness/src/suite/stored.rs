@@ -1,6 +1,7 @@
-//! A suite on disk: what was planned, each run as soon as it is over, and in the end what came of all.
+//! Stores a suite on disk: first the plan, then each run as it finishes, and finally the results.
 //!
-//! `suite.json` and `finished.jsonl` are enough to go on, or to know what there is, when a suite was killed.
+//! If the suite is killed, `suite.json` and `finished.jsonl` suffice to resume it or to show partial
+//! results.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -22,7 +23,7 @@ const JUNIT: &str = "junit.xml";
 const SUMMARY: &str = "summary.md";
 const PAGE: &str = "index.html";
 const TIMES: &str = "times.jsonl";
-/// How many of them are told.
+/// The number of most recent executions that [`times`] returns.
 const MAX_TIMES: usize = 200;
 
 use super::limits::{MAX_CASES, within};
@@ -30,7 +31,7 @@ use super::limits::{MAX_CASES, within};
 #[doc(hidden)]
 pub use crate::compat::commands::stored::*;
 
-/// Why stored results cannot be used.
+/// An error reading or writing the files of a suite.
 #[derive(Debug, Error)]
 #[error("{}: {reason}", .path.display())]
 pub struct StoredError {
@@ -39,7 +40,6 @@ pub struct StoredError {
 }
 
 impl StoredError {
-    /// What the operating system said of a file or folder.
     pub(super) fn of(path: &Path, error: std::io::Error) -> Self {
         Self::new(path, error)
     }
@@ -49,32 +49,33 @@ impl StoredError {
     }
 }
 
-/// A run that is over.
+/// A finished run: one line of `finished.jsonl`.
 #[derive(Serialize, Deserialize)]
 pub struct Finished {
-    /// The name of its case.
+    /// The name of the case.
     pub case: String,
-    /// What it ran, without the seed.
+    /// The command, without the seed.
     pub command: String,
-    /// Whether it was a control.
+    /// Whether this was a control run.
     pub control: bool,
-    /// What came of it.
+    /// The result of the run.
     pub run: SuiteRun,
 }
 
-/// The list of the runs that are over, as it grows.
+/// Appends to `finished.jsonl`.
 pub struct FinishedRuns {
     file: File,
-    /// What the disk said when it refused one.
+    /// The first write error.
     error: Option<std::io::Error>,
-    /// What it did not take since.
+    /// The lines not written because of that error.
     unwritten: Vec<String>,
-    /// Those of them that broke a promise, in words.
+    /// Descriptions of the violations among the unwritten runs.
     violations: Vec<String>,
 }
 
 impl FinishedRuns {
-    /// Writes down that a run is over. `false` as soon as the disk has refused one: then nothing more should begin.
+    /// Appends a finished run. Returns `false` once any write has failed, after which no more runs
+    /// should start.
     pub fn add(&mut self, finished: &Finished) -> bool {
         let line = serde_json::to_string(finished).unwrap_or_default() + "\n";
         if self.error.is_none() {
@@ -91,34 +92,35 @@ impl FinishedRuns {
         false
     }
 
-    /// Tries once more to write what was refused.
+    /// Retries the lines that could not be written.
     ///
     /// # Errors
-    /// What the disk said the first time. If violations would be lost without a word, they are named.
+    /// Returns the first write error. If the retry fails too, the message lists the violations that were
+    /// not stored.
     pub fn settle(&mut self) -> std::io::Result<()> {
         let Some(error) = self.error.take() else { return Ok(()) };
-        // The first may have been written in part.
+        // The first line may have been partly written.
         let text = format!("\n{}", self.unwritten.concat());
         if self.file.write_all(text.as_bytes()).is_ok() || self.violations.is_empty() {
             return Err(error);
         }
         let lost = self.violations.join("; ");
-        Err(std::io::Error::new(error.kind(), format!("{error}; not kept, and a violation: {lost}")))
+        Err(std::io::Error::new(error.kind(), format!("{error}; these violations were not stored: {lost}")))
     }
 }
 
-/// Where the results of a suite are, by the name of its file.
+/// Returns the result directory for a suite file.
 pub fn result_dir(out: &Path, file: &Path) -> PathBuf {
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
     out.join(format!("suite-{stem}"))
 }
 
-/// Writes what is planned, and opens the list of finished runs; a new one unless the suite goes on.
+/// Writes `suite.json` and opens `finished.jsonl`, truncating it unless `resume` is set.
 pub fn begin(out: &Path, planned: &SuiteResults, resume: bool) -> Result<FinishedRuns, StoredError> {
     let fail = |error: std::io::Error| StoredError::new(out, error);
     std::fs::create_dir_all(out).map_err(fail)?;
     let json = serde_json::to_vec_pretty(planned).map_err(|error| StoredError::new(out, error))?;
-    // Results of an earlier time are not those of this one.
+    // Remove the results of the previous execution.
     for name in [RESULTS, JUNIT, SUMMARY, PAGE] {
         match std::fs::remove_file(out.join(name)) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(fail(error)),
@@ -129,21 +131,21 @@ pub fn begin(out: &Path, planned: &SuiteResults, resume: bool) -> Result<Finishe
     let mut options = OpenOptions::new();
     let options = if resume { options.append(true) } else { options.write(true).truncate(true) };
     let mut file = options.create(true).open(out.join(FINISHED)).map_err(fail)?;
-    // The last line may be torn, and the next one must not be a part of it.
+    // The last line may be incomplete, so start a new one.
     if resume {
         file.write_all(b"\n").map_err(fail)?;
     }
     Ok(FinishedRuns { file, error: None, unwritten: Vec::new(), violations: Vec::new() })
 }
 
-/// The runs that are over, in the order in which they ended.
+/// Returns the finished runs in order of completion.
 pub fn finished(out: &Path) -> Vec<Finished> {
     let text = read_file(&out.join(FINISHED)).unwrap_or_default();
     let lines = text.split(|byte| *byte == b'\n');
     lines.filter_map(|line| serde_json::from_slice(line).ok()).collect()
 }
 
-/// Writes what came of it, for everybody who reads.
+/// Writes the results as JSON, JUnit XML, Markdown and HTML.
 pub fn write(out: &Path, results: &SuiteResults) -> Result<(), StoredError> {
     let fail = |error: &dyn std::fmt::Display| StoredError::new(out, error);
     let json = serde_json::to_vec_pretty(results).map_err(|error| fail(&error))?;
@@ -160,7 +162,7 @@ pub fn write(out: &Path, results: &SuiteResults) -> Result<(), StoredError> {
     Ok(())
 }
 
-/// What is remembered of each time that a suite ran.
+/// Appends a summary of this execution to `times.jsonl`.
 fn append_time(out: &Path, results: &SuiteResults) -> std::io::Result<()> {
     let seconds: Vec<f64> = results.cases.iter().filter_map(CaseResult::median_seconds).collect();
     let line = json!({
@@ -175,22 +177,22 @@ fn append_time(out: &Path, results: &SuiteResults) -> std::io::Result<()> {
     writeln!(times, "{line}")
 }
 
-/// Each time that a suite ran, the oldest first.
+/// Returns the summaries of the most recent executions, oldest first.
 pub fn times(out: &Path) -> Vec<Json> {
     let text = String::from_utf8(read_file(&out.join(TIMES)).unwrap_or_default()).unwrap_or_default();
     let times: Vec<Json> = text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
     times[times.len().saturating_sub(MAX_TIMES)..].to_vec()
 }
 
-/// What an earlier time has left that did not come to its end, if the same program ran the same; nothing else can be
-/// gone on with.
+/// Returns the finished runs of an interrupted execution, or `None` if it completed or a different build
+/// ran it.
 pub fn resumable_runs(out: &Path, planned: &SuiteResults) -> Option<Vec<Finished>> {
     let before = parse(&out.join(PLANNED)).ok()?;
     let same = before.program == planned.program && !out.join(RESULTS).exists();
     same.then(|| finished(out))
 }
 
-/// Reads results: a file, or the folder of a suite, also of one that did not come to its end.
+/// Reads results from a file or from a suite directory, which may be incomplete.
 pub fn read(path: &Path) -> Result<SuiteResults, StoredError> {
     let file = if path.is_dir() { path.join(RESULTS) } else { path.to_owned() };
     if path.is_dir() && !file.exists() && path.join(PLANNED).exists() {
@@ -208,9 +210,12 @@ pub fn read(path: &Path) -> Result<SuiteResults, StoredError> {
 fn parse(file: &Path) -> Result<SuiteResults, StoredError> {
     let text = read_file(file).map_err(|error| StoredError::new(file, error))?;
     let results: SuiteResults = serde_json::from_slice(&text)
-        .map_err(|error| StoredError::new(file, format!("these are no results of a suite: {error}")))?;
+        .map_err(|error| StoredError::new(file, format!("not a suite results file: {error}")))?;
     if results.format > FORMAT {
-        let reason = format!("format {}, and this version reads up to {FORMAT}", results.format);
+        let reason = format!(
+            "format {} is newer than this version supports ({FORMAT}); upgrade Stormglass",
+            results.format
+        );
         return Err(StoredError::new(file, reason));
     }
     let shards = results.shards.max(results.shard.map(|shard| shard.count)).unwrap_or(0);
@@ -218,7 +223,7 @@ fn parse(file: &Path) -> Result<SuiteResults, StoredError> {
     Ok(results)
 }
 
-/// Puts finished runs where they belong; those of other commands are left out.
+/// Adds finished runs to their cases, ignoring runs whose command has changed.
 fn fill(results: &mut SuiteResults, finished: Vec<Finished>) {
     let mut numbers = BTreeMap::new();
     for (number, case) in results.cases.iter().enumerate() {
@@ -231,7 +236,7 @@ fn fill(results: &mut SuiteResults, finished: Vec<Finished>) {
             false if case.command == command => &mut case.runs,
             _ => continue,
         };
-        // One that was done again takes the place of the first.
+        // A retried run replaces the earlier result.
         runs.retain(|known| (known.seed, known.attempt) != (run.seed, run.attempt));
         runs.push(run);
     }
@@ -242,7 +247,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_violation_that_the_disk_refuses_is_named() {
+    fn write_error_names_the_unstored_violations() {
         let run = |anomalies: &[&str]| {
             let mut run = SuiteRun::failed(7, "element 3 was lost".to_owned());
             run.anomalies = anomalies.iter().map(|&name| name.to_owned()).collect();
@@ -253,6 +258,6 @@ mod tests {
         assert!(!list.add(&run(&[])) && !list.add(&run(&["lost"])));
         let error = list.settle().unwrap_err();
         assert_eq!(error.kind(), std::io::ErrorKind::StorageFull);
-        assert!(error.to_string().ends_with("a violation: redis/set, seed 7: element 3 was lost"), "{error}");
+        assert!(error.to_string().ends_with("not stored: redis/set, seed 7: element 3 was lost"), "{error}");
     }
 }

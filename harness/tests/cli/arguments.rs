@@ -1,9 +1,9 @@
-//! What is typed wrong is explained, and nothing is begun.
+//! Invalid arguments are explained, and no run starts.
 
 use crate::program::{TestDir, finish, schedule};
 use serde_json::json;
 
-/// Types this after `run`; the first line on standard error must say all of that.
+/// Asserts that `run` rejects `args`, and that the first line of the error contains every expected part.
 #[track_caller]
 fn assert_rejected(args: &[&str], expected: &[&str]) {
     let dir = TestDir::new();
@@ -15,15 +15,15 @@ fn assert_rejected(args: &[&str], expected: &[&str]) {
         assert!(message.contains(part), "{args:?}: `{part}` is missing in\n{}", ended.stderr);
     }
     assert_eq!(ended.stdout, "", "{args:?}");
-    assert!(!dir.out().exists(), "{args:?} began something");
+    assert!(!dir.out().exists(), "{args:?} started a run");
 }
 
 #[test]
-fn an_unknown_name_is_answered_with_the_names_there_are_and_the_nearest() {
-    assert_rejected(&["raft-kw"], &["target `raft-kw`", "did you mean `raft-kv`?", "there are: etcd"]);
+fn unknown_name_lists_valid_names_and_suggests_the_closest() {
+    assert_rejected(&["raft-kw"], &["target `raft-kw`", "did you mean `raft-kv`?", "available: etcd"]);
     assert_rejected(
         &["raft-kv", "--workload", "regster"],
-        &["workload `regster`", "did you mean `register`?", "there are: append, convergence"],
+        &["workload `regster`", "did you mean `register`?", "available: append, convergence"],
     );
     assert_rejected(
         &["raft-kv", "--faults", "kill,partion"],
@@ -43,44 +43,44 @@ fn an_unknown_name_is_answered_with_the_names_there_are_and_the_nearest() {
     );
     assert_rejected(
         &["raft-kv", "--opt", "rad-mode=any-node"],
-        &["option of this target `rad-mode`", "did you mean `read-mode`?", "there are: read-mode"],
+        &["option for this target `rad-mode`", "did you mean `read-mode`?", "available: read-mode"],
     );
 }
 
 #[test]
-fn a_name_that_resembles_nothing_gets_no_guess() {
-    assert_rejected(&["xyzzy"], &["unknown target `xyzzy`; there are: ", "raft-kv"]);
+fn dissimilar_name_gets_no_suggestion() {
+    assert_rejected(&["xyzzy"], &["unknown target `xyzzy`; available: ", "raft-kv"]);
 }
 
 #[test]
-fn a_value_that_makes_no_sense_is_answered_with_its_option_and_what_would() {
+fn invalid_value_names_the_flag_and_valid_values() {
     let cases: [(&[&str], &[&str]); 16] = [
         (&["--time-limit", "5x"], &["--time-limit", "`5x`", "`30s`"]),
         (&["--time-limit", "0s"], &["--time-limit", "`0s`", "out of range"]),
         (&["--time-limit", "1s", "--fault-interval", "1m"], &["--time-limit", "--fault-interval"]),
         (&["--nodes", "0"], &["--nodes 0", "at least one"]),
-        (&["--nodes", "65"], &["--nodes 65", "at most 64"]),
+        (&["--nodes", "65"], &["--nodes 65", "maximum is 64"]),
         (&["--nodes", "few"], &["--nodes", "'few'"]),
         (&["--concurrency", "0"], &["--concurrency", "at least one client"]),
-        (&["--concurrency", "99999"], &["--concurrency", "at most 10000"]),
+        (&["--concurrency", "99999"], &["--concurrency", "maximum of 10000"]),
         (&["--rate", "-1"], &["--rate -1", "operations per second"]),
         (&["--faults", ","], &["--faults", "`none`"]),
-        (&["--faults", "kill,none"], &["--faults", "`none` cannot be one of several"]),
+        (&["--faults", "kill,none"], &["--faults", "`none` cannot be combined"]),
         (&["--faults", "partition:bridge", "--nodes", "2"], &["--faults", "(bridge) needs at least 3 nodes"]),
-        (&["--grudge", "n1:n9"], &["--grudge", "`n9`", "n1, n2, n3, n4, n5, `clients`"]),
-        (&["--grudge", "n1"], &["--grudge", "`n1` is no grudge", "`n1:n2,n3"]),
+        (&["--partition", "n1:n9"], &["--partition", "`n9`", "n1, n2, n3, n4, n5, `clients`"]),
+        (&["--partition", "n1"], &["--partition", "`n1` is no grudge", "`n1:n2,n3"]),
         (&["--opt", "read-mode"], &["--opt read-mode", "name=value"]),
         (&["--opt", "read-mode=wrong"], &["--opt", "read-mode", "wrong", "leader-local"]),
     ];
     for (args, expected) in cases {
         assert_rejected(&[&["raft-kv"], args].concat(), expected);
     }
-    // A value is never taken for a flag of the server.
+    // A value is never interpreted as a flag of the server.
     assert_rejected(&["raft-kv", "--opt", "election-timeout=--join"], &["--opt", "'--election-timeout"]);
 }
 
 #[test]
-fn a_schedule_that_cannot_be_carried_out_is_answered_with_file_and_reason() {
+fn invalid_schedule_names_the_file_and_reason() {
     let dir = TestDir::new();
     let step = |fault| schedule(&[json!({"id": 4, "at_ms": 1, "for_ms": 1, "fault": fault})]);
     let cases = [

@@ -29,7 +29,7 @@ fn assert_rejected(history: &str, expected: &[&str]) {
 }
 
 #[test]
-fn a_history_that_keeps_the_promise_is_valid() {
+fn linearizable_history_is_valid() {
     let ended = check(VALID, &["--model", "register", "--json"]).with_code(0);
     let result = ended.json();
     assert_eq!(result["verdict"], "valid");
@@ -37,7 +37,7 @@ fn a_history_that_keeps_the_promise_is_valid() {
 }
 
 #[test]
-fn a_history_that_breaks_the_promise_is_invalid_with_evidence() {
+fn violation_is_invalid_with_evidence() {
     let stale = VALID.replace(r#""f":"read","value":1"#, r#""f":"read","value":2"#);
     let ended = check(&stale, &["--model", "register", "--json"]).with_code(1);
     let result = ended.json();
@@ -74,7 +74,7 @@ fn the_smallest_counterexample_is_a_violation_by_itself() {
 }
 
 #[test]
-fn one_key_of_somebodys_history_is_written_whose_clock_stepped_back() {
+fn convert_handles_decreasing_times_and_extracts_one_key() {
     let dir = TestDir::new();
     let event = |index: usize, kind: &str, key: &str, time: usize| {
         format!(
@@ -102,14 +102,14 @@ fn one_key_of_somebodys_history_is_written_whose_clock_stepped_back() {
     let text = convert(&["--key", "1"]).with_code(0).stdout;
     assert!(
         text.lines().count() == 2 && text.contains("\"value\":1"),
-        "the text, since there is one: {text}"
+        "the string key takes precedence: {text}"
     );
     let ended = convert(&["--key", "3"]).with_code(254);
     assert!(ended.stderr.contains("no operation has a value [key, value] with this key"), "{}", ended.stderr);
 }
 
 #[test]
-fn a_broken_history_is_refused_with_file_line_and_reason() {
+fn malformed_history_is_rejected_with_file_line_and_reason() {
     let line = |n: usize| VALID.lines().nth(n).unwrap().to_owned() + "\n";
     assert_rejected("hello\n", &["line 1, column 1", "expected value"]);
     assert_rejected(
@@ -129,18 +129,18 @@ fn a_broken_history_is_refused_with_file_line_and_reason() {
 }
 
 #[test]
-fn nothing_to_judge_is_unknown() {
+fn empty_history_is_unknown() {
     for args in [["--model", "register"], ["--workload", "register"], ["--workload", "set"]] {
         let ended = check("", &args).with_code(2);
         assert!(ended.stdout.contains("UNKNOWN"), "{}", ended.stdout);
     }
-    // Something was asked, nothing was answered.
+    // An invocation without a completion.
     let asked = VALID.lines().next().unwrap().to_owned() + "\n";
     let _ = check(&asked, &["--model", "register"]).with_code(2);
 }
 
 #[test]
-fn a_history_that_the_model_does_not_understand_is_refused() {
+fn rejects_operations_that_the_model_does_not_support() {
     let frob = VALID.replace(r#""f":"read""#, r#""f":"frob""#);
     let ended = check(&frob, &["--model", "register"]).with_code(254);
     assert!(ended.stderr.contains("event 2") && ended.stderr.contains("`frob`"), "{}", ended.stderr);
@@ -153,7 +153,7 @@ fn a_history_that_the_model_does_not_understand_is_refused() {
 }
 
 #[test]
-fn what_to_judge_and_by_whom_must_be_known() {
+fn rejects_missing_checker_or_input() {
     let ended = check(VALID, &[]).with_code(254);
     assert!(ended.stderr.contains("--workload NAME, --model NAME or --checker NAME"), "{}", ended.stderr);
     let ended = check(VALID, &["--model", "regist"]).with_code(254);
@@ -165,7 +165,7 @@ fn what_to_judge_and_by_whom_must_be_known() {
     assert!(ended.stderr.contains("is a directory with neither history.jsonl"), "{}", ended.stderr);
 }
 
-/// Jepsen's EDN: a transaction that does not see what had been answered.
+/// A history in Jepsen's EDN format in which a transaction misses an acknowledged append.
 const STALE_EDN: &str = "
 {:index 0 :time 10 :type :invoke :process 0 :f :txn :value [[:append :x 1]]}
 {:index 1 :time 20 :type :ok :process 0 :f :txn :value [[:append :x 1]]}
@@ -174,7 +174,7 @@ const STALE_EDN: &str = "
 ";
 
 #[test]
-fn other_peoples_histories_are_recognized_and_judged_by_what_was_promised() {
+fn edn_history_is_detected_and_checked_at_the_requested_level() {
     for (consistency, code) in [("strict-serializable", 1), ("serializable", 0), ("read-atomic,pram", 0)] {
         let ended = check(STALE_EDN, &["--workload", "list-append", "-c", consistency, "--json"]);
         let result = ended.with_code(code).json();
@@ -190,7 +190,7 @@ fn other_peoples_histories_are_recognized_and_judged_by_what_was_promised() {
 }
 
 #[test]
-fn a_model_may_be_promised_less_than_linearizability() {
+fn model_can_be_checked_at_weaker_levels() {
     let stale = VALID.replace(r#""f":"read","value":1"#, r#""f":"read","value":null"#);
     let with = |args: &[&str]| check(&stale, &[&["--model", "register"], args].concat());
     let _ = with(&[]).with_code(1);
@@ -198,11 +198,11 @@ fn a_model_may_be_promised_less_than_linearizability() {
     let _ = with(&["-c", "staleness"]).with_code(0);
     let _ = with(&["-c", "staleness", "--max-k", "1"]).with_code(1);
     let ended = with(&["-c", "serializable"]).with_code(254);
-    assert!(ended.stderr.contains("there are: linearizable, sequential"), "{}", ended.stderr);
+    assert!(ended.stderr.contains("available: linearizable, sequential"), "{}", ended.stderr);
 }
 
 #[test]
-fn what_is_asked_for_and_does_not_exist_is_refused_with_what_does() {
+fn unknown_names_are_rejected_with_alternatives() {
     for (args, expected) in [
         (&["--model", "regster"][..], "did you mean `register`?"),
         (&["--checker", "bnak"], "did you mean `bank`?"),
@@ -210,7 +210,7 @@ fn what_is_asked_for_and_does_not_exist_is_refused_with_what_does() {
         (&["--workload", "list-append", "-c", "serialisable"], "did you mean `serializable`?"),
         (&["--workload", "list-append", "--anomalies", "G3"], "unknown anomaly `G3`"),
         (&["--checker", "bank", "-c", "serializable"], "--consistency does not apply"),
-        (&["--workload", "list-append", "-c", "linearizable"], "no anomaly of transactions is known"),
+        (&["--workload", "list-append", "-c", "linearizable"], "no known transaction anomaly"),
         (&["--model", "register", "--format", "eden"], "there is no format `eden`"),
     ] {
         let ended = check(STALE_EDN, args).with_code(254);
@@ -219,7 +219,7 @@ fn what_is_asked_for_and_does_not_exist_is_refused_with_what_does() {
 }
 
 #[test]
-fn a_store_of_jepsens_is_checked_and_a_directory_of_neither_is_refused() {
+fn accepts_a_jepsen_store_and_rejects_other_directories() {
     let dir = TestDir::new();
     let file = dir.file("history.edn", STALE_EDN);
     let mut command = stormglass(["check", "--workload", "list-append", "-c", "serializable"]);
@@ -232,9 +232,10 @@ fn a_store_of_jepsens_is_checked_and_a_directory_of_neither_is_refused() {
     assert!(ended.stderr.contains("neither history.jsonl"), "{}", ended.stderr);
 }
 
-/// Two reads at a time see one add each: no order of a set, and no matter where each element is by itself.
+/// Two concurrent reads each see a different add. That is not linearizable for the set, but it is for
+/// each element.
 #[test]
-fn a_run_is_judged_again_by_what_it_was_held_to() {
+fn stored_run_is_checked_with_its_recorded_options() {
     let dir = TestDir::new();
     let events = [
         (0, "invoke", "add", "0"),
@@ -264,7 +265,7 @@ fn a_run_is_judged_again_by_what_it_was_held_to() {
 }
 
 #[test]
-fn a_report_of_a_file_is_written_where_it_is_asked_for() {
+fn report_is_written_to_the_requested_path() {
     let dir = TestDir::new();
     let page = dir.file("page.html", "");
     let ended = check(STALE_EDN, &["--workload", "list-append", "--report", &page]).with_code(1);
@@ -277,7 +278,7 @@ fn a_report_of_a_file_is_written_where_it_is_asked_for() {
 }
 
 #[test]
-fn a_history_is_converted_there_and_back() {
+fn convert_round_trips() {
     let dir = TestDir::new();
     let edn = dir.file("history.edn", STALE_EDN);
     let jsonl = dir.file("history.jsonl", "");
@@ -290,10 +291,10 @@ fn a_history_is_converted_there_and_back() {
     assert!(back.contains(":f :txn, :value [[:append \"x\" 1]]"), "{back}");
 }
 
-/// Two appends that nobody saw have no place in any order that could be inferred; that this is no snapshot isolation
-/// shows only a search.
+/// Inference cannot order two unobserved appends, so only a search finds this violation of snapshot
+/// isolation.
 #[test]
-fn a_small_history_that_an_inference_lets_pass_is_looked_at_twice() {
+fn small_history_is_searched_after_inference_finds_nothing() {
     let history = r#"{"index":0,"time":0,"process":1,"type":"invoke","f":"txn","value":[["append",1,1]]}
 {"index":1,"time":1,"process":0,"type":"invoke","f":"txn","value":[["r",0,null],["append",0,2],["append",1,3]]}
 {"index":2,"time":2,"process":2,"type":"invoke","f":"txn","value":[["append",0,4],["append",1,5],["r",1,null]]}
@@ -304,7 +305,7 @@ fn a_small_history_that_an_inference_lets_pass_is_looked_at_twice() {
     let args = ["--workload", "list-append", "--consistency", "snapshot-isolation", "--json"];
     let results = check(history, &args).with_code(1).json();
     assert_eq!(results["checkers"]["list-append"]["algorithm"], "polygraph-search");
-    // What passes is proved, or says that it is not.
+    // A valid result states whether it was proved.
     let passes = check(STALE_EDN, &["--workload", "list-append", "-c", "serializable", "--json"]);
     assert_eq!(passes.with_code(0).json()["checkers"]["list-append"]["details"]["proved"], true);
     let many: String = (0..20_001)
@@ -326,7 +327,7 @@ fn a_small_history_that_an_inference_lets_pass_is_looked_at_twice() {
 }
 
 #[test]
-fn a_report_that_cannot_be_written_is_refused_before_anything_is_judged() {
+fn unwritable_report_is_rejected_before_checking() {
     let ended = check(VALID, &["--model", "register", "--report", "/nowhere/x.html"]).with_code(254);
     assert!(ended.stderr.contains("cannot write /nowhere/x.html"), "{}", ended.stderr);
 }

@@ -1,4 +1,4 @@
-//! Every option of `check` is honoured or refused, and none of them changes a stored run.
+//! Every option of `check` is either applied or rejected, and none changes a stored run.
 
 use std::fs;
 use std::path::Path;
@@ -32,7 +32,7 @@ fn assert_output(ended: Ended, code: i32, text: &str) {
 }
 
 #[test]
-fn an_answer_that_lacks_a_requested_write_is_refused_with_its_line() {
+fn answer_without_a_requested_write_is_rejected_with_its_line() {
     let dir = TestDir::new();
     let lines = "; a comment\n{:process 0 :type :invoke :f :txn :value [[:r :k nil] [:w :k 4]]}\n\n\
                  {:process 0 :type :ok :f :txn :value [[:r :k nil]]}\n";
@@ -42,7 +42,7 @@ fn an_answer_that_lacks_a_requested_write_is_refused_with_its_line() {
 }
 
 #[test]
-fn an_option_that_does_not_fit_is_refused() {
+fn rejects_inapplicable_options() {
     let dir = TestDir::new();
     dir.file("h", &serial(r#"txn [["r",1,null]] [["r",1,null]]"#));
     for (words, text) in [
@@ -53,7 +53,7 @@ fn an_option_that_does_not_fit_is_refused() {
         ("--model register --initial k=0", "a single object"),
         ("-w list-append --initial 0", "must be a list"),
         ("-w list-append --save", "use --out"),
-        ("-w list-append --report h", "belongs to what is being checked"),
+        ("-w list-append --report h", "is part of the input"),
     ] {
         assert_output(check(&dir, &format!("h {words}")), 254, text);
     }
@@ -93,7 +93,7 @@ fn a_register_may_start_with_a_value() {
 }
 
 #[test]
-fn the_hint_at_an_initial_state_fits_the_model_and_the_flags() {
+fn initial_state_hint_depends_on_model_and_flags() {
     let dir = TestDir::new();
     dir.file("h", &serial("read null 5"));
     assert_output(check(&dir, "h --model counter"), 1, "say so with --initial");
@@ -111,7 +111,7 @@ fn a_format_that_starts_at_zero_takes_only_other_initial_values() {
 }
 
 #[test]
-fn staleness_per_key_refuses_an_operation_without_a_key() {
+fn per_key_staleness_rejects_an_operation_without_a_key() {
     let dir = TestDir::new();
     for operations in ["read null [1,null]; write [1,2] [1,2]", "write 2 2; read [1,null] [1,2]"] {
         dir.file("h", &serial(operations));
@@ -120,7 +120,7 @@ fn staleness_per_key_refuses_an_operation_without_a_key() {
 }
 
 #[test]
-fn a_key_that_the_value_names_is_not_added_twice() {
+fn key_already_in_the_value_is_not_added_twice() {
     let dir = TestDir::new();
     for (model, operations, code) in [
         ("per-key-register", "read null [1,null]; write [1,2] [1,2]; read null [1,2]", 0),
@@ -134,7 +134,7 @@ fn a_key_that_the_value_names_is_not_added_twice() {
 }
 
 #[test]
-fn answers_that_do_not_contradict_their_requests_are_judged() {
+fn answers_consistent_with_their_requests_are_accepted() {
     let dir = TestDir::new();
     let messages = r#"send [["send",1,5]] [["send",1,[0,5]]]; poll [["poll"]] [["poll",{"1":[[0,5]]}]]"#;
     for (checker, operations, code) in [
@@ -158,7 +158,7 @@ fn warnings_about_the_file_are_part_of_the_results() {
     assert!(results["plan"]["warnings"][0].as_str().unwrap().contains("`t` (if it means `time`"));
 }
 
-/// The folder `run` with a stale read, judged.
+/// Creates a checked run with a stale read in the directory `run`.
 fn invalid_run() -> TestDir {
     let dir = TestDir::new();
     fs::create_dir(dir.path().join("run")).unwrap();
@@ -174,7 +174,7 @@ fn result_files(directory: &Path) -> [Vec<u8>; 4] {
 }
 
 #[test]
-fn another_question_leaves_the_run_as_it_was() {
+fn check_with_other_flags_leaves_the_run_unchanged() {
     let dir = invalid_run();
     let run = dir.path().join("run");
     let before = result_files(&run);

@@ -1,4 +1,4 @@
-//! Whole runs with client programs: a real lock library, weaker promises, mistakes in answers.
+//! Complete runs with client programs: a real lock library, weaker guarantees, and malformed answers.
 
 use std::process::Command;
 
@@ -18,7 +18,7 @@ fn installed() -> bool {
     found
 }
 
-/// A run of one Redis server without faults.
+/// Runs a client program against one Redis server without faults.
 fn run(dir: &TestDir, program: &str, mode: &str, args: &str) -> Ended {
     run_servers(dir, program, mode, &format!("-n 1 --faults none {args}"))
 }
@@ -46,7 +46,7 @@ fn the_lock_of_redis_py_is_valid_unless_its_release_skips_the_owner_check() {
     };
     std::thread::scope(|scope| {
         scope.spawn(|| lock("checked").with_code(0));
-        // The bug shows only if three clients meet, which a short run can miss.
+        // The bug needs three contending clients, which a short run can miss.
         let found = (0..4).map(|_| lock("blind").json()).find(|results| results["verdict"] == "invalid");
         assert_eq!(found.expect("a violation")["headline"]["anomaly"], "two-holders");
     });
@@ -67,7 +67,7 @@ fn a_crash_kills_the_program_so_that_a_self_renewing_lock_expires() {
 }
 
 #[test]
-fn a_mistake_of_the_client_is_info_and_is_named_in_terminal_and_report() {
+fn client_error_is_info_and_appears_in_terminal_and_report() {
     if !installed() {
         return;
     }
@@ -82,7 +82,7 @@ fn a_mistake_of_the_client_is_info_and_is_named_in_terminal_and_report() {
 }
 
 #[test]
-fn run_and_check_judge_a_queue_by_the_same_promise() {
+fn run_and_check_apply_the_same_queue_guarantee() {
     if !installed() {
         return;
     }
@@ -103,7 +103,8 @@ fn a_partition_finds_a_quorum_that_counts_only_reachable_servers() {
         return;
     }
     let safety = |mode: &str| {
-        // Holders that stall keep the lock for its whole lease, so the holds of two sides overlap.
+        // Stalled holders keep the lock for the whole lease, so holders on both sides of the partition
+        // overlap.
         let args = "-n 3 -c 3 -t 3s -r 100 --faults partition:one --fault-interval 2s --recovery-limit 1s \
                     --opt stall-one-in=1 --opt crash-one-in=0 --json";
         run_servers(&TestDir::new(), "quorum_lock.py", mode, args).json()["checkers"]["lock-safety"]["verdict"]

@@ -1,11 +1,11 @@
-//! Runs against servers that are there already.
+//! Runs against existing servers with `--endpoint`.
 
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 
 use crate::program::{LIMIT, TestDir, finish, stormglass, wait_until};
 
-/// A Redis of the user's; killed when dropped.
+/// A Redis server started outside the harness and killed on drop.
 struct Redis {
     server: Child,
     port: String,
@@ -41,7 +41,7 @@ impl Drop for Redis {
 }
 
 #[test]
-fn a_redis_of_the_users_is_judged_and_left_as_it_was() {
+fn existing_redis_is_tested_and_left_unchanged() {
     let Some(redis) = Redis::start() else { return };
     redis.request("set mine 1");
     let dir = TestDir::new();
@@ -62,19 +62,22 @@ fn a_redis_of_the_users_is_judged_and_left_as_it_was() {
     assert!(json["plan"]["rerun"].as_str().unwrap().contains("--opt password=env:STORE_PASSWORD"));
     assert_eq!((redis.request("keys *"), redis.request("get mine")), ("mine".to_owned(), "1".to_owned()));
 
-    // The password itself is in nothing that is stored.
+    // The password itself is never stored.
     run(&["--opt", "password=secret"]).with_code(0);
     let plan = std::fs::read_to_string(dir.latest().join("plan.json")).unwrap();
     assert!(plan.contains("password=***") && !plan.contains("password=secret"), "{plan}");
 
     let refused = run(&["--opt", "password=wrong"]).with_code(255).stdout;
-    assert!(refused.contains("no client can work") && refused.contains("WRONGPASS"), "{refused}");
+    assert!(
+        refused.contains("the client cannot use the system") && refused.contains("WRONGPASS"),
+        "{refused}"
+    );
     let refused = run(&["--faults", "kill"]).with_code(254).stderr;
     assert!(refused.contains("--faults: the servers at endpoints are not ours to touch"), "{refused}");
 }
 
 #[test]
-fn a_system_that_has_no_endpoints_says_which_have() {
+fn unsupported_target_lists_those_that_support_endpoints() {
     let ended = finish(stormglass(["run", "raft-kv", "--endpoint", "127.0.0.1:1"])).with_code(254);
-    assert!(ended.stderr.contains("--endpoint: for redis and etcd, not for raft-kv"), "{}", ended.stderr);
+    assert!(ended.stderr.contains("--endpoint supports redis and etcd, not raft-kv"), "{}", ended.stderr);
 }

@@ -1,4 +1,4 @@
-//! A full disk, an ordinary user, a reader that goes away.
+//! Runs in difficult environments: a full disk, an unprivileged user, a closed pipe.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -13,18 +13,18 @@ use nix::sched::{CloneFlags, unshare};
 use crate::program::{CLEANUP_TIMEOUT, Running, TestDir, finish, stormglass, wait_until};
 use crate::verdicts::{dir_with_redis, redis_file};
 
-/// Some user who is not root; needs no entry in /etc/passwd.
+/// An arbitrary non-root UID. It needs no entry in /etc/passwd.
 const ORDINARY_USER: u32 = 64_322;
 
 fn is_root() -> bool {
     nix::unistd::geteuid().is_root()
 }
 
-/// A disk of this size at `--out`, which only the command sees.
+/// Mounts a tmpfs of this size at `--out`, visible only to the command.
 fn with_small_disk(mut command: Command, dir: &TestDir, size: &str) -> Command {
     fs::create_dir(dir.out()).unwrap();
     let (out, size) = (dir.out(), format!("size={size}"));
-    // SAFETY: the strings were made before the fork; what remains are bare system calls.
+    // SAFETY: the strings are allocated before the fork, and the closure only makes system calls.
     unsafe {
         command.pre_exec(move || {
             let none = None::<&str>;
@@ -38,12 +38,12 @@ fn with_small_disk(mut command: Command, dir: &TestDir, size: &str) -> Command {
 }
 
 #[test]
-fn a_full_disk_is_a_failure_of_the_harness_with_the_path() {
+fn full_disk_is_a_harness_failure_that_names_the_path() {
     if !is_root() {
         println!("skipped: only root can make a small disk");
         return;
     }
-    // Full at the plan, and full in mid-run.
+    // The disk fills up while writing the plan, or during the load.
     for size in ["4k", "300k"] {
         let dir = TestDir::new();
         let command = dir.raft(&["--nodes", "3", "--faults", "none", "--time-limit", "20s"]);
@@ -58,7 +58,7 @@ fn a_full_disk_is_a_failure_of_the_harness_with_the_path() {
 }
 
 #[test]
-fn a_place_that_cannot_be_is_a_failure_of_the_harness_with_the_path() {
+fn unusable_output_directory_is_a_harness_failure_that_names_the_path() {
     let dir = TestDir::new();
     fs::write(dir.out(), "a file").unwrap();
     let ended = finish(dir.raft(&["--nodes", "1", "--faults", "none"])).with_code(255);
@@ -69,7 +69,7 @@ fn a_place_that_cannot_be_is_a_failure_of_the_harness_with_the_path() {
 #[test]
 fn an_ordinary_user_can_run() {
     let dir = TestDir::new();
-    // The program may lie where only we can go.
+    // The other user may not have access to the build directory.
     let program = dir.path().join("stormglass");
     fs::copy(env!("CARGO_BIN_EXE_stormglass"), &program).unwrap();
     for path in [dir.path(), &program] {
@@ -102,7 +102,7 @@ fn an_ordinary_user_can_run() {
 }
 
 #[test]
-fn a_reader_that_goes_away_ends_no_run() {
+fn closed_output_pipe_does_not_end_the_run() {
     let dir = TestDir::new();
     let mut command = dir.raft(&["--nodes", "1", "--faults", "none", "--time-limit", "1s"]);
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -113,7 +113,7 @@ fn a_reader_that_goes_away_ends_no_run() {
     assert!(first.starts_with("stormglass: raft-kv"), "{first}");
     let ended = wait_until(crate::program::LIMIT, || child.try_wait().unwrap());
     let _ = (child.kill(), child.wait());
-    assert_eq!(ended.expect("an end").code(), Some(0));
+    assert_eq!(ended.expect("the run ends").code(), Some(0));
     assert_eq!(dir.json("results.json")["exit_code"], 0);
     assert!(wait_until(CLEANUP_TIMEOUT, || dir.server("n1").is_none().then_some(())).is_some());
 }

@@ -1,4 +1,4 @@
-//! Files as users save them, and the limits on their size.
+//! Input file encodings, compression and size limits.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -9,7 +9,7 @@ use flate2::write::GzEncoder;
 
 use crate::program::{Ended, TestDir, finish, stormglass};
 
-/// Runs the program in `dir` with 512 MiB of data and 20 s of processor time.
+/// Runs the program in `dir`, limited to 512 MiB of data and 20 s of CPU time.
 fn capped(dir: &TestDir, words: &str) -> Ended {
     let mut command = Command::new("sh");
     command.args([
@@ -66,7 +66,7 @@ const REGISTER: &str = "check input --model register";
 const CASE: &str = "title = 't'\n[[case]]\nname = 'a'\nrun = 'raft-kv'\nexpect = 'valid'\n";
 
 #[test]
-fn several_keys_are_judged_separately_or_refused() {
+fn several_keys_are_checked_separately_or_rejected() {
     for (read, code) in [(7, 0), (8, 1)] {
         for text in formats(&[(0, "write", "a", 7, 0), (1, "write", "b", 8, 10), (0, "read", "a", read, 20)])
         {
@@ -80,7 +80,7 @@ fn several_keys_are_judged_separately_or_refused() {
 }
 
 #[test]
-fn concatenated_client_logs_are_judged_by_time() {
+fn concatenated_client_logs_are_sorted_by_time() {
     for (read, code) in [(8, 0), (7, 1)] {
         for text in formats(&[(0, "write", "a", 7, 0), (0, "read", "a", read, 20), (1, "write", "a", 8, 10)])
         {
@@ -120,7 +120,7 @@ fn convert_ends_quietly_when_its_reader_has_closed_the_pipe() {
 }
 
 #[test]
-fn oversized_files_are_refused() {
+fn rejects_oversized_files() {
     let dir = TestDir::new();
     File::create(dir.path().join("big.toml")).unwrap().set_len(2 << 30).unwrap();
     for words in [
@@ -137,7 +137,7 @@ fn oversized_files_are_refused() {
 }
 
 #[test]
-fn oversized_counts_are_refused() {
+fn rejects_oversized_counts() {
     for flags in ["--runs 4000000000", "--repeat 4000000000", "--runs 2000 --repeat 2000"] {
         expect(CASE, &format!("suite input --list {flags}"), 254, "runs exceed the limit of 1000000");
     }

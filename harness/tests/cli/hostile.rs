@@ -1,10 +1,10 @@
-//! A system that answers, logs and fails with whatever could fool a reader.
+//! Markup and control characters from the system under test are escaped in all output.
 
 use std::fs;
 
 use crate::program::{TestDir, finish, stormglass};
 
-/// Ends a script, colours a terminal, turns the direction of writing.
+/// Text that closes a script tag, changes the terminal colour and reverses the writing direction.
 const EVIL: &str = "</script><img src=x onerror=alert(1)> \\u001b[31mred\\u202e | `x` ${{ y }} ]]> ";
 
 const TARGET: &str = r#"
@@ -45,7 +45,7 @@ for line in sys.stdin:
 "#;
 
 #[test]
-fn hostile_text_is_shown_as_text_and_breaks_nothing() {
+fn hostile_text_is_escaped() {
     if std::process::Command::new("python3").arg("--version").output().is_err() {
         println!("skipped: there is no python3; the package python3 has it");
         return;
@@ -73,14 +73,14 @@ fn hostile_text_is_shown_as_text_and_breaks_nothing() {
     }
     for (name, text) in &texts {
         assert!(!text.contains(['\u{1b}', '\u{202e}']), "{name} has a control character");
-        assert!(name.starts_with("std") || !text.contains("<img"), "{name} has markup of theirs");
+        assert!(name.starts_with("std") || !text.contains("<img"), "{name} contains unescaped markup");
         assert!(text.len() < 3 << 20, "{name} has {} bytes", text.len());
     }
     let report = &texts[5].1;
     assert!(
         report.contains("\\\\x1b[31mred") && report.contains("\u{fffd}"),
-        "the text is there, and so is the log"
+        "the report shows the error text and the log"
     );
     let history = fs::metadata(run.join("history.jsonl")).unwrap().len();
-    assert!(history > 1 << 20, "nothing is lost in the history");
+    assert!(history > 1 << 20, "the history keeps the full text");
 }

@@ -1,9 +1,9 @@
-//! `list` and `doctor`, for people and for programs.
+//! The text and JSON output of `list` and `doctor`.
 
 use crate::program::{finish, stormglass};
 
 #[test]
-fn what_is_listed_for_people_is_listed_for_programs() {
+fn list_has_the_same_entries_as_text_and_json() {
     let text = finish(stormglass(["list"])).with_code(0).stdout;
     let listed = finish(stormglass(["list", "--json"])).with_code(0).json();
     for title in ["targets", "workloads", "faults", "bugs", "models", "checkers", "consistency", "formats"] {
@@ -21,7 +21,7 @@ fn what_is_listed_for_people_is_listed_for_programs() {
 }
 
 #[test]
-fn the_doctor_speaks_json() {
+fn doctor_prints_text_and_json() {
     let findings = finish(stormglass(["doctor", "--json"])).with_code(0).json();
     let faults = findings["faults"].as_array().expect("a list");
     assert!(

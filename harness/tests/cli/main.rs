@@ -1,27 +1,26 @@
-//! The `stormglass` program as its users meet it: what is typed, what is printed, how it ends, and
-//! that nothing is left behind.
+//! End-to-end tests of the `stormglass` binary: arguments, output, exit codes and cleanup.
 //!
-//! | file | claims about |
+//! | file | subject |
 //! |---|---|
-//! | [`program`] | starts the program, watches it, looks for what it left |
-//! | `arguments` | what is typed wrong is explained |
-//! | `check` | histories in files |
+//! | [`program`] | helpers that start the binary and detect leaks |
+//! | `arguments` | errors for invalid arguments |
+//! | `check`, `check_limits` | checking history files |
 //! | `check_options` | options of `check`, initial states, and what `check` stores |
-//! | `files` | files as users save them, and size limits |
+//! | `files` | file encodings and size limits |
 //! | `listings` | `list` and `doctor` |
-//! | `suite` | what runs are like on every backend |
-//! | `hostile` | text that could fool a reader |
-//! | `run` | runs that come to their end, and what they store |
+//! | `suite` | scenarios shared by all backends |
+//! | `hostile` | escaping of untrusted text |
+//! | `run` | complete runs and their files |
 //! | `pacing` | when faults begin, and which of them count |
 //! | `client_programs` | runs with a client program |
-//! | `signals` | SIGKILL and Ctrl-C in mid-run |
-//! | `servers` | servers that die by themselves |
+//! | `signals` | SIGKILL and Ctrl-C during a run |
+//! | `servers` | unexpected server crashes |
 //! | `verdicts` | consistent runs that must not be `valid` |
-//! | `endpoints` | servers that are there already |
-//! | `suites`, `resume` | many runs, with what is expected of each |
-//! | `serve` | all runs on a page |
-//! | `documentation` | commands that are shown can be typed |
-//! | `environment` | a full disk, an ordinary user, a reader that goes away |
+//! | `endpoints` | runs against existing servers |
+//! | `suites`, `resume` | `suite` and `merge` |
+//! | `serve` | the web interface |
+//! | `documentation` | the commands in the docs parse |
+//! | `environment` | a full disk, an unprivileged user, a closed pipe |
 
 mod arguments;
 mod check;
@@ -41,7 +40,7 @@ mod run;
 mod serve;
 mod servers;
 mod signals;
-// Deaths in mid-run are looked at more closely here.
+// The scenario that kills the controller is unused here, because `signals` covers it in more detail.
 mod environment;
 #[allow(dead_code)]
 #[path = "../suite/mod.rs"]

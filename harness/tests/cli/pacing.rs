@@ -36,14 +36,14 @@ fn a_fault_waits_for_a_server_that_starts_slowly() {
         }
         has_served |= event["type"] == "ok";
     }
-    assert!(kills >= 2, "each named kind has its turn");
+    assert!(kills >= 2, "each requested kind is injected");
     assert_eq!(dir.json("schedule-actual.json")["steps"].as_array().unwrap().len(), kills);
 }
 
 #[test]
 fn a_server_that_exits_after_its_fault_has_ended_is_restarted() {
     let dir = TestDir::new();
-    // Redis exits at the first failed write, and its shell follows after the healing.
+    // Redis exits at the first failed write, but its shell exits only after the fault is healed.
     let slow_exit =
         SLOW_START.replace("sleep 1; exec ", "").replace("yes", "yes --appendfsync always; sleep 2");
     let target = dir.file("slow.toml", &slow_exit);
@@ -54,7 +54,7 @@ fn a_server_that_exits_after_its_fault_has_ended_is_restarted() {
     let mut command = stormglass(["run", &target, "-t", "2s", "-r", "300", "--schedule", &steps]);
     command.args(["--require-faults", "--out"]).arg(dir.out());
     let ended = finish(command);
-    if ended.stderr.contains("cannot happen here") {
+    if ended.stderr.contains("is unavailable") {
         return eprintln!("skipped: {}", ended.stderr);
     }
     let history = dir.history();
@@ -74,7 +74,7 @@ fn the_default_interval_fits_a_short_time_limit() {
 }
 
 #[test]
-fn members_that_change_among_kills_all_come_back() {
+fn cluster_recovers_from_membership_changes_and_kills() {
     let dir = TestDir::new();
     let faults = ["--faults", "membership,kill@all", "--fault-interval", "500ms"];
     finish(dir.raft(&[&faults[..], &["--nodes", "3", "-t", "3s", "--seed", "3"]].concat()));
@@ -84,7 +84,7 @@ fn members_that_change_among_kills_all_come_back() {
     assert_eq!(dir.json("results.json")["recovery"]["recovered"], true);
 }
 
-/// Redlock with `n1` cut off from the other servers, as a partition of this kind.
+/// Runs Redlock with `n1` cut off from the other servers by a partition of this kind.
 fn redlock_partitioned(dir: &TestDir, kind: &str) -> Json {
     let links = json!({"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]});
     let fault = json!({"class": "partition", "kind": kind, "grudge": links});
@@ -98,7 +98,7 @@ fn redlock_partitioned(dir: &TestDir, kind: &str) -> Json {
 }
 
 #[test]
-fn a_partition_that_cuts_no_traffic_is_no_coverage() {
+fn partition_that_cuts_no_traffic_does_not_count_as_coverage() {
     let results = redlock_partitioned(&TestDir::new(), "custom");
     assert_eq!(results["verdict"], "unknown");
     let reason = results["coverage"]["reason"].as_str().unwrap();

@@ -1,4 +1,4 @@
-//! Starts the program, watches it, and looks for what it left behind.
+//! Helpers that start the binary, capture its output and detect leaks.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,28 +13,27 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value as Json;
 
-/// Longer takes nothing here, unless it hangs.
+/// A timeout that only a hung test reaches.
 pub const LIMIT: Duration = Duration::from_secs(60);
-/// How long anything may outlive a run.
+/// The time within which a run's processes and mounts must disappear.
 pub const CLEANUP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The program, with these arguments.
+/// Returns a command for the binary with these arguments.
 pub fn stormglass<'a>(args: impl IntoIterator<Item = &'a str>) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_stormglass"));
     command.args(args).stdin(Stdio::null());
     command
 }
 
-/// How the program ended.
+/// The exit status and output of a finished process.
 pub struct Ended {
-    /// Its exit status; no code if a signal killed it.
     pub status: ExitStatus,
     pub stdout: String,
     pub stderr: String,
 }
 
 impl Ended {
-    /// The same, if the exit code is this one.
+    /// Asserts the exit code.
     #[track_caller]
     pub fn with_code(self, code: i32) -> Self {
         assert_eq!(
@@ -48,14 +47,14 @@ impl Ended {
         self
     }
 
-    /// Standard output as the one JSON document that it must be.
+    /// Parses standard output as a single JSON document.
     #[track_caller]
     pub fn json(&self) -> Json {
         serde_json::from_str(&self.stdout).unwrap_or_else(|error| panic!("{error} in\n{}", self.stdout))
     }
 }
 
-/// A program that runs; killed when dropped.
+/// A running process, killed on drop.
 pub struct Running {
     child: Child,
     stdout: Captured,
@@ -63,7 +62,7 @@ pub struct Running {
 }
 
 struct Captured {
-    /// Bytes, since a piece may end in the middle of a character.
+    /// Raw bytes, because a read may end in the middle of a character.
     text: Arc<Mutex<Vec<u8>>>,
     reader: Option<JoinHandle<()>>,
 }
@@ -86,7 +85,7 @@ impl Captured {
     }
 
     fn whole(&mut self) -> String {
-        // Whatever survives the program holds the pipe open; that must be found, not waited for.
+        // A leaked process would hold the pipe open. Time out so that the test can report it.
         let at_end =
             |reader: &JoinHandle<()>| wait_until(CLEANUP_TIMEOUT, || reader.is_finished().then_some(()));
         if let Some(reader) = self.reader.take()
@@ -99,7 +98,6 @@ impl Captured {
 }
 
 impl Running {
-    /// Starts it.
     pub fn start(mut command: Command) -> Self {
         let mut child =
             command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the program starts");
@@ -108,18 +106,17 @@ impl Running {
         Running { child, stdout, stderr }
     }
 
-    /// The process that was started: the sandbox's stub.
+    /// Returns the PID of the spawned process, which is the sandbox's stub.
     pub fn stub(&self) -> u32 {
         self.child.id()
     }
 
-    /// The process that runs the run: the first child of the stub's first child.
+    /// Returns the PID of the controller, the stub's grandchild.
     pub fn controller(&self) -> u32 {
         let found = wait_until(LIMIT, || first_child(first_child(self.stub())?));
         found.expect("a controller in a sandbox")
     }
 
-    /// What it has printed so far.
     pub fn stdout_so_far(&self) -> String {
         self.stdout.so_far()
     }
@@ -129,13 +126,13 @@ impl Running {
         send(self.stub(), signal);
     }
 
-    /// Waits until this is on standard error.
+    /// Waits until standard error contains `text`.
     #[track_caller]
     pub fn await_stderr(&mut self, text: &str) {
         self.await_that(text, |_| ().into(), text);
     }
 
-    /// Waits until `condition` finds something; `what` is for the complaint if it does not.
+    /// Polls `condition` until it returns a value. `what` describes the condition in the failure message.
     #[track_caller]
     pub fn await_some<T>(&mut self, what: &str, condition: impl FnMut(&Running) -> Option<T>) -> T {
         self.await_that(what, condition, "")
@@ -154,7 +151,7 @@ impl Running {
             if let Some(found) = has_text.then(|| condition(self)).flatten() {
                 return found;
             }
-            let ended = self.child.try_wait().expect("a child of ours");
+            let ended = self.child.try_wait().expect("the child can be polled");
             assert!(
                 ended.is_none() && began.elapsed() < LIMIT,
                 "waited for {what}, status {ended:?}:\n{}",
@@ -164,10 +161,10 @@ impl Running {
         }
     }
 
-    /// Waits for the end.
+    /// Waits for the process to exit.
     #[track_caller]
     pub fn end_within(mut self, limit: Duration) -> Ended {
-        let ended = wait_until(limit, || self.child.try_wait().expect("a child of ours"));
+        let ended = wait_until(limit, || self.child.try_wait().expect("the child can be polled"));
         let Some(status) = ended else {
             panic!("still running after {limit:?}:\n{}", self.stderr.so_far());
         };
@@ -177,19 +174,19 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // The sandbox goes with its stub.
+        // Killing the stub destroys the sandbox.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Runs a command to its end.
+/// Runs a command to completion.
 #[track_caller]
 pub fn finish(command: Command) -> Ended {
     Running::start(command).end_within(LIMIT)
 }
 
-/// A place for runs, whose name marks every process of theirs.
+/// A temporary directory for runs. Their processes are recognized by its path in their command lines.
 pub struct TestDir {
     dir: tempfile::TempDir,
     before: Resources,
@@ -197,47 +194,47 @@ pub struct TestDir {
 
 impl TestDir {
     pub fn new() -> Self {
-        let dir = tempfile::Builder::new().prefix("stormglass-cli-").tempdir().expect("a temporary folder");
+        let dir =
+            tempfile::Builder::new().prefix("stormglass-cli-").tempdir().expect("a temporary directory");
         TestDir { dir, before: Resources::now() }
     }
 
-    /// The folder itself.
     pub fn path(&self) -> &Path {
         self.dir.path()
     }
 
-    /// For `--out`.
+    /// Returns the path to pass to `--out`.
     pub fn out(&self) -> PathBuf {
         self.path().join("runs")
     }
 
-    /// The youngest run, by its link.
+    /// Returns the link to the latest run.
     pub fn latest(&self) -> PathBuf {
         self.out().join("latest")
     }
 
-    /// `stormglass run raft-kv` with a load that does not strain the machine.
+    /// Returns `stormglass run raft-kv` with a light load.
     pub fn raft(&self, args: &[&str]) -> Command {
         let mut command = stormglass(["run", "raft-kv", "--rate", "300"]);
         command.args(args).arg("--out").arg(self.out());
         command
     }
 
-    /// A file of this content.
+    /// Writes a file and returns its path.
     pub fn file(&self, name: &str, content: &str) -> String {
         let path = self.path().join(name);
         fs::write(&path, content).expect("a file");
         path.to_str().expect("a path in UTF-8").to_owned()
     }
 
-    /// The youngest run's history as far as it is written.
+    /// Returns the events that the latest run has written so far.
     pub fn history(&self) -> Vec<Json> {
         let text = fs::read_to_string(self.latest().join("history.jsonl")).unwrap_or_default();
         let whole_lines = text.rsplit_once('\n').map_or("", |(lines, _)| lines).lines();
         whole_lines.map(|line| serde_json::from_str(line).expect("whole lines are JSON")).collect()
     }
 
-    /// A JSON file of the youngest run.
+    /// Parses a JSON file of the latest run.
     #[track_caller]
     pub fn json(&self, name: &str) -> Json {
         let path = self.latest().join(name);
@@ -245,7 +242,7 @@ impl TestDir {
         serde_json::from_slice(&text).expect("JSON")
     }
 
-    /// The server process of a node.
+    /// Returns the PID of a node's server.
     pub fn server(&self, node: &str) -> Option<u32> {
         let id = format!("--id={node}");
         self.processes().into_iter().find(|pid| command_line(*pid).contains(&id))
@@ -258,7 +255,7 @@ impl TestDir {
         all.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).filter(is_in_dir).collect()
     }
 
-    /// No process, no network interface, no mount that was not there before.
+    /// Asserts that no process, network interface or mount has leaked.
     #[track_caller]
     pub fn assert_nothing_is_left(&self) {
         let gone = wait_until(CLEANUP_TIMEOUT, || {
@@ -272,14 +269,14 @@ impl TestDir {
 
 impl Drop for TestDir {
     fn drop(&mut self) {
-        // Only of a test that has failed; all that is left is below this folder of ours.
+        // Only a failed test leaves processes. They all have this directory in their command line.
         for pid in self.processes() {
             let _ = kill(Pid::from_raw(pid as i32), Signal::SIGKILL);
         }
     }
 }
 
-/// What a run could leave on the machine besides processes.
+/// The machine's network interfaces and mounts.
 #[derive(Debug)]
 struct Resources(BTreeSet<String>);
 
@@ -296,27 +293,27 @@ impl Resources {
     }
 }
 
-/// Whether a client's operation succeeded.
+/// Returns whether the event is a successful client operation.
 pub fn is_ok(event: &Json) -> bool {
     event["type"] == "ok" && event["process"].is_number()
 }
 
-/// Whether a fault of this class was seen to take effect.
+/// Returns whether the event confirms that a fault of this class took effect.
 pub fn is_installed(event: &Json, class: &str) -> bool {
     event["f"] == class && event["value"]["action"] == "install" && event["outcome"] == "installed"
 }
 
-/// A schedule of these steps, as a file may have it.
+/// Returns the content of a schedule file with these steps.
 pub fn schedule(steps: &[Json]) -> String {
     serde_json::json!({"format": 1, "steps": steps}).to_string()
 }
 
 /// Sends a signal to one process.
 pub fn send(pid: u32, signal: Signal) {
-    kill(Pid::from_raw(i32::try_from(pid).expect("a process number")), signal).expect("a process of ours");
+    kill(Pid::from_raw(i32::try_from(pid).expect("a PID")), signal).expect("the process exists");
 }
 
-/// Asks `condition` until it has an answer, or the limit has passed.
+/// Polls `condition` until it returns a value or `limit` has passed.
 pub fn wait_until<T>(limit: Duration, mut condition: impl FnMut() -> Option<T>) -> Option<T> {
     let began = Instant::now();
     loop {
@@ -330,7 +327,7 @@ pub fn wait_until<T>(limit: Duration, mut condition: impl FnMut() -> Option<T>) 
     }
 }
 
-/// Between two looks.
+/// Sleeps for one polling interval.
 fn pause() {
     std::thread::sleep(Duration::from_millis(10));
 }

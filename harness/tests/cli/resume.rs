@@ -1,4 +1,4 @@
-//! A hundred runs of one suite, of which one of each kind goes wrong, and which is killed in the middle.
+//! A suite of 100 runs with one failure of each kind, killed partway and then resumed.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,10 +9,10 @@ use serde_json::Value as Json;
 
 use crate::program::{CLEANUP_TIMEOUT, Running, TestDir, stormglass};
 
-/// How long a hundred runs may take on a machine that has other things to do.
+/// The timeout for 100 runs on a busy machine.
 const LIMIT: Duration = Duration::from_secs(420);
 
-/// A server that is not there when it is looked for.
+/// A server that exits immediately.
 const DIES: &str = r#"
 [node]
 command = "false"
@@ -21,7 +21,7 @@ protocol = "redis"
 address = "{{ node.client_ip }}:1"
 "#;
 
-/// A server that takes the harness with it.
+/// A server that kills the harness.
 const KILLS: &str = r#"
 [node]
 command = "sh"
@@ -46,7 +46,7 @@ fn write_suite(dir: &TestDir) -> String {
             "raft-kv --nodes 3 --time-limit 3s --faults none --bug raft.reply-before-commit",
             1,
         ),
-        // Its moment never comes, so that the fault that is asked for never happens.
+        // The trigger never fires, so the requested fault is never injected.
         case(
             "unknown",
             "raft-kv --nodes 1 --rate 200 --time-limit 1s --faults pause --when log:no-such-text --fault-interval 100ms",
@@ -58,7 +58,7 @@ fn write_suite(dir: &TestDir) -> String {
 }
 
 #[test]
-fn of_a_hundred_runs_each_failure_is_told_as_what_it_is_and_none_is_lost_when_the_suite_is_killed() {
+fn resumed_suite_keeps_finished_runs_and_classifies_each_failure() {
     let dir = TestDir::new();
     let file = write_suite(&dir);
     let stored = dir.out().join("suite-hundred");
@@ -76,7 +76,7 @@ fn of_a_hundred_runs_each_failure_is_told_as_what_it_is_and_none_is_lost_when_th
     let before = finished().lines().count();
 
     let ended = start(&["--resume"]).end_within(LIMIT).with_code(255);
-    assert!(ended.stderr.contains(&format!("{before} of 100 runs were done before")), "{}", ended.stderr);
+    assert!(ended.stderr.contains(&format!("{before} of 100 runs are already done")), "{}", ended.stderr);
     let results = ended.json();
     let codes: BTreeMap<String, Vec<u64>> = results["cases"]
         .as_array()
@@ -91,7 +91,7 @@ fn of_a_hundred_runs_each_failure_is_told_as_what_it_is_and_none_is_lost_when_th
     for (case, code) in [("harness", 255), ("violation", 1), ("unknown", 2), ("crash", 255)] {
         assert_eq!(codes[case], [code], "{case}: {}", results["cases"]);
     }
-    // Each was run once, whether before or after.
+    // No run was repeated after resuming.
     let lines = finished();
     let runs = lines.lines().filter_map(|line| serde_json::from_str::<Json>(line).ok());
     assert_eq!(runs.filter(|line| line["case"] == "sound").count(), 96);

@@ -1,4 +1,4 @@
-//! Runs that come to their end, and what they store.
+//! Complete runs and the files that they store.
 
 use std::fs;
 
@@ -7,13 +7,13 @@ use serde_json::{Value as Json, json};
 use crate::program::{TestDir, finish, is_installed, schedule, stormglass};
 use crate::suite::weathers_the_storm;
 
-/// Three nodes under every class of faults for five seconds. The seed draws at least two faults of
-/// each class that do not depend on who is primary, so that each class is sure to be installed.
+/// Three nodes under the default faults. This seed draws at least two faults of each class that do not
+/// depend on the primary, so every class takes effect.
 const FAULT_ARGS: [&str; 8] =
     ["--nodes", "3", "--time-limit", "5s", "--fault-interval", "1s", "--seed", "30"];
 
 #[test]
-fn a_storm_over_registers_is_weathered_and_stored() {
+fn register_run_under_faults_is_valid_and_stored() {
     let dir = TestDir::new();
     let ended = finish(dir.raft(&[&FAULT_ARGS[..], &["--json"]].concat())).with_code(0);
     dir.assert_nothing_is_left();
@@ -45,12 +45,12 @@ fn a_storm_over_registers_is_weathered_and_stored() {
     }
     let kind = dir.out().join("raft-kv-register");
     assert_eq!(run.canonicalize().unwrap(), kind.join("latest").canonicalize().unwrap());
-    assert_eq!(dir.json("results.json")["plan"], dir.json("plan.json"), "one plan, told twice");
+    assert_eq!(dir.json("results.json")["plan"], dir.json("plan.json"), "both files have the same plan");
 
     assert_recheck_agrees(&dir);
 }
 
-/// `check` and `report` on a run that is stored.
+/// Asserts that `check` and `report` reproduce the results of the stored run.
 fn assert_recheck_agrees(dir: &TestDir) {
     let run = dir.latest().to_str().unwrap().to_owned();
     let summary = finish(stormglass(["check", &run])).with_code(0).stdout;
@@ -73,14 +73,14 @@ fn assert_recheck_agrees(dir: &TestDir) {
 }
 
 #[test]
-fn a_run_on_this_machine_is_like_any_other() {
+fn local_backend_passes_the_shared_scenario() {
     let dir = TestDir::new();
     weathers_the_storm(stormglass(["run", "raft-kv", "--nodes", "3"]), &dir.out());
     dir.assert_nothing_is_left();
 }
 
 #[test]
-fn a_storm_over_a_set_is_weathered() {
+fn set_run_under_faults_is_valid() {
     let dir = TestDir::new();
     let ended = finish(dir.raft(&[&FAULT_ARGS[..], &["--workload", "set"]].concat())).with_code(0);
     assert!(ended.stdout.contains("VALID") && ended.stdout.contains("set-full"), "{}", ended.stdout);
@@ -91,14 +91,14 @@ fn a_storm_over_a_set_is_weathered() {
 }
 
 #[test]
-fn one_node_is_a_cluster() {
+fn single_node_runs_are_valid() {
     let dir = TestDir::new();
     let no_faults = ["--nodes", "1", "--faults", "none", "--time-limit", "1s", "--quiet"];
     let ended = finish(dir.raft(&no_faults)).with_code(0);
     assert_eq!(ended.stdout.lines().count(), 1, "nothing but the verdict: {}", ended.stdout);
     assert!(ended.stdout.starts_with("valid: "), "{}", ended.stdout);
     assert_eq!(ended.stderr, "");
-    // One after the other: drawn ones may overlap, and who is dead cannot be paused.
+    // Use a fixed schedule: generated faults may overlap, and a killed server cannot be paused.
     let step = |id: u64, at_ms: u64, class: &str| {
         json!({"id": id, "at_ms": at_ms, "for_ms": 500,
                "fault": {"class": class, "aim": "one", "nodes": ["n1"]}})
@@ -109,14 +109,14 @@ fn one_node_is_a_cluster() {
     assert!(ended.stdout.contains("kill") && ended.stdout.contains("pause"), "{}", ended.stdout);
     let drawn = ["--nodes", "1", "--time-limit", "3s", "--fault-interval", "600ms", "--quiet"];
     let _ = finish(dir.raft(&drawn));
-    assert_eq!(dir.json("plan.json")["faults"], json!(["kill", "pause"]), "one node cannot be parted");
+    assert_eq!(dir.json("plan.json")["faults"], json!(["kill", "pause"]), "one node cannot be partitioned");
     dir.assert_nothing_is_left();
 }
 
 #[test]
-fn every_server_of_ours_dies_where_it_is_told_to() {
+fn built_in_servers_crash_at_each_failpoint() {
     let points = ["before-fsync", "after-fsync", "before-reply"];
-    // Clients are answered by anybody, or by the primary alone.
+    // Every quorum-kv node answers clients, but in primary-backup only the primary does.
     let any_node = json!({"class": "failpoint", "aim": "one", "nodes": ["n1"]});
     let primary = json!({"class": "failpoint", "aim": "primaries"});
     for (target, fault) in [("quorum-kv", any_node), ("primary-backup", primary)] {
@@ -186,7 +186,7 @@ fn the_seed_fixes_the_schedule_and_a_stored_schedule_is_replayed() {
 #[test]
 fn a_run_whose_fault_never_took_effect_is_unknown() {
     let dir = TestDir::new();
-    // The server that is to be paused is dead all the while.
+    // The server is down for the whole time in which it should be paused.
     let steps = [
         json!({"id": 0, "at_ms": 100, "for_ms": 5000, "fault": {"class": "kill", "aim": "one", "nodes": ["n1"]}}),
         json!({"id": 1, "at_ms": 900, "for_ms": 100, "fault": {"class": "pause", "aim": "one", "nodes": ["n1"]}}),
@@ -203,7 +203,7 @@ fn a_run_whose_fault_never_took_effect_is_unknown() {
 }
 
 #[test]
-fn clients_are_cut_off_alone_and_together_and_control_is_not() {
+fn client_partitions_block_clients_but_not_the_harness() {
     let dir = TestDir::new();
     let cut = |id: u64, at_ms: u64, kind: &str, links: Json| {
         let fault = json!({"class": "partition", "kind": kind, "grudge": links});
@@ -213,7 +213,7 @@ fn clients_are_cut_off_alone_and_together_and_control_is_not() {
     let steps = [
         cut(0, 100, "one-client", from_all("client-1")),
         cut(1, 1300, "no-clients", from_all("clients")),
-        // Its server must be seen to answer while no client is answered.
+        // The harness must see the restarted server answer while all clients are cut off.
         json!({"id": 2, "at_ms": 1400, "for_ms": 100, "fault": {"class": "kill", "aim": "one", "nodes": ["n2"]}}),
         cut(3, 2500, "one", json!({"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]})),
     ];
@@ -238,8 +238,7 @@ fn clients_are_cut_off_alone_and_together_and_control_is_not() {
     }
 
     let load = history.iter().find(|event| event["value"]["phase"] == "load").unwrap();
-    // An answer may have been there before the cut and be read only now, so that only operations count
-    // that began later.
+    // Count only operations invoked after the partition, because an earlier answer may be read late.
     let served = |client: u64, from: usize, until_ms: u64| {
         let until = load["time"].as_u64().unwrap() + until_ms * 1_000_000;
         let events = history[from..].iter().take_while(|event| event["time"].as_u64() < Some(until));
@@ -257,8 +256,8 @@ fn clients_are_cut_off_alone_and_together_and_control_is_not() {
             .count()
     };
     assert_eq!(served(1, at(0, "install"), 1100), 0, "client 1 was cut off");
-    assert!(served(2, at(0, "install"), 1100) > 0, "and client 2 was not");
-    assert!(served(1, at(1, "heal"), 60_000) > 0, "nor was client 1 later");
+    assert!(served(2, at(0, "install"), 1100) > 0, "client 2 was not cut off");
+    assert!(served(1, at(1, "heal"), 60_000) > 0, "client 1 is served after healing");
     assert_eq!((0..5).map(|client| served(client, at(1, "install"), 2300)).sum::<usize>(), 0);
     let restarted = &history[at(2, "heal")]["evidence"];
     assert!(

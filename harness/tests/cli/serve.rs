@@ -1,4 +1,4 @@
-//! `stormglass serve`: a page over a folder of runs, for whoever may see it.
+//! `stormglass serve`: routes, access control and the page in a browser.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -26,7 +26,7 @@ impl Server {
         Server { running, address }
     }
 
-    /// The head and the body of an answer, however it is sent.
+    /// Sends a request and returns the head and body of the response.
     fn request(&self, request: &str, headers: &str) -> (String, Vec<u8>) {
         let mut stream = TcpStream::connect(&self.address).expect("a server");
         stream.set_read_timeout(Some(LIMIT)).unwrap();
@@ -48,11 +48,11 @@ impl Server {
 }
 
 #[test]
-fn runs_are_shown_to_this_machine_and_nothing_else_is() {
+fn serves_only_run_files_and_only_to_localhost() {
     let dir = TestDir::new();
     let _ = finish(dir.raft(&["--nodes", "3", "--time-limit", "1s", "--faults", "none", "--seed", "7"]))
         .with_code(0);
-    fs::write(dir.path().join("secret"), "nobody's business").unwrap();
+    fs::write(dir.path().join("secret"), "private business").unwrap();
     let server = Server::start(&dir, &[]);
     let (head, body) = server.get("/");
     assert!(head.starts_with("HTTP/1.0 200") && String::from_utf8_lossy(&body).contains("<!DOCTYPE html>"));
@@ -94,7 +94,7 @@ fn runs_are_shown_to_this_machine_and_nothing_else_is() {
     server.end();
 }
 
-/// What a browser makes of an address, once its scripts have asked for what they want.
+/// Returns the DOM of a page after its scripts have run.
 fn browsed(dir: &TestDir, address: &str) -> Option<String> {
     let mut command = std::process::Command::new("chromium");
     command
@@ -142,7 +142,7 @@ fn the_page_shows_runs_and_compares_two_in_a_browser() {
 }
 
 #[test]
-fn others_need_a_token() {
+fn non_loopback_address_requires_a_token() {
     let dir = TestDir::new();
     fs::create_dir_all(dir.out()).unwrap();
     let runs = dir.out().to_str().unwrap().to_owned();

@@ -1,13 +1,13 @@
-//! Servers that die without our doing.
+//! Servers that crash without an injected fault.
 
 use nix::sys::signal::Signal;
 
 use crate::program::{Running, TestDir, is_ok, send};
 
 #[test]
-fn a_server_that_dies_while_the_cluster_comes_up_is_a_failure_of_the_harness() {
+fn crash_during_deployment_is_a_harness_failure() {
     let dir = TestDir::new();
-    // Time enough before there is a primary.
+    // The long election timeout keeps the run in the deploy phase.
     let mut running = Running::start(dir.raft(&["--nodes", "3", "--opt", "election-timeout=15s", "--json"]));
     let log = dir.latest().join("nodes/n2/server.log");
     let victim = running.await_some("the server of n2", |_| {
@@ -23,12 +23,12 @@ fn a_server_that_dies_while_the_cluster_comes_up_is_a_failure_of_the_harness() {
     {
         assert!(reason.contains(part), "`{part}` is missing in {reason}");
     }
-    assert_eq!(result["verdict"], "unknown", "our failure says nothing of the system");
+    assert_eq!(result["verdict"], "unknown", "a harness failure gives no verdict");
     assert!(dir.latest().join("plan.json").exists());
 }
 
 #[test]
-fn a_server_that_dies_in_mid_run_makes_the_run_unknown_and_is_started_again() {
+fn crash_during_the_load_is_unknown_and_the_server_is_restarted() {
     let dir = TestDir::new();
     let mut running =
         Running::start(dir.raft(&["--nodes", "3", "--faults", "none", "--time-limit", "3s", "--json"]));
@@ -51,7 +51,7 @@ fn a_server_that_dies_in_mid_run_makes_the_run_unknown_and_is_started_again() {
         assert_eq!((&servers["verdict"], &result["verdict"]), (&"unknown".into(), &"unknown".into()));
         for reason in [&servers["reason"], &result["reason"]] {
             let reason = reason.as_str().unwrap();
-            assert!(reason.contains("the server of n2 died by itself (killed by SIGABRT)"), "{reason}");
+            assert!(reason.contains("the server on n2 crashed unexpectedly (killed by SIGABRT)"), "{reason}");
         }
         assert_eq!(result["checkers"]["linearizable"]["verdict"], "valid");
         assert_eq!(result["recovery"]["recovered"], true, "clients of n2 were served again");

@@ -1,4 +1,4 @@
-//! SIGKILL and Ctrl-C in mid-run: nothing is left, and what was recorded is kept and judged.
+//! SIGKILL and Ctrl-C during a run leak nothing and leave a history that can be checked.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -12,13 +12,13 @@ use crate::program::{
     CLEANUP_TIMEOUT, LIMIT, Running, TestDir, finish, is_installed, is_ok, schedule, send, stormglass,
 };
 
-/// A schedule of one fault that outlasts every run here.
+/// Writes a schedule with one fault that outlasts the test.
 fn lasting(dir: &TestDir, fault: &Json) -> String {
     let step = json!({"id": 0, "at_ms": 300, "for_ms": 600_000, "fault": fault});
     dir.file("schedule.json", &schedule(&[step]))
 }
 
-/// A run under a partition, with clients served on both sides of its beginning.
+/// Starts a run and waits until operations succeed under a partition.
 fn in_mid_run(dir: &TestDir) -> Running {
     let cut = json!({"class": "partition", "kind": "custom", "grudge": {"n3": ["n1", "n2"], "n1": ["n3"]}});
     let schedule = lasting(dir, &cut);
@@ -32,37 +32,37 @@ fn in_mid_run(dir: &TestDir) -> Running {
     running
 }
 
-/// What a killed run leaves is a run that can be judged.
-fn judged_as_far_as_recorded(dir: &TestDir) {
-    assert!(!dir.latest().join("results.json").exists(), "nobody was left to judge");
+/// Asserts that a killed run can still be checked and reported.
+fn assert_partial_run_can_be_checked(dir: &TestDir) {
+    assert!(!dir.latest().join("results.json").exists(), "a killed run has no results");
     let run = dir.latest().to_str().unwrap().to_owned();
-    // As if the kernel had taken the controller in the middle of a line.
+    // Simulate a kill in the middle of writing a line.
     let history = OpenOptions::new().append(true).open(dir.latest().join("history.jsonl"));
     history.unwrap().write_all(br#"{"index":99"#).unwrap();
-    // What there is of it is in order; a run that was cut off has not shown more than that.
+    // The recorded part is linearizable, but an unfinished run cannot be `valid`.
     let ended = finish(stormglass(["check", &run, "--json"])).with_code(2);
     assert_eq!(ended.json()["verdict"], "unknown");
     assert_eq!(ended.json()["checkers"]["linearizable"]["verdict"], "valid");
     let why = ended.json()["reason"].to_string();
-    assert!(why.contains("did not come to its end; it ended in the phase `load`"), "{why}");
+    assert!(why.contains("did not finish; it ended in the phase `load`"), "{why}");
     assert!(ended.stderr.contains("results.json is missing"), "{}", ended.stderr);
     assert!(ended.stderr.contains("was never finished"), "{}", ended.stderr);
     let _ = finish(stormglass(["report", &run])).with_code(0);
 }
 
 #[test]
-fn nothing_survives_the_stub_and_the_run_can_be_judged() {
+fn killing_the_stub_leaks_nothing_and_keeps_the_history() {
     let dir = TestDir::new();
     let running = in_mid_run(&dir);
     running.signal(Signal::SIGKILL);
     let ended = running.end_within(CLEANUP_TIMEOUT);
     assert_eq!(ended.status.signal(), Some(Signal::SIGKILL as i32));
     dir.assert_nothing_is_left();
-    judged_as_far_as_recorded(&dir);
+    assert_partial_run_can_be_checked(&dir);
 }
 
 #[test]
-fn no_run_survives_its_suite() {
+fn killing_a_suite_stops_its_runs() {
     let dir = TestDir::new();
     let case =
         "title = \"t\"\n[[case]]\nname = \"long\"\nrun = \"raft-kv --time-limit 10m\"\nexpect = \"valid\"\n";
@@ -76,18 +76,18 @@ fn no_run_survives_its_suite() {
 }
 
 #[test]
-fn nothing_survives_the_controller_and_the_run_can_be_judged() {
+fn killing_the_controller_leaks_nothing_and_keeps_the_history() {
     let dir = TestDir::new();
     let running = in_mid_run(&dir);
     send(running.controller(), Signal::SIGKILL);
     let ended = running.end_within(CLEANUP_TIMEOUT).with_code(255);
     assert!(ended.stderr.contains("the controller was killed by signal 9"), "{}", ended.stderr);
     dir.assert_nothing_is_left();
-    judged_as_far_as_recorded(&dir);
+    assert_partial_run_can_be_checked(&dir);
 }
 
 #[test]
-fn an_interrupt_heals_tears_down_and_judges() {
+fn interrupt_heals_tears_down_and_checks() {
     for signal in [Signal::SIGINT, Signal::SIGTERM] {
         let dir = TestDir::new();
         let running = in_mid_run(&dir);
@@ -98,7 +98,11 @@ fn an_interrupt_heals_tears_down_and_judges() {
         assert!(ended.stdout.contains("The run was interrupted"), "{}", ended.stdout);
         let healed = |event: &Json| event["value"]["action"] == "heal" && event["outcome"] == "healed";
         let history = dir.history();
-        assert_eq!(history.iter().filter(|event| healed(event)).count(), 2, "the partition, and everything");
+        assert_eq!(
+            history.iter().filter(|event| healed(event)).count(),
+            2,
+            "the partition and the final heal"
+        );
         let results = dir.json("results.json");
         assert_eq!((&results["verdict"], &results["exit_code"]), (&"unknown".into(), &130.into()));
         assert_eq!(results["checkers"]["linearizable"]["verdict"], "valid");
@@ -108,9 +112,9 @@ fn an_interrupt_heals_tears_down_and_judges() {
 }
 
 #[test]
-fn a_second_interrupt_ends_at_once() {
+fn second_interrupt_exits_immediately() {
     let dir = TestDir::new();
-    // Calls to stopped servers keep the first interrupt waiting for half a minute.
+    // Operations on paused servers delay the first interrupt until they time out.
     let all = json!({"class": "pause", "aim": "all", "nodes": ["n1", "n2", "n3"]});
     let schedule = lasting(&dir, &all);
     let mut running = Running::start(dir.raft(&[
@@ -123,23 +127,23 @@ fn a_second_interrupt_ends_at_once() {
         "--schedule",
         &schedule,
     ]));
-    running.await_some("calls to stopped servers", |_| {
+    running.await_some("operations on paused servers", |_| {
         let history = dir.history();
         let pause = history.iter().position(|event| is_installed(event, "pause"))?;
         history[pause..].iter().find(|event| event["type"] == "invoke").map(drop)
     });
     running.signal(Signal::SIGINT);
-    running.await_stderr("once more to leave at once");
+    running.await_stderr("press Ctrl-C again");
     running.signal(Signal::SIGINT);
     let _ = running.end_within(CLEANUP_TIMEOUT).with_code(130);
     dir.assert_nothing_is_left();
-    assert!(!dir.latest().join("results.json").exists(), "it was judged after all");
+    assert!(!dir.latest().join("results.json").exists(), "the run must not be checked");
 }
 
 #[test]
 fn an_interrupt_while_deploying_ends_the_run() {
     let dir = TestDir::new();
-    // Nobody is elected for an hour.
+    // No leader is elected for an hour.
     let mut running = Running::start(dir.raft(&["--nodes", "3", "--opt", "election-timeout=3600s"]));
     running.await_some("servers", |_| {
         ["n1", "n2", "n3"].map(|node| dir.server(node)).iter().all(Option::is_some).then_some(())

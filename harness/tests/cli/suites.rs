@@ -1,4 +1,4 @@
-//! `stormglass suite`: many runs, each with what is expected of it.
+//! `stormglass suite` and `stormglass merge`.
 
 use std::fs;
 
@@ -25,7 +25,7 @@ run = "MISSING --time-limit 1s"
 expect = "valid"
 "#;
 
-/// A target whose program nobody has.
+/// A target whose program is not installed.
 const MISSING: &str = r#"
 [packages]
 a-package = "no-such-program"
@@ -37,7 +37,7 @@ address = "{{ node.client_ip }}:1"
 "#;
 
 #[test]
-fn a_suite_tells_of_each_case_whether_it_is_as_expected_and_what_was_left_out() {
+fn suite_reports_expected_unexpected_and_skipped_cases() {
     let dir = TestDir::new();
     let target = dir.file("missing.toml", MISSING);
     let file = dir.file("three.toml", &CASES.replace("MISSING", &target));
@@ -60,9 +60,9 @@ fn a_suite_tells_of_each_case_whether_it_is_as_expected_and_what_was_left_out() 
     assert_eq!(fs::read_to_string(stored.join("finished.jsonl")).unwrap().lines().count(), 4);
     let kept = fs::read_dir(stored.join("runs/raft-kv-register")).unwrap();
     let kept = kept.flatten().filter(|run| run.file_name() != "latest").count();
-    assert_eq!(kept, 0, "what was as expected is not kept");
+    assert_eq!(kept, 0, "runs with the expected result are deleted");
 
-    // An expected violation that does not come is no success.
+    // An unexpected violation fails the suite.
     let wrong = dir.file(
         "wrong.toml",
         &CASES.replace("invalid:stale-read|lost-write", "valid").replace("MISSING", &target),
@@ -73,7 +73,7 @@ fn a_suite_tells_of_each_case_whether_it_is_as_expected_and_what_was_left_out() 
 }
 
 #[test]
-fn a_suite_that_is_wrong_is_told_with_its_line_before_anything_runs() {
+fn invalid_suite_is_rejected_with_its_line() {
     let dir = TestDir::new();
     let file = dir
         .file("bad.toml", "title = \"t\"\n[[case]]\nname = \"a\"\nrun = \"raft-vk\"\nexpect = \"valid\"\n");
@@ -82,7 +82,7 @@ fn a_suite_that_is_wrong_is_told_with_its_line_before_anything_runs() {
 }
 
 #[test]
-fn shards_are_joined_and_told_to_the_pipeline() {
+fn shards_write_job_summaries_and_can_be_merged() {
     let dir = TestDir::new();
     let case = |name: &str, seed: u64| {
         format!(
@@ -109,7 +109,7 @@ fn shards_are_joined_and_told_to_the_pipeline() {
     let whole = merge(&parts).with_code(0).json();
     let directories: Vec<&str> =
         (0..2).map(|n| whole["cases"][n]["runs"][0]["folder"].as_str().unwrap()).collect();
-    assert_ne!(directories[0], directories[1], "both have the seed 1, and may have begun in one second");
+    assert_ne!(directories[0], directories[1], "both have seed 1 and may have started in the same second");
     for directory in directories {
         assert!(fs::exists(format!("{merged}/{directory}/report.html")).unwrap(), "{directory}");
     }

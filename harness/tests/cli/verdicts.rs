@@ -10,7 +10,7 @@ fn run(dir: &TestDir, target: &str, options: &str) -> Ended {
     finish(command)
 }
 
-/// A home for a run of Redis, if that is installed.
+/// Returns a test directory if Redis is installed.
 pub fn dir_with_redis() -> Option<TestDir> {
     let is_installed = std::process::Command::new("redis-server").arg("--version").output().is_ok();
     if !is_installed {
@@ -19,7 +19,7 @@ pub fn dir_with_redis() -> Option<TestDir> {
     is_installed.then(TestDir::new)
 }
 
-/// A target file for one Redis server that starts after the shell commands in `before`.
+/// Writes a target file for one Redis server that starts after the shell commands in `before`.
 pub fn redis_file(dir: &TestDir, before: &str, more: &str) -> String {
     let text = format!(
         "max_nodes = 1\n[node]\ncommand = 'sh'\n\
@@ -36,7 +36,7 @@ fn assert_reason(dir: &TestDir, part: &str) {
 }
 
 #[test]
-fn a_server_that_refuses_every_write_is_unknown_with_its_error() {
+fn server_that_rejects_every_write_is_unknown_with_its_error() {
     let Some(dir) = dir_with_redis() else { return };
     let ended = run(&dir, "redis", "-n 1 -w append -t 1s --faults none --opt min-replicas=1").with_code(2);
     assert!(ended.stdout.contains("NOREPLICAS"), "{}", ended.stdout);
@@ -74,7 +74,7 @@ fn final_reads_from_a_deposed_primary_prove_nothing() {
 }
 
 #[test]
-fn a_second_primary_that_stays_makes_the_run_unknown() {
+fn persistent_second_primary_makes_the_run_unknown() {
     let Some(dir) = dir_with_redis() else { return };
     let text = r#"
         node = { command = 'redis-server', args = ['--protected-mode', 'no'] }
@@ -87,7 +87,7 @@ fn a_second_primary_that_stays_makes_the_run_unknown() {
 }
 
 #[test]
-fn a_server_that_refuses_its_files_after_a_failed_fsync_names_the_disk() {
+fn startup_failure_after_a_failed_fsync_names_the_disk_fault() {
     let Some(dir) = dir_with_redis() else { return };
     if std::fs::File::open("/dev/fuse").is_err() {
         println!("skipped: disk faults need /dev/fuse");
@@ -104,7 +104,7 @@ fn a_server_that_refuses_its_files_after_a_failed_fsync_names_the_disk() {
 }
 
 #[test]
-fn a_slow_or_missing_primary_command_is_named_and_not_the_server() {
+fn slow_or_missing_primary_command_is_named_in_the_error() {
     let Some(dir) = dir_with_redis() else { return };
     for (command, reason) in
         [("'sleep', '0.85'", "command `sleep` took"), ("'./absent'", "command: cannot start")]
@@ -116,7 +116,7 @@ fn a_slow_or_missing_primary_command_is_named_and_not_the_server() {
 }
 
 #[test]
-fn the_terminal_shows_the_last_words_of_a_server_that_does_not_start() {
+fn terminal_shows_the_log_tail_of_a_server_that_does_not_start() {
     let dir = TestDir::new();
     let target = redis_file(&dir, "seq 1000; echo unknown setting; exit 1", "");
     let ended = run(&dir, &target, "--faults none").with_code(255);

@@ -1,5 +1,5 @@
-//! The same suite on every backend, through the command line: a storm that is weathered and told in the
-//! same report, and one whose controller is killed.
+//! Scenarios that every backend must pass: a valid run under faults, and a run whose controller is
+//! killed.
 
 use std::fs;
 use std::path::Path;
@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value as Json, json};
 
-/// Nothing here takes longer, unless it hangs.
+/// A timeout that only a hung test reaches.
 const LIMIT: Duration = Duration::from_secs(90);
-/// What the storm must have brought.
+/// The fault classes that must take effect.
 const CLASSES: [&str; 4] = ["partition", "kill", "pause", "clock"];
-/// The seed draws at least four faults of each class for three nodes that do not depend on who is
-/// primary, so that each class is sure to be installed.
+/// For three nodes, this seed draws at least four faults of each class that do not depend on the
+/// primary, so every class takes effect.
 const FAULT_ARGS: [&str; 8] = [
     "--faults",
     "partition,kill,pause,clock",
@@ -25,8 +25,8 @@ const FAULT_ARGS: [&str; 8] = [
     "25",
 ];
 
-/// Runs `command`, a `stormglass run raft-kv` on three nodes of whichever kind, under the storm; it must
-/// end as any such run ends on this machine.
+/// Runs `command`, a `stormglass run raft-kv` on three nodes, under faults. Asserts that the run is
+/// valid and that every fault was injected and healed.
 #[track_caller]
 pub fn weathers_the_storm(mut command: Command, out: &Path) {
     command.args(FAULT_ARGS).args(["--rate", "300", "--json", "--out"]).arg(out).stdin(Stdio::null());
@@ -55,12 +55,12 @@ pub fn weathers_the_storm(mut command: Command, out: &Path) {
     }
 }
 
-/// A run under faults that do not end; killed when dropped.
+/// A run with faults that stay active, killed on drop.
 pub struct InMidStorm(pub Child);
 
 impl InMidStorm {
-    /// Starts `command`, as above, and waits until one fault of each class that lasts is in force. Bad links
-    /// are not possible everywhere.
+    /// Starts `command` and waits until one fault of each lasting class is active. The network fault
+    /// only has to be attempted, because some machines do not support it.
     #[track_caller]
     pub fn start(mut command: Command, out: &Path) -> Self {
         let step = |id: u64, fault: Json| json!({"id": id, "at_ms": 100, "for_ms": 600_000, "fault": fault});
@@ -75,7 +75,7 @@ impl InMidStorm {
             step(5, json!({"class": "network", "kind": "lag", "aim": "one", "nodes": ["n2"],
                            "conditions": {"delay": {"mean-us": 10_000}}})),
         ]});
-        fs::create_dir_all(out).expect("a folder");
+        fs::create_dir_all(out).expect("a directory");
         let file = out.join("schedule.json");
         fs::write(&file, schedule.to_string()).expect("a file");
         command.args(["--time-limit", "10m", "--rate", "300", "--quiet", "--schedule"]).arg(file);
@@ -89,28 +89,28 @@ impl InMidStorm {
             if is_tried && ["partition", "pause", "clock", "slow", "limit"].iter().all(is_active) {
                 return run;
             }
-            let ended = run.0.try_wait().expect("a child of ours");
+            let ended = run.0.try_wait().expect("the child can be polled");
             assert!(ended.is_none() && began.elapsed() < LIMIT, "{ended:?}: {history:?}");
             std::thread::sleep(Duration::from_millis(20));
         }
     }
 
-    /// Kills the controller, and nobody else.
+    /// Kills only the controller.
     pub fn kill(&mut self) {
-        self.0.kill().expect("a child of ours");
-        self.0.wait().expect("a child of ours");
+        self.0.kill().expect("the child can be killed");
+        self.0.wait().expect("the child exits");
     }
 }
 
 impl Drop for InMidStorm {
     fn drop(&mut self) {
-        // Of a test that has failed.
+        // The process is still running only if the test failed.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// What a run has recorded so far.
+/// Returns the events that a run has recorded so far.
 fn history(run: &Path) -> Vec<Json> {
     let text = fs::read_to_string(run.join("history.jsonl")).unwrap_or_default();
     let whole_lines = text.rsplit_once('\n').map_or("", |(lines, _)| lines).lines();

@@ -1,19 +1,19 @@
-//! What a run could leave behind on this machine.
+//! Detects resources that a run has leaked on this machine.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// The machine at one moment.
+/// A snapshot of the machine's mounts, interfaces, processes and firewall rules.
 pub struct Machine {
     mounts: BTreeSet<String>,
     interfaces: BTreeSet<String>,
-    /// Processes of our runs: other people may have theirs.
+    /// Only the processes of this soak test, because other runs may share the machine.
     processes: BTreeSet<String>,
     rules: BTreeSet<String>,
 }
 
 impl Machine {
-    /// How it is now. Our runs are known by the folder that they write to.
+    /// Takes a snapshot. The soak test's processes are recognized by `out` in their command line.
     pub fn now(out: &Path) -> Self {
         let pids: Vec<String> =
             names("/proc").into_iter().filter(|name| name.bytes().all(|b| b.is_ascii_digit())).collect();
@@ -34,7 +34,7 @@ impl Machine {
         }
     }
 
-    /// What is there now and was not before, in words.
+    /// Describes each resource that is in `now` but not in this snapshot.
     pub fn leaks(&self, now: &Machine) -> Vec<String> {
         let more = |what: &str, before: &BTreeSet<String>, now: &BTreeSet<String>| -> Vec<String> {
             now.difference(before).map(|one| format!("{what} {one}")).collect()
@@ -58,7 +58,7 @@ fn lines(text: std::io::Result<Vec<u8>>) -> BTreeSet<String> {
     String::from_utf8_lossy(&text.unwrap_or_default()).lines().map(str::to_owned).collect()
 }
 
-/// Rules of the packet filter, without their counters; none where the program is not there.
+/// Returns the firewall rules without their counters, or no rules if `program` is not installed.
 fn rules(program: &str) -> BTreeSet<String> {
     let stdout = std::process::Command::new(program).output().map(|output| output.stdout);
     lines(stdout).into_iter().filter(|line| line.starts_with("-A")).collect()

@@ -1,10 +1,10 @@
-//! Installs and heals every fault many times in a row, then kills the controller under it, and looks
-//! whether each was seen to work and whether the machine is afterwards as it was before.
+//! A soak test for faults. It injects and heals each fault many times, then kills the controller while
+//! the fault is active. It verifies that every injection was observed and that nothing leaked.
 //!
-//! `cargo run --release -p ci --bin soak -- [TIMES [FAULT…]] [-- OPTION…]`; the `stormglass` binary of the
-//! same build must exist. Each fault is a run of its own against three servers, with a schedule of TIMES
-//! steps; faults are written as `--faults` takes them, by default every variety there is. Options are
-//! those of `stormglass run`, such as `--backend docker`.
+//! Usage: `cargo run --release -p ci --bin soak -- [TIMES [FAULT…]] [-- OPTION…]`. Build `stormglass`
+//! with the same profile first. Each fault gets one run on three nodes, with a schedule of TIMES steps.
+//! FAULT uses the syntax of `--faults` and defaults to every variety. Each OPTION is passed to
+//! `stormglass run`, for example `--backend docker`.
 
 mod machine;
 mod runs;
@@ -37,7 +37,7 @@ fn main() -> ExitCode {
 fn soak(times: u64, only: &[String], options: &[String]) -> Result<bool, AnyError> {
     let runner = Runner::new(options)?;
     println!(
-        "| fault | installed | healed | the run | the machine afterwards | after SIGKILL in mid-fault |"
+        "| fault | installed | healed | result | machine after the run | after SIGKILL during the fault |"
     );
     println!("|---|---|---|---|---|---|");
     runner.warm_up()?;
@@ -50,9 +50,9 @@ fn soak(times: u64, only: &[String], options: &[String]) -> Result<bool, AnyErro
         let after_kill = runner.kill_during(&row.pattern, &before)?;
         let passed = row.installed == times && row.healed == times && leaks.is_empty() && after_kill.is_ok();
         all_passed &= passed;
-        let leaks = if leaks.is_empty() { "as before".to_owned() } else { leaks.join("; ") };
+        let leaks = if leaks.is_empty() { "clean".to_owned() } else { leaks.join("; ") };
         let after_kill = match after_kill {
-            Ok(ms) => format!("as before within {ms} ms"),
+            Ok(ms) => format!("clean within {ms} ms"),
             Err(left) => left,
         };
         println!(
@@ -66,7 +66,7 @@ fn soak(times: u64, only: &[String], options: &[String]) -> Result<bool, AnyErro
     Ok(all_passed)
 }
 
-/// Every variety that the program lists, patterns apart.
+/// Returns every fault variety in `stormglass list faults`, excluding patterns.
 fn every_fault(runner: &Runner) -> Result<Vec<String>, AnyError> {
     let listed = Command::new(&runner.program).args(["list", "faults", "--json"]).output()?;
     let listed: Json = serde_json::from_slice(&listed.stdout)?;

@@ -1,4 +1,4 @@
-//! Runs with one fault, again and again; and one that dies of SIGKILL in the middle of it.
+//! The two runs of the soak test: one repeats a fault, and the other is killed during the fault.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,31 +10,31 @@ use serde_json::{Value as Json, json};
 use crate::AnyError;
 use crate::machine::Machine;
 
-/// How long a fault lasts, and how long the servers rest after it, ms.
+/// The duration of a fault and of the pause after it, in milliseconds.
 const PACE_MS: (u64, u64) = (80, 170);
-/// The same for faults that need the cluster to be at work: a place in the program must be passed, a
-/// change of members decided, and each of them may cost an election.
+/// The pace for faults that need a working cluster. Reaching a failpoint or committing a membership
+/// change may each take an election.
 const SLOW_PACE_MS: (u64, u64) = (900, 600);
-/// How long a fault may take until it is in force.
+/// The timeout for a fault to become active.
 const BEGINS_WITHIN: Duration = Duration::from_secs(60);
-/// Nothing of a run may be there longer than that.
+/// The time within which all resources of a killed run must disappear.
 const GONE_WITHIN: Duration = Duration::from_secs(10);
 
-/// Where runs take place.
+/// Starts runs in a temporary directory, which is removed on drop.
 pub struct Runner {
-    /// The `stormglass` of this build.
+    /// The path of the `stormglass` binary from the same build.
     pub program: PathBuf,
     out: PathBuf,
     options: Vec<String>,
 }
 
-/// What came of one fault.
+/// The result for one fault.
 pub struct Row {
     pub installed: u64,
     pub healed: u64,
     pub verdict: String,
     pub errors: BTreeSet<String>,
-    /// The fault as it was drawn.
+    /// The fault as drawn by the first run.
     pub pattern: Json,
 }
 
@@ -45,7 +45,7 @@ impl Drop for Runner {
 }
 
 impl Runner {
-    /// Runs with these options beside our own.
+    /// Creates a runner that passes `options` to every run.
     pub fn new(options: &[String]) -> Result<Self, AnyError> {
         let program = std::env::current_exe()?.with_file_name("stormglass");
         let out = std::env::temp_dir().join(format!("stormglass-soak-{}", std::process::id()));
@@ -53,7 +53,7 @@ impl Runner {
         Ok(Runner { program, out, options: options.to_vec() })
     }
 
-    /// The machine now.
+    /// Takes a snapshot of the machine.
     pub fn machine(&self) -> Machine {
         Machine::now(&self.out)
     }
@@ -68,7 +68,7 @@ impl Runner {
         command
     }
 
-    /// Runs to the end; the exit code.
+    /// Runs to completion and returns the exit code.
     fn run(&self, fault: &str, args: &[&str]) -> Result<i32, AnyError> {
         let ended = self.command(args).output()?;
         let code = ended.status.code().ok_or("a run was killed")?;
@@ -78,12 +78,13 @@ impl Runner {
         Ok(code)
     }
 
-    /// A run without faults: what an engine of containers does when it is first used is not ours.
+    /// Runs once without faults, so that what a container engine sets up on first use is not counted as
+    /// a leak.
     pub fn warm_up(&self) -> Result<(), AnyError> {
         self.run("no fault", &["--time-limit", "1s", "--faults", "none"]).map(drop)
     }
 
-    /// Draws one fault of this kind, and has it strike one node after the other, `times` times.
+    /// Draws one fault of this kind and injects it `times` times, rotating through the nodes.
     pub fn repeat_fault(&self, fault: &str, times: u64) -> Result<Row, AnyError> {
         let spec = match fault {
             "partition" => "partition:one".to_owned(),
@@ -94,7 +95,7 @@ impl Runner {
             serde_json::from_slice(&std::fs::read(self.out.join("latest").join("schedule.json"))?)?;
         let pattern = drawn["steps"].get(0).ok_or("no fault was drawn")?["fault"].clone();
         let is_slow = ["failpoint", "membership"].iter().any(|class| fault.starts_with(class))
-            // Elsewhere everything takes longer.
+            // Containers and remote hosts are slower.
             || !self.options.is_empty();
         let (lasts_ms, rests_ms) = if is_slow { SLOW_PACE_MS } else { PACE_MS };
         let step = |n: u64| {
@@ -126,8 +127,8 @@ impl Runner {
         Ok(row)
     }
 
-    /// SIGKILL to a run while the fault is in force. How long it took until the machine was as it had been
-    /// `before`, ms, or what is left.
+    /// Sends SIGKILL to a run while the fault is active. Returns the milliseconds until the machine
+    /// matched `before` again, or a description of the leaks.
     pub fn kill_during(&self, pattern: &Json, before: &Machine) -> Result<Result<u128, String>, AnyError> {
         let step = json!({"id": 0, "at_ms": 200, "for_ms": 600_000, "fault": on_node(pattern, 0)});
         let schedule = self.schedule(vec![step])?;
@@ -169,7 +170,7 @@ impl Runner {
         Ok(path.to_string_lossy().into_owned())
     }
 
-    /// Every whole line of the latest run's history.
+    /// Parses every complete line of the latest run's history.
     fn history(&self) -> Result<Vec<Json>, AnyError> {
         let path: &Path = &self.out.join("latest").join("history.jsonl");
         let text = std::fs::read_to_string(path)?;
@@ -177,7 +178,7 @@ impl Runner {
     }
 }
 
-/// The same fault on one node, a different one each time.
+/// Returns a copy of the fault that affects only the node whose turn it is in step `n`.
 fn on_node(pattern: &Json, n: u64) -> Json {
     let mut fault = pattern.clone();
     if fault["nodes"].is_array() {

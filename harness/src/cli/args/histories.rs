@@ -1,4 +1,4 @@
-//! What is typed for histories that are there already, and for what there is to judge them by.
+//! The arguments of `check`, `convert`, `list` and `report`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,115 +8,120 @@ use clap::{Args, ValueEnum};
 
 use super::duration;
 
-/// `stormglass check`.
+/// The arguments of `stormglass check`.
 #[derive(Debug, Args)]
 pub struct CheckArgs {
-    /// A run's directory, a test in Jepsen's store, a history in any known format, or `-` for standard input
+    /// Run directory, Jepsen test directory, history file, or `-` for stdin
     pub path: PathBuf,
-    /// Check this model (see `stormglass list models`), for linearizability unless --consistency says otherwise
+    /// Check against this model (see `stormglass list models`); checks linearizability unless
+    /// --consistency is given
     #[arg(long, value_name = "NAME", conflicts_with_all = ["workload", "checker"])]
     pub model: Option<String>,
-    /// Use this workload's checkers, or this checker [default: the run's own]
+    /// Use the checkers of this workload; also accepts a checker name [default: the run's workload]
     #[arg(short, long, value_name = "NAME")]
     pub workload: Option<String>,
     /// Use this checker (see `stormglass list checkers`)
     #[arg(long, value_name = "NAME", conflicts_with = "workload")]
     pub checker: Option<String>,
-    /// Consistency models that should hold, by comma (see `stormglass list consistency`): of transactions [default: strict-serializable]; of a model [default: linearizable]
+    /// Consistency models to check, comma-separated (see `stormglass list consistency`) [default:
+    /// strict-serializable for transactions, linearizable for a model]
     #[arg(short, long, value_name = "MODEL", value_delimiter = ',')]
     pub consistency: Vec<String>,
-    /// Anomalies that should not occur, whatever the consistency models say, by comma: `G0`, `lost-update`
+    /// Anomalies to prohibit regardless of --consistency, comma-separated, such as `G0,lost-update`
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub anomalies: Vec<String>,
-    /// The format of the file (see `stormglass list formats`) [default: detected]
+    /// Format of the history file (see `stormglass list formats`) [default: auto-detect]
     #[arg(long, value_name = "NAME")]
     pub format: Option<Format>,
-    /// Decide snapshot isolation and serializability by search as well: proved, refuted or unknown
+    /// Also search for a proof or refutation of snapshot isolation or serializability; the result may be
+    /// unknown
     #[arg(long)]
     pub prove: bool,
-    /// Registers of transactions: whoever read a version and wrote the key has overwritten that version
+    /// For rw-register: assume that writes follow reads, so a transaction overwrites the version of a
+    /// key that it read
     #[arg(long)]
     pub wfr_keys: bool,
-    /// Registers of transactions: each key by itself is sequentially consistent
+    /// For rw-register: assume that each key is sequentially consistent
     #[arg(long)]
     pub sequential_keys: bool,
-    /// Registers of transactions: each key by itself is linearizable
+    /// For rw-register: assume that each key is linearizable
     #[arg(long)]
     pub linearizable_keys: bool,
-    /// Bank: the sum of all balances [default: inferred]
+    /// For bank: expected sum of all balances [default: inferred]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub total_amount: Option<i64>,
-    /// Bank: balances may be below zero
+    /// For bank: allow negative balances
     #[arg(long)]
     pub negative_balances: bool,
-    /// Long fork: how many keys a group has [default: any number]
+    /// For long-fork: number of keys in a group [default: any]
     #[arg(long, value_name = "N")]
     pub group_size: Option<usize>,
-    /// Staleness: how many versions a read may be behind, where 1 is none [default: only measured]
+    /// For staleness: require each read to return one of the K latest versions [default: measure only]
     #[arg(long, value_name = "K")]
     pub max_k: Option<usize>,
-    /// Staleness: for how long what a read finds may have been overwritten [default: only measured]
+    /// For staleness: how long after being overwritten a value may still be read [default: measure only]
     #[arg(long, value_parser = duration, value_name = "TIME")]
     pub max_stale: Option<Duration>,
-    /// Longest time for the checkers
+    /// Time limit for checking the history
     #[arg(long, default_value = "5m", value_parser = duration, value_name = "TIME")]
     pub check_limit: Duration,
-    /// Write an HTML report of the history and the verdict to this file
+    /// Write an HTML report to FILE
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
-    /// Write the smallest part of the history that is still not linearizable to this file, as a history of its own
+    /// Write the smallest non-linearizable part of the history to FILE
     #[arg(long, value_name = "FILE")]
     pub counterexample: Option<PathBuf>,
-    /// The result as one JSON object on standard output
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
 }
 
-/// `stormglass convert`.
+/// The arguments of `stormglass convert`.
 #[derive(Debug, Args)]
 pub struct ConvertArgs {
-    /// A run's directory, a history in any known format, or `-` for standard input
+    /// Run directory, history file, or `-` for stdin
     pub path: PathBuf,
-    /// The format to write
+    /// Output format
     #[arg(long, value_enum, value_name = "FORMAT")]
     pub to: OutputFormat,
-    /// Only the operations on this key, with the key taken off: what Knossos reads, which knows one object
+    /// Keep only the operations on KEY and strip the key from their values, for single-object checkers
+    /// such as Knossos
     #[arg(long, value_name = "KEY")]
     pub key: Option<String>,
-    /// The format of the file [default: detected]
+    /// Input format (see `stormglass list formats`) [default: auto-detect]
     #[arg(long, value_name = "NAME")]
     pub format: Option<Format>,
-    /// Where to write [default: standard output]
+    /// Output file [default: stdout]
     #[arg(short, long, value_name = "FILE")]
     pub out: Option<PathBuf>,
 }
 
-/// Formats that can be written.
+/// The output formats of `stormglass convert`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {
-    /// Our own, a JSON object per line
+    /// Stormglass's format, one JSON object per line
     Jsonl,
-    /// Jepsen's, for Elle and Knossos
+    /// Jepsen's format, for Elle and Knossos
     Edn,
 }
 
-/// `stormglass list`.
+/// The arguments of `stormglass list`.
 #[derive(Debug, Args)]
 pub struct ListArgs {
     /// What to list [default: everything]
     #[arg(value_enum)]
     pub what: Option<Listing>,
-    /// As JSON
+    /// Print the list as JSON
     #[arg(long)]
     pub json: bool,
 }
 
-/// What can be listed.
+/// The topics of `stormglass list`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Listing {
     /// Systems under test, with their options
     Targets,
-    /// Kinds of load
+    /// Workloads, with their options
     Workloads,
     /// Faults and their parameters
     Faults,
@@ -126,17 +131,17 @@ pub enum Listing {
     Models,
     /// Checkers for `check --checker`
     Checkers,
-    /// What checkers can find to be wrong, and what it means
+    /// Anomalies that the checkers report
     Anomalies,
     /// Consistency models for `check --consistency`
     Consistency,
-    /// Formats of histories for `check --format`
+    /// History formats for `check --format`
     Formats,
 }
 
-/// `stormglass report`.
+/// The arguments of `stormglass report`.
 #[derive(Debug, Args)]
 pub struct ReportArgs {
-    /// A run's directory
+    /// Directory of the run
     pub run: PathBuf,
 }

@@ -1,7 +1,7 @@
-//! `stormglass bench clock`: what a call costs in a process whose clock is in our hands.
+//! `stormglass bench clock`: measures the cost of reading the time under a controlled clock.
 //!
-//! Three processes of this program take turns: one that was left alone, one with a right clock, one
-//! with a clock that jumps, which is the most work.
+//! Three child processes take turns: one is unmodified, one has a controlled clock without a fault, and
+//! one has a jumping clock, the most expensive fault.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
@@ -18,13 +18,13 @@ const MS: i64 = 1_000_000;
 
 type Call = fn();
 
-/// What is called, and by which name it is printed.
+/// The measured functions and their labels.
 const CALLED: [(&str, Call); 4] = [
     ("clock_gettime, wall clock", || time(libc::CLOCK_REALTIME)),
     ("clock_gettime, monotonic", || time(libc::CLOCK_MONOTONIC)),
     ("gettimeofday", || {
         let mut time = libc::timeval { tv_sec: 0, tv_usec: 0 };
-        // SAFETY: `time` is ours to be written.
+        // SAFETY: `time` is a local variable and valid for writes.
         unsafe { libc::gettimeofday(&raw mut time, std::ptr::null_mut()) };
     }),
     ("time", || {
@@ -35,11 +35,10 @@ const CALLED: [(&str, Call); 4] = [
 
 fn time(clock: libc::clockid_t) {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    // SAFETY: `time` is ours to be written.
+    // SAFETY: `time` is a local variable and valid for writes.
     unsafe { libc::clock_gettime(clock, &raw mut time) };
 }
 
-/// Measures and prints.
 pub(super) fn measure() -> Result<(), AnyError> {
     let mut callers = [Caller::start()?, Caller::start()?, Caller::start()?];
     let began = Instant::now();
@@ -57,7 +56,7 @@ pub(super) fn measure() -> Result<(), AnyError> {
         }
     }
     output::out(format_args!(
-        "ns per call, median of {ROUNDS} rounds  left alone  right  wrong  added at most"
+        "ns per call, median of {ROUNDS} rounds    unmodified normal faulty   max overhead"
     ));
     for ((name, _), costs) in CALLED.iter().zip(costs) {
         let [unmodified, normal, faulty] = costs.map(median);
@@ -75,15 +74,15 @@ pub(super) fn measure() -> Result<(), AnyError> {
         max_error_ns = max_error_ns.max((normal.read()?.offset_ns - offset_ms * MS).abs());
     }
     let each = began.elapsed() / READINGS as u32;
-    output::out(format_args!("taken hold of in {} us", attached.as_micros()));
+    output::out(format_args!("attached in {} us", attached.as_micros()));
     output::out(format_args!(
-        "changed and read {READINGS} times: {} us each, at most {max_error_ns} ns from what was asked",
+        "changed and read {READINGS} times: {} us each, maximum error {max_error_ns} ns",
         each.as_micros()
     ));
     Ok(())
 }
 
-/// Calls when asked to, and tells what a call cost.
+/// Measures one round for each line on stdin and prints the cost per call.
 pub(super) fn run_caller() -> Result<(), AnyError> {
     for _ in std::io::stdin().lock().lines() {
         let costs = CALLED.map(|(_, call)| {
@@ -98,7 +97,7 @@ pub(super) fn run_caller() -> Result<(), AnyError> {
     Ok(())
 }
 
-/// A process of this program that calls.
+/// A child process that runs [`run_caller`].
 struct Caller {
     child: Child,
     stdin: ChildStdin,
@@ -111,10 +110,10 @@ impl Caller {
         command.args(["bench", "clock", "--caller"]).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn()?;
         let (Some(stdin), Some(stdout)) = (child.stdin.take(), child.stdout.take()) else {
-            return Err("a process without pipes".into());
+            return Err("the child process has no pipes".into());
         };
         let mut caller = Caller { child, stdin, stdout: BufReader::new(stdout) };
-        // So that it is past its beginnings.
+        // Wait until the child has finished starting up.
         caller.measure_round()?;
         Ok(caller)
     }

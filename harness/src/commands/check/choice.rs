@@ -1,4 +1,4 @@
-//! From what a user names to the checkers that shall judge.
+//! Builds the checkers that the flags of `check` select.
 
 use checkers::history::Operation;
 use checkers::invariants::{Bank, LongFork, PerKey};
@@ -22,9 +22,9 @@ type Checkers = Vec<Box<dyn Checker>>;
 
 const PER_KEY: &str = "per-key-";
 
-/// The checkers that were asked for.
+/// The selected checkers.
 pub(super) struct Chosen {
-    /// What a message calls them: model `register`.
+    /// A description for messages, such as "model `register`".
     pub(super) name: String,
     pub(super) checkers: Checkers,
     /// Whether the chosen model has keys.
@@ -32,7 +32,8 @@ pub(super) struct Chosen {
 }
 
 impl Chosen {
-    /// A history that a checker does not understand is bad input, not a reason for `unknown`.
+    /// Verifies that every checker can decode the history. A failure is bad input, not an `unknown`
+    /// verdict.
     pub(super) fn understands(&self, history: &History) -> Result<(), PlanError> {
         self.checkers.iter().try_for_each(|checker| {
             let mut understood = checker.understands(history);
@@ -42,7 +43,7 @@ impl Chosen {
             understood.map_err(|error| {
                 let line =
                     history.line(error.position).map(|line| format!("line {line}, ")).unwrap_or_default();
-                // It knows fewer functions than the model that it was chosen with.
+                // `staleness` supports fewer operations than the selected model.
                 let name = if checker.name() == "staleness" {
                     "checker `staleness` (reads and writes only)"
                 } else {
@@ -54,8 +55,10 @@ impl Chosen {
     }
 }
 
-/// `staleness` takes all keys for one register if any operation lacks its key. That is right only for a history
-/// that has no keys at all and is `understood` without them.
+/// Finds an operation that lacks a required key.
+///
+/// If any operation has no key, `staleness` treats the history as a single register. That is correct
+/// only if no operation has a key and the history was `understood` that way.
 fn missing_key(history: &History, understood: bool) -> Option<DecodeError> {
     let has_key = |operation: &Operation<'_>| operation.invocation.value.as_pair().is_some();
     let without = history.operations().find(|operation| !has_key(operation))?;
@@ -66,8 +69,8 @@ fn missing_key(history: &History, understood: bool) -> Option<DecodeError> {
     })
 }
 
-/// The checkers that the flags name, or else those of the run with this `plan`. A flag that none of them takes is
-/// refused.
+/// Builds the checkers that the flags select, defaulting to the workload in `plan`. Rejects flags that
+/// none of those checkers uses.
 pub(super) fn choose(args: &CheckArgs, options: &CheckOptions, plan: &Json) -> Result<Chosen, PlanError> {
     let mut choice = Choice { args, options, taken: vec![Group::General] };
     let (name, checkers) = match (&args.model, &args.checker, &args.workload, plan["workload"].as_str()) {
@@ -77,8 +80,8 @@ pub(super) fn choose(args: &CheckArgs, options: &CheckOptions, plan: &Json) -> R
         (.., Some(workload)) => (format!("workload `{workload}`"), choice.of_plan(workload, plan)?),
         (None, None, None, None) => {
             return Err(PlanError::Bad(
-                "say which promise to check: --workload NAME, --model NAME or --checker NAME \
-                 (see `stormglass list workloads`, `list models` and `list checkers`)"
+                "specify what to check: --workload NAME, --model NAME or --checker NAME (see \
+                 `stormglass list workloads`, `list models` and `list checkers`)"
                     .to_owned(),
             ));
         }
@@ -91,14 +94,14 @@ pub(super) fn choose(args: &CheckArgs, options: &CheckOptions, plan: &Json) -> R
     }
     for (flag, value) in [("--max-k", args.max_k), ("--group-size", args.group_size)] {
         if value == Some(0) {
-            return Err(PlanError::Bad(format!("{flag} 0: no history can meet this; the least is 1")));
+            return Err(PlanError::Bad(format!("{flag} 0: the minimum is 1")));
         }
     }
     let keyed = args.model.as_ref().is_some_and(|model| model.starts_with(PER_KEY) || model == "kv");
     Ok(Chosen { name, checkers, keyed })
 }
 
-/// Builds checkers and records which flags they take.
+/// Builds checkers and records which flags they use.
 struct Choice<'a> {
     args: &'a CheckArgs,
     options: &'a CheckOptions,
@@ -115,8 +118,8 @@ impl<'a> Choice<'a> {
         self.args
     }
 
-    /// A model is linearizable, unless something else is asked for. The names of checkers are taken as
-    /// well: to Elle and Knossos those are models too.
+    /// Builds the checkers for a model, defaulting to linearizability. Checker names are accepted too,
+    /// because Elle and Knossos call them models.
     fn of_model(&mut self, model: &str) -> Result<Checkers, PlanError> {
         if registry::model_by_name(model).is_none() {
             let known: Vec<&str> = MODELS.iter().chain(CHECKERS).map(|listed| listed.name).collect();
@@ -145,13 +148,14 @@ impl<'a> Choice<'a> {
             }
             .ok_or_else(|| {
                 let known: Vec<&str> = OBJECT_CONSISTENCY.iter().map(|listed| listed.name).collect();
-                PlanError::unknown("consistency model of a single object", name, &known)
+                PlanError::unknown("single-object consistency model", name, &known)
             })
         };
         wanted.into_iter().map(checker).collect()
     }
 
-    /// The run's own workload, with the options that it had: a promise may be among them.
+    /// Builds the checkers of the run's workload with its recorded options, which may select the
+    /// guarantee.
     fn of_plan(&mut self, name: &str, plan: &Json) -> Result<Checkers, PlanError> {
         let mut workload = workload_by_name(name)?;
         let options = plan["workload_options"].as_array().into_iter().flatten();
@@ -220,8 +224,8 @@ impl<'a> Choice<'a> {
         })
     }
 
-    /// Transactions on lists or registers: one inference for all that is named, and a decision for each
-    /// level that can be decided.
+    /// Builds the checkers for list or register transactions: one that infers the anomalies of all
+    /// requested models, and one for each isolation level that can be decided.
     fn transactions(&mut self, holds: Holds) -> Result<Checkers, PlanError> {
         let args = self.take(&[Group::Consistency, Group::Anomalies]);
         let decided =
@@ -234,7 +238,7 @@ impl<'a> Choice<'a> {
         if !levels.is_empty() {
             self.take(&[Group::Prove]);
         }
-        // Of some levels the inference knows no anomaly; whoever asks for those only wants a decision.
+        // Inference knows no anomalies for some levels, so those are only decided.
         let inferred: Vec<String> = args
             .consistency
             .iter()
@@ -294,10 +298,10 @@ fn guarantee(consistency: &[String], args: &CheckArgs) -> Result<Promise, PlanEr
         })
     };
     let models: Vec<Model> = consistency.iter().map(model).collect::<Result<_, _>>()?;
-    // Nothing could ever break it, and a `valid` would mean nothing.
+    // No history can violate such a model, so `valid` would be meaningless.
     if let Some(empty) = models.iter().find(|model| model.proscribes().is_empty()) {
         return Err(PlanError::Bad(format!(
-            "no anomaly of transactions is known that rules out `{}`; ask for a model that can be refuted",
+            "no known transaction anomaly violates `{}`; choose a model that can be refuted",
             empty.name()
         )));
     }
@@ -312,7 +316,7 @@ mod tests {
     use crate::cli::CommandLine;
     use crate::cli::args::Command;
 
-    /// Each flag with the checkers that take it.
+    /// Each flag and the checkers that accept it.
     const FLAGS: [(&str, &str); 12] = [
         ("--consistency=serializable", "list-append rw-register closed-predicate"),
         ("--anomalies=G0", "list-append rw-register closed-predicate"),
@@ -335,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flag_is_taken_by_its_checkers_and_refused_by_all_others() {
+    fn each_flag_is_accepted_only_by_its_checkers() {
         let checkers = CHECKERS
             .iter()
             .flat_map(|listed| [("--checker=", listed.name), ("--checker=per-key-", listed.name)]);

@@ -1,28 +1,28 @@
-//! An inference of dependencies, and a second look at what it lets pass.
+//! Dependency inference, followed by a decision procedure if it finds no anomaly.
 //!
-//! Cycles of dependencies that can be inferred are the quickest way to an anomaly, and to its name. But no
-//! edge goes to a write whose place nobody saw, so that an inference alone lets some histories pass that
-//! are no snapshot isolation. Where a history is small its level is decided as well, and a refutation
-//! counts; whoever wants a proof, or to hear of its absence, says `--prove`.
+//! Searching inferred dependencies for cycles is the fastest way to find and name an anomaly. But a
+//! write whose position in the version order was never observed gets no edge, so inference alone accepts
+//! some histories that violate snapshot isolation. For small histories, this checker therefore also
+//! decides the isolation level, and reports a refutation. Only `--prove` demands a proof.
 
 use checkers::initial::State;
 use checkers::model::DecodeError;
 use checkers::transactions::Isolation;
 use checkers::{Budget, CheckResult, Checker, History, Verdict};
 
-/// The largest history that is looked at twice, in operations.
+/// The maximum number of operations for which the decision procedure runs.
 const MAX_OPERATIONS: usize = 20_000;
-/// How many steps the second look may take.
+/// The step budget of the decision procedure.
 const MAX_STEPS: u64 = 2_000_000;
 
-/// What a `valid` means that nothing else stands behind.
-const NOT_PROVED: &str = "no anomaly could be inferred; that is no proof, which --prove looks for";
+/// The reason given for a `valid` that rests on inference alone.
+const NOT_PROVED: &str =
+    "no anomaly could be inferred, but this is not a proof; use --prove to search for one";
 
-/// See the module.
+/// A checker that confirms a `valid` from `inference` by deciding `levels`.
 pub struct Decided {
-    /// The first look.
     pub inference: Box<dyn Checker>,
-    /// The levels that are promised.
+    /// The isolation levels that must hold.
     pub levels: Vec<Isolation>,
 }
 

@@ -1,4 +1,4 @@
-//! Finding and reading the history that somebody names.
+//! Locates and reads a history given on the command line.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
@@ -16,21 +16,20 @@ mod keys;
 
 pub(super) use keys::fit_keys;
 
-/// Standard input, as a path.
+/// The path that stands for standard input.
 const STDIN: &str = "-";
-/// How much is read at once.
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// What a path leads to.
+/// The kind of input at a path.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Input {
-    /// A run of ours.
+    /// A Stormglass run directory.
     Run,
-    /// A history.
+    /// A history file.
     File(PathBuf),
 }
 
-/// Looks what `path` leads to: a file, a run of ours, or a test in Jepsen's store.
+/// Determines whether `path` is a file, a Stormglass run, or a test in Jepsen's store.
 pub fn find(path: &Path) -> Result<Input, Box<dyn std::error::Error>> {
     if !path.is_dir() {
         return Ok(Input::File(path.to_owned()));
@@ -46,13 +45,13 @@ pub fn find(path: &Path) -> Result<Input, Box<dyn std::error::Error>> {
     let why = if binary {
         "only Jepsen's binary history; write history.edn with Jepsen's own `jepsen.store` and check that"
     } else {
-        "neither history.jsonl, as in a run of ours, nor history.edn, as in a test of Jepsen's; \
-         name a run, a test or a file"
+        "neither history.jsonl (a Stormglass run) nor history.edn (a Jepsen test); specify a run, a \
+         test or a file"
     };
     Err(format!("{} is a directory with {why}", path.display()).into())
 }
 
-/// Reads a history in that format, or in the one that its first bytes show.
+/// Reads a history. Without `format`, detects the format from the first bytes.
 pub fn read(path: &Path, format: Option<Format>) -> Result<History, Box<dyn std::error::Error>> {
     let shown =
         if path == Path::new(STDIN) { "standard input".to_owned() } else { path.display().to_string() };
@@ -68,12 +67,12 @@ pub fn read(path: &Path, format: Option<Format>) -> Result<History, Box<dyn std:
     let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let format = match format.or_else(|| formats::detect(&head, name.trim_end_matches(".gz"))) {
         Some(format) => format,
-        // A history without events is one, of whatever format.
+        // An empty file is an empty history in any format.
         None if head.trim_ascii().is_empty() => Format::Jsonl,
         None => {
             let known: Vec<&str> = Format::ALL.map(Format::name).to_vec();
             return Err(format!(
-                "{shown}: line 1 is not of a history in any format that is known; name it with --format: {}",
+                "{shown}: line 1 does not match any known history format; specify one with --format: {}",
                 known.join(", ")
             )
             .into());
@@ -89,12 +88,12 @@ pub fn read(path: &Path, format: Option<Format>) -> Result<History, Box<dyn std:
     Ok(history)
 }
 
-/// What to add to an error that another `--format` may avoid.
+/// Returns a hint for an error that a different `--format` may avoid.
 fn hint(format: Format, error: &FormatError) -> String {
     match error {
         FormatError::Jsonl(
             ReadError::Syntax { .. } | ReadError::Index { .. } | ReadError::History { .. },
-        ) => " (if Stormglass did not record this file, `--format json` reads it by looser rules)".to_owned(),
+        ) => " (if Stormglass did not record this file, try the more lenient `--format json`)".to_owned(),
         FormatError::Syntax { .. } => format!(" (read as {format})"),
         _ => String::new(),
     }

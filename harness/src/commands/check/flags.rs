@@ -1,9 +1,9 @@
-//! The flags of `check` that only some checkers take. A flag that no chosen checker takes is refused.
+//! The checker-specific flags of `check`. A flag is rejected if no selected checker uses it.
 
 use crate::cli::args::CheckArgs;
 use crate::cli::options::CheckOptions;
 
-/// Flags that are taken together.
+/// A set of flags that apply to the same checkers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Group {
     Consistency,
@@ -14,12 +14,12 @@ pub(super) enum Group {
     LongFork,
     Staleness,
     Workload,
-    /// Always taken, or validated elsewhere.
+    /// Always accepted, or validated elsewhere.
     General,
 }
 
 impl Group {
-    /// What the flags are for, in a message.
+    /// Describes what the flags apply to, for error messages.
     pub(super) fn purpose(self) -> &'static str {
         match self {
             Group::Consistency => "models and transactions (list-append, rw-register, closed-predicate)",
@@ -37,7 +37,7 @@ impl Group {
     }
 }
 
-/// A flag that was given.
+/// A flag given on the command line.
 pub(super) struct Flag {
     pub(super) name: &'static str,
     pub(super) group: Group,
@@ -45,13 +45,13 @@ pub(super) struct Flag {
 }
 
 impl Flag {
-    /// As it could be typed.
+    /// Formats the flag as a command-line argument.
     pub(super) fn to_arg(&self) -> String {
         if self.value.is_empty() { self.name.to_owned() } else { format!("{}={}", self.name, self.value) }
     }
 }
 
-/// The given flags that change what is asked of the history.
+/// Returns the given flags that affect what is checked.
 pub(super) fn given(args: &CheckArgs, options: &CheckOptions) -> Vec<Flag> {
     fn texts<T: ToString>(values: impl IntoIterator<Item = T>) -> Vec<String> {
         values.into_iter().map(|value| value.to_string()).collect()

@@ -1,4 +1,4 @@
-//! `stormglass check`: judges a stored run or a history file.
+//! `stormglass check`: checks a stored run or a history file.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -37,17 +37,17 @@ use outputs::Outputs;
 
 type AnyError = Box<dyn std::error::Error>;
 
-/// The field of the results' plan that lists the flags of a check. A run's own results do not have it.
+/// The field of `plan` in the results that lists the flags of a check. A run's original results lack it.
 pub(super) const CHECK_FLAGS_FIELD: &str = "check";
 /// The default of `--check-limit`. With less time a check may find less evidence than the run has stored.
 const DEFAULT_LIMIT: Duration = Duration::from_secs(5 * 60);
 
-/// Judges.
+/// Checks the history, prints the result, and returns the exit code of the verdict.
 pub fn check(args: &CheckArgs) -> ExitCode {
     check_with(args, &CheckOptions::default())
 }
 
-/// As [`check`], with further flags.
+/// Like [`check`], with the additional flags.
 pub fn check_with(args: &CheckArgs, options: &CheckOptions) -> ExitCode {
     memory::guard(args.json);
     let subject = file::find(&args.path).and_then(|found| match found {
@@ -63,14 +63,14 @@ pub fn check_with(args: &CheckArgs, options: &CheckOptions) -> ExitCode {
     }
 }
 
-/// What is judged, and by which checkers.
+/// A history and the checkers selected for it.
 struct Subject {
     path: PathBuf,
     history: History,
     chosen: Chosen,
     plan: Json,
     run: Option<RunDir>,
-    /// The run's own judgement.
+    /// The results stored in the run.
     stored: Option<RunResults>,
 }
 
@@ -85,8 +85,7 @@ impl Subject {
         for note in unreadable.iter().map(ToString::to_string).chain(incomplete) {
             output::err(format_args!("note: {}", visible(&note)));
         }
-        let history =
-            stored.history.ok_or("there is no history.jsonl in this run, so nothing can be judged")?;
+        let history = stored.history.ok_or("this run has no history.jsonl, so there is nothing to check")?;
         let plan = stored.plan.unwrap_or_default();
         let chosen = choose(args, options, &plan)?;
         Ok(Subject { path: args.path.clone(), history, chosen, plan, run: Some(run), stored: stored.results })
@@ -102,7 +101,8 @@ impl Subject {
         Ok(Subject { path, history, chosen, plan, run: None, stored: None })
     }
 
-    /// The state that was typed, or else the run's, once it and the history are known to fit the checkers.
+    /// Returns the initial state from `--initial` or from the run, after verifying that the checkers
+    /// accept both it and the history.
     fn validated_initial(&self, options: &CheckOptions) -> Result<Initial, AnyError> {
         let Chosen { name, checkers, .. } = &self.chosen;
         let given = if options.initial.is_empty() {
@@ -128,7 +128,7 @@ impl Subject {
         Ok(given)
     }
 
-    /// Judges, writes and prints; returns the exit code.
+    /// Runs the checkers, writes and prints the results, and returns the exit code.
     fn check(self, args: &CheckArgs, options: &CheckOptions) -> Result<u8, AnyError> {
         let initial = self.validated_initial(options)?;
         let Subject { path, history, chosen, plan, run, stored } = self;

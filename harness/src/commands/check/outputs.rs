@@ -17,12 +17,12 @@ use crate::cli::options::CheckOptions;
 use crate::commands::run::lines;
 use crate::output;
 
-/// The files of a judgement.
+/// The files that a check produces.
 const RESULT_FILES: [&str; 4] = [file::RESULTS, file::REPORT, file::SUMMARY, file::COUNTEREXAMPLE];
-/// The files by which a folder is known to hold a run or a suite.
+/// The files that identify a directory as a run or a suite.
 const RUN_FILES: [&str; 4] = [file::HISTORY, file::PLAN, file::SCHEDULE, "suite.json"];
 
-/// What was requested.
+/// The output files requested on the command line.
 pub(super) struct Outputs<'a> {
     pub(super) args: &'a CheckArgs,
     pub(super) options: &'a CheckOptions,
@@ -39,21 +39,21 @@ fn same_file(one: &Path, other: &Path) -> bool {
 }
 
 impl Outputs<'_> {
-    /// Whether the judgement gets a folder of its own.
+    /// Returns whether the results go to a separate directory.
     pub(super) fn has_dir(&self) -> bool {
         self.options.save || self.options.out.is_some()
     }
 
-    /// Whether any file was requested.
+    /// Returns whether any file was requested.
     pub(super) fn any(&self) -> bool {
         self.has_dir() || self.args.report.is_some() || self.args.counterexample.is_some()
     }
 
-    /// Refuses outputs that would replace `input`, or the files of a run or suite.
+    /// Rejects outputs that would overwrite `input` or the files of a run or suite.
     pub(super) fn validate(&self, input: &Path) -> Result<(), AnyError> {
         if self.options.save && self.run.is_none() {
             return Err(
-                "--save stores a judgement in a run's folder; for a history file use --out DIR".into()
+                "--save stores the result in a run's directory; for a history file use --out DIR".into()
             );
         }
         let mut written: Vec<PathBuf> =
@@ -62,7 +62,8 @@ impl Outputs<'_> {
             if let Some(name) = RUN_FILES.iter().find(|name| out.join(name).exists()) {
                 let out = out.display();
                 return Err(format!(
-                    "--out {out}: this folder has a {name}, as a run or suite does; name another one"
+                    "--out {out}: this directory contains {name}, so it holds a run or suite; choose \
+                     another directory"
                 )
                 .into());
             }
@@ -74,7 +75,7 @@ impl Outputs<'_> {
             }) {
                 let out = out.display();
                 return Err(format!(
-                    "--out {out}: its results.json was not written by `check`; name another folder"
+                    "--out {out}: its results.json was not written by `check`; choose another directory"
                 )
                 .into());
             }
@@ -84,15 +85,13 @@ impl Outputs<'_> {
             self.run.iter().flat_map(|run| RESULT_FILES.iter().chain(&RUN_FILES).map(|name| run.join(name)));
         for kept in of_run.chain([input.to_owned()]) {
             if let Some(path) = written.iter().find(|path| same_file(path, &kept)) {
-                return Err(format!(
-                    "{} belongs to what is being checked; write to another place",
-                    path.display()
-                )
-                .into());
+                return Err(
+                    format!("{} is part of the input; choose another output path", path.display()).into()
+                );
             }
         }
         if let Some(page) = &self.args.report {
-            // Asked before the check, which may take minutes.
+            // Fail early, because the check may take minutes.
             fs::OpenOptions::new()
                 .create(true)
                 .append(true)
@@ -102,7 +101,7 @@ impl Outputs<'_> {
         Ok(())
     }
 
-    /// Writes what was requested; returns the path of the report, if there is one.
+    /// Writes the requested files and returns the path of the report, if any.
     pub(super) fn write(
         &self,
         checked: &CheckOutput,
@@ -139,13 +138,14 @@ impl Outputs<'_> {
     }
 }
 
-/// The folder gets no plan and no history, so `serve` does not take it for a run.
+/// Writes the result files. The plan and history are omitted so that `serve` does not list the directory
+/// as a run.
 fn write_dir(dir: &Path, checked: &CheckOutput, page: &str) -> Result<(), AnyError> {
     fs::create_dir_all(dir).map_err(|error| unwritable(dir, &error))?;
     let earlier = dir.join(file::COUNTEREXAMPLE);
     match &checked.counterexample {
         Some(part) => write_whole(dir, file::COUNTEREXAMPLE, &lines(part)?)?,
-        // It belongs to the judgement that this one replaces.
+        // Remove the counterexample of the result that is being replaced.
         None if earlier.exists() && dir.join(file::RESULTS).exists() => {
             fs::remove_file(&earlier).map_err(|error| unwritable(&earlier, &error))?;
         }

@@ -1,4 +1,4 @@
-//! When a check replaces the judgement that a run has stored.
+//! Decides whether a new check replaces the results stored in a run.
 
 use std::path::PathBuf;
 
@@ -10,8 +10,8 @@ use crate::check::CheckOutput;
 use crate::commands::run::write_results;
 use crate::output;
 
-/// Stores the answer to the run's own question, unless a verdict or evidence would be lost. Returns the path of the
-/// report if it was written. A folder that cannot be written does not change the verdict.
+/// Stores the result of repeating the run's original check, unless a verdict or evidence would be lost.
+/// Returns the path of the report if it was written. A write error does not change the verdict.
 pub(super) fn refresh(
     run: &RunDir,
     stored: Option<&RunResults>,
@@ -26,23 +26,23 @@ pub(super) fn refresh(
     match write_results(run, checked, history) {
         Ok(()) => Some(run.join(file::REPORT)),
         Err(error) => {
-            output::err(format_args!("note: this judgement is not stored: {error}"));
+            output::err(format_args!("note: this result is not stored: {error}"));
             None
         }
     }
 }
 
-/// The same outcome, a violation that was missed, or a decision where the checkers had none.
+/// Returns whether `new` has the same outcome, finds a violation, or replaces an `unknown`.
 fn may_replace(stored: &RunResults, new: &RunResults) -> bool {
     new.exit_code == stored.exit_code
         || new.verdict == Verdict::Invalid
         || stored.exit_code == crate::exit::Exit::Unknown.code()
 }
 
-/// Says that the run keeps its judgement, and how to store the new one.
+/// Prints a note that the stored results are unchanged, and how to store the new ones.
 pub(super) fn note_unchanged(stored: Option<&RunResults>) {
     let verdict = stored.map(|stored| format!(" (its verdict is `{}`)", stored.verdict)).unwrap_or_default();
     output::err(format_args!(
-        "note: the stored run is unchanged{verdict}; --save or --out DIR stores this judgement"
+        "note: the stored run is unchanged{verdict}; --save or --out DIR stores this result"
     ));
 }

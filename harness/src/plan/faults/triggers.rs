@@ -1,4 +1,4 @@
-//! Moments and victims that never come: refused before a run waits for them in vain.
+//! Rejects triggers that would never fire and node selectors that would never match.
 
 use targets::Target;
 
@@ -6,36 +6,36 @@ use crate::cli::args::RunArgs;
 use crate::nemesis::{Aim, FaultClass, FaultSpec, Strike, Trigger};
 use crate::plan::PlanError;
 
-/// What faults wait for, if they do.
+/// Returns the event that faults wait for, if any.
 pub(super) fn trigger(args: &RunArgs) -> Option<Trigger> {
     args.when.clone().or(args.at_elections.then_some(Trigger::NewPrimary))
 }
 
-/// Complains about faults that could never find their moment or their victim.
+/// Verifies that every fault can be triggered and can select a node.
 ///
 /// # Errors
-/// What nobody would see, and what to ask for instead.
+/// Returns the reason and a suggested alternative.
 pub(super) fn validate(specs: &[FaultSpec], args: &RunArgs, target: &dyn Target) -> Result<(), PlanError> {
     let bad = |message: String| Err(PlanError::Bad(message));
     let trigger = trigger(args);
     if !target.elects_primary() {
         let name = target.name();
         if trigger == Some(Trigger::NewPrimary) {
-            return bad(format!("--when election: {name} has no primary, so none is ever elected"));
+            return bad(format!("--when election: {name} has no primary and holds no elections"));
         }
         if specs.iter().any(selects_primaries) {
-            return bad(format!("--faults: {name} has no primary to aim at; take `one` or `minority`"));
+            return bad(format!("--faults: {name} has no primary to select; use `one` or `minority`"));
         }
     }
     if trigger.is_some() && specs.iter().any(|spec| matches!(spec, FaultSpec::Pattern(_))) {
-        return bad("--when: a pattern such as `coup` chooses its moments itself; leave one of the two out"
+        return bad("--when cannot be combined with a pattern such as `half-open`, which has its own timing"
             .to_owned());
     }
     let has_restarts = specs.iter().any(|spec| restarts_servers(spec) && !selects_recovering(spec));
     if specs.iter().any(selects_recovering) && !has_restarts {
         return bad(
-            "--faults: nobody would ever be `recovering`; add a fault that brings servers down, such \
-                    as `kill`, or take `crash-loop`, which strikes while they recover"
+            "--faults: no node would ever be `recovering`; add a fault that restarts servers, such as \
+             `kill`, or use `crash-loop`, which kills them during recovery"
                 .to_owned(),
         );
     }
@@ -43,8 +43,8 @@ pub(super) fn validate(specs: &[FaultSpec], args: &RunArgs, target: &dyn Target)
         && !(has_restarts && specs.iter().any(|spec| !restarts_servers(spec)))
     {
         return bad(
-            "--when recovery: name a fault that brings servers down, such as `kill`, and another one \
-                    that strikes when they come back"
+            "--when recovery needs a fault that restarts servers, such as `kill`, and a different fault \
+             to inject when they restart"
                 .to_owned(),
         );
     }
@@ -64,7 +64,7 @@ fn selects_recovering(spec: &FaultSpec) -> bool {
     matches!(spec, FaultSpec::Strike(Strike { aim: Some(Aim::Recovering), .. }))
 }
 
-/// Whether servers are started again after it.
+/// Returns whether the fault stops and restarts servers.
 fn restarts_servers(spec: &FaultSpec) -> bool {
     let FaultSpec::Strike(Strike { class, kind, .. }) = spec else { return false };
     match class {
@@ -73,7 +73,7 @@ fn restarts_servers(spec: &FaultSpec) -> bool {
         | FaultClass::CrashLoop
         | FaultClass::Failpoint
         | FaultClass::Membership => true,
-        // Of any disk fault some are power failures.
+        // `disk` without a variety includes power failures.
         FaultClass::Disk => {
             kind.as_deref().is_none_or(|kind| ["lose-unsynced", "torn", "reordered"].contains(&kind))
         }
@@ -98,12 +98,12 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_would_live_to_see_is_refused() {
+    fn rejects_triggers_and_selectors_that_never_match() {
         for (words, why) in [
-            ("raft-kv --faults kill@recovering", "nobody would ever be `recovering`"),
-            ("raft-kv --faults kill --when recovery", "name a fault that brings servers down"),
-            ("raft-kv --faults pause --when recovery", "name a fault that brings servers down"),
-            ("raft-kv --faults coup --when election", "chooses its moments itself"),
+            ("raft-kv --faults kill@recovering", "no node would ever be `recovering`"),
+            ("raft-kv --faults kill --when recovery", "needs a fault that restarts servers"),
+            ("raft-kv --faults pause --when recovery", "needs a fault that restarts servers"),
+            ("raft-kv --faults coup --when election", "has its own timing"),
         ] {
             let rejection = rejection(words).unwrap_or_default();
             assert!(rejection.contains(why), "{words}: {rejection}");

@@ -1,4 +1,4 @@
-//! Compares each answer with its request before it is recorded, whichever client gave it.
+//! Validates every client's answers against their requests before they are recorded.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use super::OpenClient;
 
 type Checkers = Arc<[Box<dyn Checker>]>;
 
-/// Clients, or their opener, whose mismatched answers become `info`.
+/// Wraps a client or client factory and turns mismatched answers into `info`.
 struct Compared<T> {
     inner: T,
     checkers: Checkers,

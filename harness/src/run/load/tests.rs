@@ -13,12 +13,12 @@ use super::*;
 
 const OP_TIMEOUT: Duration = Duration::from_millis(100);
 const CLIENTS: u32 = 4;
-/// How long the load lasts, ns.
+/// The duration of the load, in nanoseconds.
 const LOAD_NS: u64 = 1_000_000_000;
-/// Nothing here takes longer, unless it hangs.
+/// A timeout that only a hung test reaches.
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// A store in memory, for all but the client whose home is the first node.
+/// Opens clients of an in-memory store. The client of the first node fails as `first` specifies.
 struct MemoryClients {
     store: MemoryKv,
     first: FirstClient,
@@ -26,7 +26,7 @@ struct MemoryClients {
     at_open: Option<Interrupt>,
 }
 
-/// What the first client meets.
+/// How the first client fails.
 #[derive(Clone, Copy, PartialEq)]
 enum FirstClient {
     NoAnswer,
@@ -34,7 +34,7 @@ enum FirstClient {
     Refusal,
 }
 
-/// A client whose calls never end.
+/// A client whose operations never complete.
 struct Unresponsive;
 
 #[async_trait]
@@ -61,8 +61,8 @@ impl OpenClient for MemoryClients {
     }
 }
 
-/// A second of load with a first client of this kind, which raises `raised` when it is opened.
-/// It must end in time, and leave a history that is one and that breaks no promise.
+/// Runs one second of load in which the first client fails as specified and raises `raised` when opened.
+/// Asserts that the load ends and that its history is well-formed and has no violation.
 fn history_with(first: FirstClient, raised: Option<&Interrupt>) -> History {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("history.jsonl");
@@ -83,7 +83,7 @@ fn history_with(first: FirstClient, raised: Option<&Interrupt>) -> History {
         let mut load = Load::start(options, Arc::clone(&recorder), opener, ChaCha8Rng::seed_from_u64(1));
         let end = recorder.now() + LOAD_NS;
         let loaded = tokio::time::timeout(LIMIT, load.run(&mut generator, Some(end), &interrupt)).await;
-        loaded.expect("the load ends").expect("without trouble of ours");
+        loaded.expect("the load ends").expect("the harness does not fail");
         assert_eq!(load.outstanding, 0);
     });
     recorder.close().unwrap();
@@ -100,7 +100,7 @@ fn read(path: &Path) -> History {
     jsonl::read(file, TornTail::Refuse).unwrap().history
 }
 
-/// Operations of the first client's thread: process, fate, error.
+/// Returns the process, status and error of each operation on the first thread.
 fn first_thread_operations(history: &History) -> Vec<(u32, OpStatus, String)> {
     let operations = history.operations().filter_map(|operation| {
         let number = operation.process().number()?;
@@ -112,12 +112,12 @@ fn first_thread_operations(history: &History) -> Vec<(u32, OpStatus, String)> {
 }
 
 #[test]
-fn a_client_that_never_answers_dies_of_each_call_and_holds_up_nobody() {
+fn unresponsive_client_times_out_without_blocking_others() {
     let history = history_with(FirstClient::NoAnswer, None);
     let first = first_thread_operations(&history);
     assert!(first.len() >= 3, "{first:?}");
     for (nth, (process, status, error)) in first.iter().enumerate() {
-        // A dead process does not speak again: each call is another one's.
+        // Each timeout retires the process, so every operation has a new one.
         assert_eq!(*process, nth as u32 * CLIENTS, "{first:?}");
         assert_eq!((*status, error.as_str()), (OpStatus::Info, "timeout"));
     }
@@ -130,9 +130,9 @@ fn a_client_that_never_answers_dies_of_each_call_and_holds_up_nobody() {
 }
 
 #[test]
-fn an_operation_without_a_connection_failed_for_certain() {
+fn operation_without_a_connection_is_a_definite_failure() {
     for (kind, expected) in [
-        (FirstClient::NoConnection, "no connection within the time limit of an operation"),
+        (FirstClient::NoConnection, "could not connect within the operation timeout"),
         (FirstClient::Refusal, "refused"),
     ] {
         let first = first_thread_operations(&history_with(kind, None));
@@ -144,8 +144,8 @@ fn an_operation_without_a_connection_failed_for_certain() {
 }
 
 #[test]
-fn an_interrupt_ends_the_load_once_the_calls_in_flight_have_ended() {
-    // Each first client raises it when it is opened, with its call on the way.
+fn interrupt_ends_the_load_after_outstanding_operations() {
+    // The first client raises the interrupt while its operation is outstanding.
     let interrupt = Interrupt::default();
     let history = history_with(FirstClient::NoAnswer, Some(&interrupt));
     assert!(interrupt.is_raised());

@@ -7,7 +7,7 @@ fn suite(text: &str) -> Result<Suite, String> {
 }
 
 #[test]
-fn bugs_of_the_catalogue_have_their_runs_and_controls() {
+fn bug_patterns_expand_to_runs_and_controls() {
     let suite =
         suite("title = \"t\"\n[[bugs]]\nnames = [\"raft.*\"]\nruns = 10\nleast = 8\ncontrols = 3").unwrap();
     let case = suite.cases.iter().find(|case| case.name == "raft.leader-reads-locally").unwrap();
@@ -18,7 +18,7 @@ fn bugs_of_the_catalogue_have_their_runs_and_controls() {
 }
 
 #[test]
-fn what_is_wrong_is_told_with_its_line_before_anything_runs() {
+fn errors_name_their_line() {
     let case = |lines: &str| format!("title = \"t\"\n[[case]]\nname = \"a\"\n{lines}\n");
     let run = "run = \"raft-kv --time-limit 1s --faults none\"";
     let valid = case(&format!("{run}\nexpect = \"valid\""));
@@ -32,16 +32,13 @@ fn what_is_wrong_is_told_with_its_line_before_anything_runs() {
         ),
         (case("run = \"raft-kv --tme-limit 1s\"\nexpect = \"valid\""), "s.toml:4: unexpected argument"),
         (case("run = \"raft-kv --seed 1\"\nexpect = \"valid\""), "s.toml:4: --seed"),
-        (case(&format!("{run}\nexpect = \"valid\"\nleast = 3")), "s.toml:3: 3 of 1 runs"),
-        (case(&format!("{run}\nexpect = \"valid\"\nseeds = [1, 1]")), "s.toml:3: a seed is there twice"),
+        (case(&format!("{run}\nexpect = \"valid\"\nleast = 3")), "s.toml:3: cannot require 3 of 1 runs"),
+        (case(&format!("{run}\nexpect = \"valid\"\nseeds = [1, 1]")), "s.toml:3: duplicate seed"),
         (case(&format!("{run}\nexpect = \"valid\"\nsedes = 3")), "unknown field `sedes`"),
-        (format!("{valid}{}", &valid[12..]), "two cases are called `a`"),
-        ("title = \"t\"".to_owned(), "s.toml:1: there is no case"),
-        ("title = \"t\"\n[[bugs]]\nnames = [\"rift.*\"]".to_owned(), "s.toml:3: no bug is called `rift.*`"),
-        (
-            known("case = \"b\"\nanomaly = \"lost\"\nuntil = \"2027-01-01\""),
-            "s.toml:8: no case is called `b`",
-        ),
+        (format!("{valid}{}", &valid[12..]), "duplicate case name `a`"),
+        ("title = \"t\"".to_owned(), "s.toml:1: the suite has no cases"),
+        ("title = \"t\"\n[[bugs]]\nnames = [\"rift.*\"]".to_owned(), "s.toml:3: no bug matches `rift.*`"),
+        (known("case = \"b\"\nanomaly = \"lost\"\nuntil = \"2027-01-01\""), "s.toml:8: no case matches `b`"),
         (
             known("case = \"a\"\nanomaly = \"lots\"\nuntil = \"2027-01-01\""),
             "s.toml:9: no checker ever finds",
@@ -69,7 +66,7 @@ until = "2026-11-20"
 "#;
 
 #[test]
-fn a_matrix_has_every_combination_that_there_can_be() {
+fn matrix_expands_to_every_supported_combination() {
     let all = suite(MATRIX).unwrap();
     let names: Vec<&str> = all.cases.iter().map(|case| case.name.as_str()).collect();
     assert_eq!(
@@ -103,5 +100,5 @@ fn a_matrix_has_every_combination_that_there_can_be() {
     let (before, after) = MATRIX.split_once("but = ").unwrap();
     let after = after.split_once('\n').unwrap().1;
     let unsupported = format!("{before}{after}").replace("\"raft-kv\", ", "");
-    assert!(suite(&unsupported).unwrap_err().contains("s.toml:3: `election` fits to nothing here"));
+    assert!(suite(&unsupported).unwrap_err().contains("s.toml:3: `election` has no supported combination"));
 }

@@ -1,4 +1,4 @@
-//! Decompresses gzip within a limit, and recognises the other containers.
+//! Decompresses gzip input up to a size limit, and rejects other archive formats.
 
 use std::io::{self, Cursor, Read, Take};
 
@@ -6,12 +6,12 @@ use flate2::read::MultiGzDecoder;
 
 /// Any gzip file may expand to this size.
 const FREE_MIB: u64 = 16;
-/// Beyond that, the largest ratio of expanded to compressed size. Gzip can reach 1,000.
+/// The maximum compression ratio for larger files. Gzip can reach 1,000.
 const MAX_RATIO: u64 = 200;
 /// The largest expanded size.
 const MAX_GIB: u64 = 16;
 
-/// The first bytes of containers that are not read, each with the cause and the remedy.
+/// The magic bytes of unsupported formats, each with its error message.
 const UNSUPPORTED: &[(&[u8], &str)] = &[
     (b"\x28\xb5\x2f\xfd", "it is compressed with zstd; decompress it with `zstd -d`"),
     (b"\xfd7zXZ\0", "it is compressed with xz; decompress it with `xz -d`"),
@@ -22,7 +22,7 @@ const UNSUPPORTED: &[(&[u8], &str)] = &[
 /// A tar archive has `ustar` and a space or a zero at this offset.
 const TAR_MAGIC_AT: usize = 257;
 
-/// The content of `input`, decompressed if it is gzip.
+/// Returns the content of `input`, decompressed if it is gzip.
 pub(super) fn expand(mut input: Box<dyn Read>) -> io::Result<Box<dyn Read>> {
     let mut head = first_block(&mut input)?;
     if head.starts_with(b"\x1f\x8b") {

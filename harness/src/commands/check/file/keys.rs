@@ -1,4 +1,4 @@
-//! Keeps a checker of one object from judging the operations on several keys together.
+//! Prevents a single-object checker from mixing the operations on different keys.
 
 use checkers::{History, registry};
 
@@ -32,7 +32,8 @@ pub(crate) fn fit_keys(history: History, args: &CheckArgs) -> Result<History, St
     ))
 }
 
-/// The option that judges each key separately; `None` if the choice accepts keys or is unknown.
+/// Returns the flag that checks each key separately, or `None` if the selected checker accepts keys or
+/// is unknown.
 fn per_key_alternative(args: &CheckArgs) -> Option<String> {
     let name = args.model.as_ref().or(args.checker.as_ref()).or(args.workload.as_ref())?.as_str();
     if args.workload.is_some() && workload_by_name(name).is_ok() {
