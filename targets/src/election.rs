@@ -22,7 +22,7 @@ impl ElectionClient {
 }
 
 /// What a status says of the leader; `None` if the system does not count its elections.
-fn belief(node: &NodeAddress, status: NodeStatus) -> Option<Value> {
+fn leader_report(node: &NodeAddress, status: NodeStatus) -> Option<Value> {
     let term = i64::try_from(status.term?).ok()?;
     // Whoever tells a leader means that one, also when it was primary itself a moment ago.
     let leader = status.leader.or_else(|| status.primary.then(|| node.name.to_string()));
@@ -42,7 +42,7 @@ impl Client for ElectionClient {
         }
         // Nothing is changed by asking.
         match self.target.status(&self.node).await {
-            Ok(status) => belief(&self.node, status)
+            Ok(status) => leader_report(&self.node, status)
                 .map_or_else(|| Outcome::Fail(Value::from("the system tells no term")), Outcome::Ok),
             Err(reason) => Outcome::Fail(Value::from(reason)),
         }

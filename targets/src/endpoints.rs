@@ -17,7 +17,7 @@ use crate::clients::etcd::Etcd;
 use crate::clients::redis::Redis;
 use crate::clients::store::Protocol;
 use crate::clients::store_client::{Route, StoreClient};
-use crate::clients::stream::Security;
+use crate::clients::stream::TlsConfig;
 use crate::locks::{LockClient, StoreAndLock};
 use crate::target::{
     Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption, TargetOptions,
@@ -25,11 +25,11 @@ use crate::target::{
 use crate::user_file::{self, CONFIG_MIB};
 
 /// How long a server may take to say how it is.
-const STATUS_LIMIT: Duration = Duration::from_secs(2);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long it may take to look for keys.
-const HOUSEKEEPING_LIMIT: Duration = Duration::from_secs(60);
+const SCAN_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long it may take to remove them.
-const REMOVAL_LIMIT: Duration = Duration::from_secs(600);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// What the servers speak.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +45,7 @@ pub struct Endpoints {
     kind: Kind,
     addresses: Vec<String>,
     /// Of all keys, unless another one is chosen.
-    own_prefix: String,
+    default_prefix: String,
 }
 
 const OPTIONS: &[TargetOption] = &[
@@ -70,7 +70,7 @@ fn given<'a>(options: &'a TargetOptions, name: &str) -> Option<&'a str> {
     options.options.iter().rfind(|(known, _)| known == name).map(|(_, value)| value.as_str())
 }
 
-fn refuse<T>(reason: String) -> Result<T, OptionError> {
+fn reject<T>(reason: String) -> Result<T, OptionError> {
     Err(OptionError { reason })
 }
 
@@ -78,11 +78,11 @@ fn refuse<T>(reason: String) -> Result<T, OptionError> {
 fn secret(text: &str) -> Result<String, OptionError> {
     if let Some(name) = text.strip_prefix("env:") {
         return std::env::var(name)
-            .or_else(|_| refuse(format!("--opt password=env:{name}: there is no {name}")));
+            .or_else(|_| reject(format!("--opt password=env:{name}: there is no {name}")));
     }
     let Some(path) = text.strip_prefix("file:") else { return Ok(text.to_owned()) };
     let read = user_file::read_text(path.as_ref(), CONFIG_MIB);
-    let read = read.or_else(|error| refuse(format!("--opt password=file:{path}: {error}")));
+    let read = read.or_else(|error| reject(format!("--opt password=file:{path}: {error}")));
     Ok(read?.trim_end_matches(['\r', '\n']).to_owned())
 }
 
@@ -97,7 +97,7 @@ impl Endpoints {
             if port.is_none_or(|(_, port)| port.parse::<u16>().is_err()) || address.contains(['/', '@']) {
                 // Before an `@` there may be a secret.
                 let shown = address.rsplit('@').next().unwrap_or_default();
-                return refuse(format!(
+                return reject(format!(
                     "--endpoint {shown}: write a host and a port, such as 10.0.0.7:6379; --opt user and password \
                      say who we are"
                 ));
@@ -109,29 +109,31 @@ impl Endpoints {
         Ok(Endpoints {
             kind,
             addresses: addresses.to_vec(),
-            own_prefix: format!("stormglass-{seed}-{now:x}/"),
+            default_prefix: format!("stormglass-{seed}-{now:x}/"),
         })
     }
 
-    fn security(options: &TargetOptions) -> Result<Option<Security>, OptionError> {
+    fn security(options: &TargetOptions) -> Result<Option<TlsConfig>, OptionError> {
         let path = |name| given(options, name).map(Path::new);
         match given(options, "tls") {
             None | Some("false") => return Ok(None),
             Some("true") => {}
-            Some(other) => return refuse(format!("--opt tls={other}: write true or false")),
+            Some(other) => return reject(format!("--opt tls={other}: write true or false")),
         }
-        let own = match (path("tls-cert"), path("tls-key")) {
+        let identity = match (path("tls-cert"), path("tls-key")) {
             (Some(certificate), Some(key)) => Some((certificate, key)),
             (None, None) => None,
-            _ => return refuse("--opt tls-cert and tls-key belong together".to_owned()),
+            _ => return reject("--opt tls-cert and tls-key belong together".to_owned()),
         };
-        Security::new(path("tls-ca"), own).map(Some).or_else(|error| refuse(format!("--opt tls: {error}")))
+        TlsConfig::new(path("tls-ca"), identity)
+            .map(Some)
+            .or_else(|error| reject(format!("--opt tls: {error}")))
     }
 
     fn protocol(&self, options: &TargetOptions) -> Result<Arc<dyn Protocol>, OptionError> {
         let user = given(options, "user").map(str::to_owned);
         let password = given(options, "password").map(secret).transpose()?;
-        let prefix = given(options, "prefix").unwrap_or(&self.own_prefix).to_owned();
+        let prefix = given(options, "prefix").unwrap_or(&self.default_prefix).to_owned();
         let security = Self::security(options)?;
         let kinds = match self.kind {
             Kind::Redis => ["primary", "home"],
@@ -139,10 +141,10 @@ impl Endpoints {
         };
         let reads = given(options, "reads").unwrap_or(kinds[0]);
         if !kinds.contains(&reads) {
-            return refuse(format!("--opt reads={reads}: there are {}", kinds.join(", ")));
+            return reject(format!("--opt reads={reads}: there are {}", kinds.join(", ")));
         }
         if prefix.is_empty() {
-            return refuse(
+            return reject(
                 "--opt prefix: all keys of the server would be taken for ours; leave it out".to_owned(),
             );
         }
@@ -215,7 +217,7 @@ impl Target for Endpoints {
         _data_dir: &Path,
         _options: &TargetOptions,
     ) -> Result<ProcessSpec, OptionError> {
-        refuse(format!("the server of {} is not ours to start", node.name))
+        reject(format!("the server of {} is not ours to start", node.name))
     }
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
@@ -233,7 +235,7 @@ impl Target for Endpoints {
         let protocol = self.protocol(options).map_err(|error| error.reason)?;
         let address =
             cluster.get(home).ok_or("there is no such endpoint").map(|node| self.address(node))??;
-        let (locks, address, patience) = (Arc::clone(&protocol), address.to_owned(), options.op_timeout);
+        let (locks, address, time_limit) = (Arc::clone(&protocol), address.to_owned(), options.op_timeout);
         let route = match (self.kind, given(options, "reads")) {
             (Kind::Redis, Some("home")) => Route::Anywhere,
             (Kind::Redis, _) => Route::Primary,
@@ -244,7 +246,7 @@ impl Target for Endpoints {
         let store = Box::new(StoreClient::new(protocol, nodes, home, route, options.op_timeout));
         let make = move |name: &str| {
             let lock = locks.lock(&address, name)?;
-            Some(LockClient::new(lock, patience).named(process.to_string()))
+            Some(LockClient::new(lock, time_limit).named(process.to_string()))
         };
         Ok(Box::new(StoreAndLock::new(store, Box::new(make))))
     }
@@ -253,9 +255,9 @@ impl Target for Endpoints {
         let protocol = self.protocol(options).map_err(|error| error.reason)?;
         let mut primaries = 0;
         for address in &self.addresses {
-            let asked = timeout(STATUS_LIMIT, protocol.status(address)).await;
+            let asked = timeout(STATUS_TIMEOUT, protocol.status(address)).await;
             let status = asked.map_err(|_| format!("{address} does not answer"))?;
-            let status = status.map_err(|trouble| format!("{address}: {trouble}"))?;
+            let status = status.map_err(|error| format!("{address}: {error}"))?;
             primaries += usize::from(status.primary);
         }
         if self.kind == Kind::Redis && primaries == 0 {
@@ -263,12 +265,12 @@ impl Target for Endpoints {
             return Err(format!("{all}: only replicas, which accept no writes; name the primary too"));
         }
         for address in &self.addresses {
-            let looked = timeout(HOUSEKEEPING_LIMIT, protocol.is_untouched(address)).await;
-            let found = looked.map_err(|_| format!("{address} took too long to say which keys it has"))?;
-            if !found.map_err(|trouble| format!("{address}: {trouble}"))? {
+            let scanned = timeout(SCAN_TIMEOUT, protocol.is_untouched(address)).await;
+            let found = scanned.map_err(|_| format!("{address} took too long to say which keys it has"))?;
+            if !found.map_err(|error| format!("{address}: {error}"))? {
                 return Err(format!(
                     "{address} has keys that begin with `{}`, and they would be lost; take another --opt prefix",
-                    given(options, "prefix").unwrap_or(&self.own_prefix)
+                    given(options, "prefix").unwrap_or(&self.default_prefix)
                 ));
             }
         }
@@ -277,29 +279,29 @@ impl Target for Endpoints {
 
     async fn leave(&self, options: &TargetOptions) -> Result<(), String> {
         let protocol = self.protocol(options).map_err(|error| error.reason)?;
-        let mut left = Vec::new();
+        let mut problems = Vec::new();
         let mut done = false;
         for address in &self.addresses {
             // Nobody waits long for one that is gone.
-            if !matches!(timeout(STATUS_LIMIT, protocol.status(address)).await, Ok(Ok(_))) {
-                left.push(format!("{address} does not answer"));
+            if !matches!(timeout(STATUS_TIMEOUT, protocol.status(address)).await, Ok(Ok(_))) {
+                problems.push(format!("{address} does not answer"));
                 continue;
             }
-            match timeout(REMOVAL_LIMIT, protocol.remove_all(address)).await {
-                Ok(Ok(was_its_to_do)) => done |= was_its_to_do,
-                Ok(Err(trouble)) => left.push(format!("{address}: {trouble}")),
-                Err(_) => left.push(format!("{address}: it took too long")),
+            match timeout(REMOVAL_TIMEOUT, protocol.remove_all(address)).await {
+                Ok(Ok(removed)) => done |= removed,
+                Ok(Err(error)) => problems.push(format!("{address}: {error}")),
+                Err(_) => problems.push(format!("{address}: it took too long")),
             }
         }
         // What a member of etcd removes is gone everywhere.
-        if done && (left.is_empty() || self.kind == Kind::Etcd) {
+        if done && (problems.is_empty() || self.kind == Kind::Etcd) {
             return Ok(());
         }
-        if left.is_empty() {
-            left.push("none of the endpoints is a primary any more".to_owned());
+        if problems.is_empty() {
+            problems.push("none of the endpoints is a primary any more".to_owned());
         }
-        let prefix = given(options, "prefix").unwrap_or(&self.own_prefix);
-        Err(format!("keys that begin with `{prefix}` may still be there: {}", left.join("; ")))
+        let prefix = given(options, "prefix").unwrap_or(&self.default_prefix);
+        Err(format!("keys that begin with `{prefix}` may still be there: {}", problems.join("; ")))
     }
 }
 
@@ -315,10 +317,10 @@ mod tests {
     #[test]
     fn what_is_no_address_is_refused() {
         for address in ["db1", ":6379", "redis://db1:6379", "me:secret@db1:6379", "db1:redis"] {
-            let refused = Endpoints::new(Kind::Redis, &[address.to_owned()], 1).err().unwrap().reason;
+            let error = Endpoints::new(Kind::Redis, &[address.to_owned()], 1).err().unwrap().reason;
             let shown = address.trim_start_matches("me:secret@");
-            assert!(refused.contains(shown) && refused.contains("10.0.0.7:6379"), "{refused}");
-            assert!(!refused.contains("secret"), "{refused}");
+            assert!(error.contains(shown) && error.contains("10.0.0.7:6379"), "{error}");
+            assert!(!error.contains("secret"), "{error}");
         }
     }
 
@@ -326,17 +328,17 @@ mod tests {
     fn options_that_make_no_sense_are_refused_before_anything_is_sent() {
         let target = Endpoints::new(Kind::Etcd, &["db1:2379".to_owned()], 1).unwrap();
         assert_eq!(target.validate(&options(&[("password", "secret")])), Ok(()));
-        for (name, value, told) in [
+        for (name, value, expected) in [
             ("tls", "yes", "true or false"),
             ("password", "env:STORMGLASS_NO_SUCH_NAME", "there is no STORMGLASS_NO_SUCH_NAME"),
             ("password", "file:/no/such/file", "No such file"),
             ("reads", "home", "serializable"),
             ("prefix", "", "leave it out"),
         ] {
-            let refused = target.validate(&options(&[(name, value)])).unwrap_err().reason;
-            assert!(refused.contains(told), "{name}={value}: {refused}");
+            let error = target.validate(&options(&[(name, value)])).unwrap_err().reason;
+            assert!(error.contains(expected), "{name}={value}: {error}");
         }
-        let refused = target.validate(&options(&[("tls", "true"), ("tls-cert", "a.pem")])).unwrap_err();
-        assert!(refused.reason.contains("belong together"), "{refused}");
+        let error = target.validate(&options(&[("tls", "true"), ("tls-cert", "a.pem")])).unwrap_err();
+        assert!(error.reason.contains("belong together"), "{error}");
     }
 }

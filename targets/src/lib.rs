@@ -5,7 +5,7 @@
 //! | module | what lives there |
 //! |---|---|
 //! | [`target`] | what a system is to the harness |
-//! | [`raft_kv`], [`quorum_kv`], [`primary_backup`] | our own stores; [`own`] has what they share |
+//! | [`raft_kv`], [`quorum_kv`], [`primary_backup`] | our own stores; [`in_repo`] has what they share |
 //! | [`redis`] | real Redis: alone, with replicas, under Sentinel, as a cluster |
 //! | [`redis_lock`] | locks on independent Redis servers; [`locks`] has what all locks share |
 //! | [`mod@file`] | any other program, as a file describes it; etcd, PostgreSQL and ZooKeeper have theirs here |
@@ -15,12 +15,13 @@
 //! | [`user_file`] | reads files that users name, within size limits |
 
 pub mod clients;
+mod compat;
 pub mod election;
 pub mod endpoints;
 pub mod file;
+pub mod in_repo;
 pub mod locks;
 pub mod membership;
-pub mod own;
 pub mod primary_backup;
 pub mod quorum_kv;
 pub mod raft_kv;
@@ -37,6 +38,9 @@ pub use target::{
     Bug, Failpoint, FileContent, NodeAddress, NodeFile, NodeStatus, OptionError, ProcessSpec, Program,
     RESERVED, StopSignal, Target, TargetOption, TargetOptions,
 };
+
+#[doc(hidden)]
+pub use crate::compat::root::*;
 
 /// Every target there is, in the order of the alphabet.
 pub fn all() -> Vec<Arc<dyn Target>> {

@@ -11,10 +11,10 @@ use primary_backup::server::Args;
 use serving::failpoints::Order;
 use workloads::Client;
 
-use crate::clients::definite::{Meaning, Trouble};
+use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::store::{self, Connection, Protocol, from_text, to_text};
 use crate::clients::store_client::{Route, StoreClient};
-use crate::own::{self, CONNECT_LIMIT};
+use crate::in_repo::{self, CONNECT_LIMIT};
 use crate::target::{
     Bug, Failpoint, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption, TargetOptions,
 };
@@ -72,7 +72,7 @@ impl Target for PrimaryBackup {
     }
 
     fn bugs(&self) -> Vec<Bug> {
-        own::bugs::<primary_backup::bugs::Bug>()
+        in_repo::bugs::<primary_backup::bugs::Bug>()
     }
 
     fn options(&self) -> Vec<TargetOption<'_>> {
@@ -80,7 +80,7 @@ impl Target for PrimaryBackup {
     }
 
     fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
-        own::validate::<Args>(self.name(), options)?;
+        in_repo::validate::<Args>(self.name(), options)?;
         let witness = options.options.iter().find(|(name, _)| name == "witness").map(|(_, node)| node);
         match witness {
             Some(node) if !(1..=options.nodes).any(|n| *node == format!("n{n}")) => {
@@ -98,11 +98,11 @@ impl Target for PrimaryBackup {
         data_dir: &Path,
         options: &TargetOptions,
     ) -> Result<ProcessSpec, OptionError> {
-        Ok(own::process(self.name(), node, cluster, data_dir, options))
+        Ok(in_repo::process(self.name(), node, cluster, data_dir, options))
     }
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
-        match own::ask_status::<Node>(node, Request::Status).await? {
+        match in_repo::ask_status::<Node>(node, Request::Status).await? {
             Response::Status(status) => Ok(status_of(&status)),
             other => Err(format!("answered {other:?}")),
         }
@@ -115,21 +115,21 @@ impl Target for PrimaryBackup {
         _process: Process,
         options: &TargetOptions,
     ) -> Result<Box<dyn Client>, String> {
-        let nodes = cluster.iter().map(|node| (node.name.clone(), own::client_address(node)));
+        let nodes = cluster.iter().map(|node| (node.name.clone(), in_repo::client_address(node)));
         let (protocol, route) = (Arc::new(BackedUpStore), Route::Anywhere);
         Ok(Box::new(StoreClient::new(protocol, nodes, home, route, options.op_timeout)))
     }
 
     fn failpoints(&self) -> Vec<Failpoint> {
-        own::failpoints()
+        in_repo::failpoints()
     }
 
     async fn arm(&self, node: &NodeAddress, failpoint: &str) -> Result<(), String> {
-        own::order::<Node>(node, Request::Order(Order::Arm(failpoint.to_owned()))).await
+        in_repo::send_control::<Node>(node, Request::Order(Order::Arm(failpoint.to_owned()))).await
     }
 
     async fn disarm(&self, node: &NodeAddress) -> Result<(), String> {
-        own::order::<Node>(node, Request::Order(Order::Disarm)).await
+        in_repo::send_control::<Node>(node, Request::Order(Order::Disarm)).await
     }
 }
 
@@ -149,24 +149,24 @@ struct BackedUpConnection(serving::Connection<Node>);
 
 #[async_trait]
 impl Protocol for BackedUpStore {
-    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, Trouble> {
+    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
         let connected = serving::Connection::connect(address, CONNECT_LIMIT).await;
-        Ok(Box::new(BackedUpConnection(connected.map_err(Trouble::unsent)?)))
+        Ok(Box::new(BackedUpConnection(connected.map_err(ClientError::unsent)?)))
     }
 
-    async fn status(&self, address: &str) -> Result<NodeStatus, Trouble> {
+    async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         let connected = serving::Connection::<Node>::connect(address, CONNECT_LIMIT).await;
-        match connected.map_err(Trouble::unsent)?.request(Request::Status).await {
+        match connected.map_err(ClientError::unsent)?.request(Request::Status).await {
             Ok(Response::Status(status)) => Ok(status_of(&status)),
-            Ok(other) => Err(Trouble::unanswered(format!("answered {other:?}"))),
-            Err(error) => Err(Trouble::unanswered(error)),
+            Ok(other) => Err(ClientError::unanswered(format!("answered {other:?}"))),
+            Err(error) => Err(ClientError::unanswered(error)),
         }
     }
 }
 
 #[async_trait]
 impl Connection for BackedUpConnection {
-    async fn perform(&mut self, request: store::Request<'_>) -> Result<Value, Trouble> {
+    async fn perform(&mut self, request: store::Request<'_>) -> Result<Value, ClientError> {
         let write = |key: String, value: &Value| Request::Write { key, value: Some(to_text(value)) };
         let request = match request {
             store::Request::Read { key } => Request::Read { key: key.to_owned() },
@@ -176,16 +176,16 @@ impl Connection for BackedUpConnection {
             }
             store::Request::Add { element } => write(format!("{SET_PREFIX}{}", to_text(element)), element),
             store::Request::Elements => Request::Scan { prefix: SET_PREFIX.to_owned() },
-            other => return Err(other.unknown()),
+            other => return Err(other.unsupported()),
         };
         match self.0.request(request).await {
             Ok(Response::Written) => Ok(Value::Nil),
             Ok(Response::Found(found)) => Ok(found.map(|text| from_text(&text)).unwrap_or_default()),
             Ok(Response::Scanned(found)) => Ok(Value::list(found.iter().map(|(_, text)| from_text(text)))),
-            Ok(Response::Failed(failure)) => Err(meaning_of(&failure)),
-            Ok(other) => Err(Trouble::unanswered(format!("answered {other:?}"))),
-            Err(error) if error.is_definite() => Err(Trouble::unsent(error)),
-            Err(error) => Err(Trouble::unanswered(error)),
+            Ok(Response::Failed(failure)) => Err(client_error(&failure)),
+            Ok(other) => Err(ClientError::unanswered(format!("answered {other:?}"))),
+            Err(error) if error.is_definite() => Err(ClientError::unsent(error)),
+            Err(error) => Err(ClientError::unanswered(error)),
         }
     }
 
@@ -194,13 +194,13 @@ impl Connection for BackedUpConnection {
     }
 }
 
-fn meaning_of(failure: &Failure) -> Trouble {
+fn client_error(failure: &Failure) -> ClientError {
     let meaning = match failure {
-        Failure::Unavailable(_) => Meaning::NotHere,
-        _ if failure.is_definite() => Meaning::Refused,
-        _ => Meaning::Doubtful,
+        Failure::Unavailable(_) => ErrorClass::NotHere,
+        _ if failure.is_definite() => ErrorClass::Refused,
+        _ => ErrorClass::Doubtful,
     };
-    Trouble { meaning, reason: failure.to_string() }
+    ClientError { meaning, reason: failure.to_string() }
 }
 
 #[cfg(test)]
@@ -217,10 +217,10 @@ mod tests {
         for (name, value) in [("replication", "semi-sync"), ("fencing", "false"), ("witness", "n3")] {
             assert_eq!(PrimaryBackup.validate(&options(name, value)), Ok(()));
         }
-        let refused = PrimaryBackup.validate(&options("failover", "never")).unwrap_err().reason;
-        assert!(refused.contains("never") && refused.contains("majority"), "{refused}");
-        let refused = PrimaryBackup.validate(&options("witness", "n4")).unwrap_err().reason;
-        assert!(refused.contains("n1 to n3"), "{refused}");
+        let error = PrimaryBackup.validate(&options("failover", "never")).unwrap_err().reason;
+        assert!(error.contains("never") && error.contains("majority"), "{error}");
+        let error = PrimaryBackup.validate(&options("witness", "n4")).unwrap_err().reason;
+        assert!(error.contains("n1 to n3"), "{error}");
     }
 
     #[test]

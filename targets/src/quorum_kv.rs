@@ -14,12 +14,12 @@ use serving::NodeId;
 use serving::failpoints::Order;
 use workloads::Client;
 
-use crate::clients::definite::{Meaning, Trouble};
+use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::store::{self, Connection, Protocol, from_text, to_text};
 use crate::clients::store_client::{Route, StoreClient};
+use crate::in_repo::members::{self, ChangesMembers, MembershipReply};
+use crate::in_repo::{self, CONNECT_LIMIT};
 use crate::membership::Membership;
-use crate::own::members::{self, ChangesMembers, Said};
-use crate::own::{self, CONNECT_LIMIT};
 use crate::target::{
     Bug, Failpoint, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption, TargetOptions,
 };
@@ -61,7 +61,7 @@ impl Target for QuorumKv {
     }
 
     fn bugs(&self) -> Vec<Bug> {
-        own::bugs::<SeededBug>()
+        in_repo::bugs::<SeededBug>()
     }
 
     fn options(&self) -> Vec<TargetOption<'_>> {
@@ -69,7 +69,7 @@ impl Target for QuorumKv {
     }
 
     fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
-        own::validate::<Args>(self.name(), options)
+        in_repo::validate::<Args>(self.name(), options)
     }
 
     fn elects_primary(&self) -> bool {
@@ -93,11 +93,11 @@ impl Target for QuorumKv {
         data_dir: &Path,
         options: &TargetOptions,
     ) -> Result<ProcessSpec, OptionError> {
-        Ok(own::process(self.name(), node, cluster, data_dir, options))
+        Ok(in_repo::process(self.name(), node, cluster, data_dir, options))
     }
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
-        status_of(own::ask_status::<Node>(node, Request::Status).await?)
+        status_of(in_repo::ask_status::<Node>(node, Request::Status).await?)
     }
 
     async fn open(
@@ -107,20 +107,20 @@ impl Target for QuorumKv {
         _process: Process,
         options: &TargetOptions,
     ) -> Result<Box<dyn Client>, String> {
-        let nodes = cluster.iter().map(|node| (node.name.clone(), own::client_address(node)));
+        let nodes = cluster.iter().map(|node| (node.name.clone(), in_repo::client_address(node)));
         Ok(Box::new(StoreClient::new(Arc::new(QuorumStore), nodes, home, Route::Home, options.op_timeout)))
     }
 
     fn failpoints(&self) -> Vec<Failpoint> {
-        own::failpoints()
+        in_repo::failpoints()
     }
 
     async fn arm(&self, node: &NodeAddress, failpoint: &str) -> Result<(), String> {
-        own::order::<Node>(node, Request::Order(Order::Arm(failpoint.to_owned()))).await
+        in_repo::send_control::<Node>(node, Request::Order(Order::Arm(failpoint.to_owned()))).await
     }
 
     async fn disarm(&self, node: &NodeAddress) -> Result<(), String> {
-        own::order::<Node>(node, Request::Order(Order::Disarm)).await
+        in_repo::send_control::<Node>(node, Request::Order(Order::Disarm)).await
     }
 
     fn membership(&self) -> Option<&dyn Membership> {
@@ -170,12 +170,12 @@ impl ChangesMembers for Node {
         Request::Status
     }
 
-    fn said(response: Response) -> Said {
+    fn said(response: Response) -> MembershipReply {
         match response {
-            Response::Members(members) => Said::Members(members),
-            Response::Status(status) => Said::Identity(status.id),
-            Response::Failed(failure) => Said::No(failure.to_string()),
-            other => Said::No(format!("answered {other:?}")),
+            Response::Members(members) => MembershipReply::Members(members),
+            Response::Status(status) => MembershipReply::Identity(status.id),
+            Response::Failed(failure) => MembershipReply::No(failure.to_string()),
+            other => MembershipReply::No(format!("answered {other:?}")),
         }
     }
 }
@@ -187,21 +187,21 @@ struct QuorumConnection(serving::Connection<Node>);
 
 #[async_trait]
 impl Protocol for QuorumStore {
-    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, Trouble> {
+    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
         let connected = serving::Connection::connect(address, CONNECT_LIMIT).await;
-        Ok(Box::new(QuorumConnection(connected.map_err(Trouble::unsent)?)))
+        Ok(Box::new(QuorumConnection(connected.map_err(ClientError::unsent)?)))
     }
 
-    async fn status(&self, address: &str) -> Result<NodeStatus, Trouble> {
+    async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         let connected = serving::Connection::<Node>::connect(address, CONNECT_LIMIT).await;
-        let answer = connected.map_err(Trouble::unsent)?.request(Request::Status).await;
-        status_of(answer.map_err(Trouble::unanswered)?).map_err(Trouble::unanswered)
+        let answer = connected.map_err(ClientError::unsent)?.request(Request::Status).await;
+        status_of(answer.map_err(ClientError::unanswered)?).map_err(ClientError::unanswered)
     }
 }
 
 #[async_trait]
 impl Connection for QuorumConnection {
-    async fn perform(&mut self, request: store::Request<'_>) -> Result<Value, Trouble> {
+    async fn perform(&mut self, request: store::Request<'_>) -> Result<Value, ClientError> {
         let write = |key: String, value: &Value| Request::Write {
             key,
             value: Some(to_text(value)),
@@ -216,7 +216,7 @@ impl Connection for QuorumConnection {
             }
             store::Request::Add { element } => write(format!("{SET_PREFIX}{}", to_text(element)), element),
             store::Request::Elements => Request::Scan { prefix: SET_PREFIX.to_owned() },
-            other => return Err(other.unknown()),
+            other => return Err(other.unsupported()),
         };
         match self.0.request(request).await {
             Ok(Response::Written) => Ok(Value::Nil),
@@ -227,10 +227,10 @@ impl Connection for QuorumConnection {
             Ok(Response::Scanned(found)) => {
                 Ok(Value::list(found.iter().filter_map(|(_, values)| Some(from_text(values.last()?)))))
             }
-            Ok(Response::Failed(failure)) => Err(meaning_of(&failure)),
-            Ok(other) => Err(Trouble::unanswered(format!("answered {other:?}"))),
-            Err(error) if error.is_definite() => Err(Trouble::unsent(error)),
-            Err(error) => Err(Trouble::unanswered(error)),
+            Ok(Response::Failed(failure)) => Err(client_error(&failure)),
+            Ok(other) => Err(ClientError::unanswered(format!("answered {other:?}"))),
+            Err(error) if error.is_definite() => Err(ClientError::unsent(error)),
+            Err(error) => Err(ClientError::unanswered(error)),
         }
     }
 
@@ -248,13 +248,13 @@ fn status_of(response: Response) -> Result<NodeStatus, String> {
     }
 }
 
-fn meaning_of(failure: &Failure) -> Trouble {
+fn client_error(failure: &Failure) -> ClientError {
     let meaning = match failure {
-        Failure::Unavailable(_) => Meaning::NotHere,
-        _ if failure.is_definite() => Meaning::Refused,
-        _ => Meaning::Doubtful,
+        Failure::Unavailable(_) => ErrorClass::NotHere,
+        _ if failure.is_definite() => ErrorClass::Refused,
+        _ => ErrorClass::Doubtful,
     };
-    Trouble { meaning, reason: failure.to_string() }
+    ClientError { meaning, reason: failure.to_string() }
 }
 
 #[cfg(test)]
@@ -273,7 +273,7 @@ mod tests {
             assert_eq!(QuorumKv.validate(&options(name)), Ok(()));
             assert!(OPTIONS[0].summary.contains(name), "{name}");
         }
-        let refused = QuorumKv.validate(&options("perfect")).unwrap_err().reason;
-        assert!(refused.contains("perfect") && refused.contains("write-optimised"), "{refused}");
+        let error = QuorumKv.validate(&options("perfect")).unwrap_err().reason;
+        assert!(error.contains("perfect") && error.contains("write-optimised"), "{error}");
     }
 }

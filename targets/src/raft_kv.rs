@@ -13,10 +13,10 @@ use raft_kv::failpoints;
 use raft_kv::server::RaftServer;
 use workloads::Client;
 
+use crate::in_repo;
 use crate::locks::register::RegisterLock;
 use crate::locks::{LockClient, StoreAndLock};
 use crate::membership::Membership;
-use crate::own;
 use crate::target::{
     Bug, Failpoint, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption, TargetOptions,
 };
@@ -53,7 +53,7 @@ impl Target for RaftKv {
     }
 
     fn bugs(&self) -> Vec<Bug> {
-        own::bugs::<raft_kv::bugs::Bug>()
+        in_repo::bugs::<raft_kv::bugs::Bug>()
     }
 
     fn options(&self) -> Vec<TargetOption<'_>> {
@@ -61,7 +61,7 @@ impl Target for RaftKv {
     }
 
     fn validate(&self, options: &TargetOptions) -> Result<(), OptionError> {
-        own::validate::<raft_kv::server::Args>(self.name(), options)
+        in_repo::validate::<raft_kv::server::Args>(self.name(), options)
     }
 
     fn process(
@@ -71,11 +71,11 @@ impl Target for RaftKv {
         data_dir: &Path,
         options: &TargetOptions,
     ) -> Result<ProcessSpec, OptionError> {
-        Ok(own::process(self.name(), node, cluster, data_dir, options))
+        Ok(in_repo::process(self.name(), node, cluster, data_dir, options))
     }
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
-        match own::ask_status::<RaftServer>(node, Request::Status).await? {
+        match in_repo::ask_status::<RaftServer>(node, Request::Status).await? {
             Response::Status(status) => Ok(NodeStatus {
                 primary: status.role == RoleName::Leader,
                 term: Some(status.term),
@@ -99,12 +99,12 @@ impl Target for RaftKv {
         let any_node = options.options.iter().any(|(name, value)| name == "read-mode" && value == "any-node");
         // Shorter than the runner's limit, so that an operation that certainly did not happen is
         // `fail` and not `info`.
-        let patience = options.op_timeout.mul_f64(0.75);
-        let store = Box::new(RaftClient::new(cluster, home, any_node, patience));
+        let time_limit = options.op_timeout.mul_f64(0.75);
+        let store = Box::new(RaftClient::new(cluster, home, any_node, time_limit));
         let (cluster, op_timeout) = (cluster.to_vec(), options.op_timeout);
         let make = move |name: &str| {
             // Whatever is done with a lock takes up to two requests.
-            let store = Box::new(RaftClient::new(&cluster, home, any_node, patience / 2));
+            let store = Box::new(RaftClient::new(&cluster, home, any_node, time_limit / 2));
             let lock = RegisterLock::new(store, name, process.to_string());
             Some(LockClient::new(Box::new(lock), op_timeout))
         };
@@ -117,11 +117,11 @@ impl Target for RaftKv {
     }
 
     async fn arm(&self, node: &NodeAddress, failpoint: &str) -> Result<(), String> {
-        done(own::ask::<RaftServer>(node, Request::Arm { failpoint: failpoint.to_owned() }).await?)
+        done(in_repo::ask::<RaftServer>(node, Request::Arm { failpoint: failpoint.to_owned() }).await?)
     }
 
     async fn disarm(&self, node: &NodeAddress) -> Result<(), String> {
-        done(own::ask::<RaftServer>(node, Request::Disarm).await?)
+        done(in_repo::ask::<RaftServer>(node, Request::Disarm).await?)
     }
 
     fn membership(&self) -> Option<&dyn Membership> {
@@ -152,8 +152,8 @@ mod tests {
             RaftKv.validate(&options(&[("read-mode", "any-node"), ("election-timeout", "150ms")])),
             Ok(())
         );
-        let refused = RaftKv.validate(&options(&[("read-mode", "psychic")])).unwrap_err().reason;
-        assert!(refused.contains("psychic") && refused.contains("leader-local"), "{refused}");
+        let error = RaftKv.validate(&options(&[("read-mode", "psychic")])).unwrap_err().reason;
+        assert!(error.contains("psychic") && error.contains("leader-local"), "{error}");
         // A value must not pass for a flag of the server.
         assert!(RaftKv.validate(&options(&[("snapshot-threshold", "--bug")])).is_err());
     }

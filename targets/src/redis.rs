@@ -16,7 +16,7 @@ use checkers::Process;
 use tokio::time::timeout;
 use workloads::Client;
 
-use crate::clients::redis::Redis as Speech;
+use crate::clients::redis::Redis as RedisProtocol;
 use crate::clients::store::Protocol;
 use crate::clients::store_client::{Route, StoreClient};
 use crate::endpoints::Kind;
@@ -31,7 +31,7 @@ const PORT: u16 = 6379;
 /// Where sentinels listen.
 const SENTINEL_PORT: u16 = 26379;
 /// How long a server may take to say how it is.
-const STATUS_LIMIT: Duration = Duration::from_secs(1);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Lets a sentinel run beside the server; the shell becomes the server.
 const WITH_SENTINEL: &str = "\"$0\" sentinel.conf --sentinel & exec \"$0\" redis.conf";
 
@@ -106,8 +106,8 @@ impl Target for Redis {
 
     fn missing(&self, options: &TargetOptions) -> Option<String> {
         let binary = Settings::read(options).ok()?.binary;
-        let there = is_installed(&binary);
-        (!there).then(|| format!("there is no `{binary}`; install the package `redis-server`"))
+        let installed = is_installed(&binary);
+        (!installed).then(|| format!("there is no `{binary}`; install the package `redis-server`"))
     }
 
     fn process(
@@ -132,15 +132,15 @@ impl Target for Redis {
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
         let topology = *self.topology.lock().unwrap_or_else(PoisonError::into_inner);
         let asked = async {
-            let status = Speech::default().status(&client_address(node)).await?;
+            let status = RedisProtocol::default().status(&client_address(node)).await?;
             if topology != Some(Topology::Sentinel) {
                 return Ok(status);
             }
             let view = assembly::sentinel_view(node).await?;
             Ok(NodeStatus { term: Some(view.epoch), leader: Some(view.primary), ..status })
         };
-        let status = timeout(STATUS_LIMIT, asked).await.map_err(|_| "no answer".to_owned())?;
-        status.map_err(|trouble: crate::clients::Trouble| trouble.reason)
+        let status = timeout(STATUS_TIMEOUT, asked).await.map_err(|_| "no answer".to_owned())?;
+        status.map_err(|error: crate::clients::ClientError| error.reason)
     }
 
     async fn assemble(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
@@ -167,7 +167,7 @@ impl Target for Redis {
             (_, Reads::Primary) => (true, Route::Primary),
             (_, Reads::Home) => (false, Route::Anywhere),
         };
-        let protocol = Speech { primaries_only, ..Speech::default() };
+        let protocol = RedisProtocol { primaries_only, ..RedisProtocol::default() };
         let nodes = cluster.iter().map(|node| (node.name.clone(), client_address(node)));
         Ok(Box::new(StoreClient::new(Arc::new(protocol), nodes, home, route, options.op_timeout)))
     }

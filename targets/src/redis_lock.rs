@@ -17,8 +17,8 @@ use workloads::Client;
 
 use crate::clients::redis::Redis;
 use crate::clients::store::Protocol;
+use crate::in_repo;
 use crate::locks::LockClient;
-use crate::own;
 use crate::target::{
     Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Program, Target, TargetOption, TargetOptions,
     is_installed,
@@ -29,9 +29,9 @@ use service::{RedisLockService, Rules};
 
 const PORT: u16 = 6379;
 /// How long a server may take to say how it is.
-const STATUS_LIMIT: Duration = Duration::from_secs(1);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// A server that waits longer before it serves again would be taken for one that does not come up.
-const LONGEST_RESTART_DELAY: Duration = Duration::from_secs(10);
+const MAX_RESTART_DELAY: Duration = Duration::from_secs(10);
 /// Starts a server, and lets one that has run before wait: it has forgotten what it gave, and must not
 /// give it again before that is over. The shell becomes the server.
 const START: &str = "if [ -e started ]; then sleep \"$1\"; fi; : > started; shift; exec redis-server \"$@\"";
@@ -84,10 +84,10 @@ struct Settings {
 
 impl Settings {
     fn read(options: &TargetOptions) -> Result<Self, OptionError> {
-        let refuse = |reason: String| Err(OptionError { reason });
+        let reject = |reason: String| Err(OptionError { reason });
         let given = |name: &str| options.options.iter().rfind(|(known, _)| known == name).map(|(_, v)| v);
-        let time = |name: &str, usual: Duration| match given(name).map(String::as_str) {
-            None => Ok(usual),
+        let time = |name: &str, default: Duration| match given(name).map(String::as_str) {
+            None => Ok(default),
             Some("0" | "0s" | "0ms") => Ok(Duration::ZERO),
             Some(text) => {
                 parse_duration(text).map_err(|error| OptionError { reason: format!("--opt {name}: {error}") })
@@ -96,23 +96,23 @@ impl Settings {
         let algorithm = given("algorithm").map_or("redlock", String::as_str);
         let Some((_, algorithm)) = ALGORITHMS.into_iter().find(|(name, _)| *name == algorithm) else {
             let known = ALGORITHMS.map(|(name, _)| name).join(", ");
-            return refuse(format!("--opt algorithm={algorithm}: there are {known}"));
+            return reject(format!("--opt algorithm={algorithm}: there are {known}"));
         };
         let ttl = time("ttl", Duration::from_secs(1))?;
         let drift = time("drift", ttl / 10)?;
         let restart_delay = time("restart-delay", ttl + ttl / 5)?;
         if algorithm != Algorithm::Redlock && options.nodes > 1 {
             let nodes = options.nodes;
-            return refuse(format!(
+            return reject(format!(
                 "this lock is on one server, not on {nodes}; say --nodes 1, or --opt algorithm=redlock"
             ));
         }
         if drift >= ttl {
-            return refuse("--opt drift: nothing of the ttl would be left; say less".to_owned());
+            return reject("--opt drift: nothing of the ttl would be left; say less".to_owned());
         }
-        if restart_delay > LONGEST_RESTART_DELAY {
-            let most = LONGEST_RESTART_DELAY.as_secs();
-            return refuse(format!("--opt restart-delay: more than {most} s; a ttl below 8 s needs no more"));
+        if restart_delay > MAX_RESTART_DELAY {
+            let most = MAX_RESTART_DELAY.as_secs();
+            return reject(format!("--opt restart-delay: more than {most} s; a ttl below 8 s needs no more"));
         }
         let named = |name: &String| LockBug::named(name).map_err(|reason| OptionError { reason });
         let bugs = options.bugs.iter().map(named).collect::<Result<_, _>>()?;
@@ -140,7 +140,7 @@ impl Target for RedisLock {
     }
 
     fn bugs(&self) -> Vec<Bug> {
-        own::bugs::<LockBug>()
+        in_repo::bugs::<LockBug>()
     }
 
     fn options(&self) -> Vec<TargetOption<'_>> {
@@ -152,8 +152,8 @@ impl Target for RedisLock {
     }
 
     fn missing(&self, _options: &TargetOptions) -> Option<String> {
-        let there = is_installed("redis-server");
-        (!there).then(|| "there is no `redis-server`; install the package of this name".to_owned())
+        let installed = is_installed("redis-server");
+        (!installed).then(|| "there is no `redis-server`; install the package of this name".to_owned())
     }
 
     fn has_independent_servers(&self) -> bool {
@@ -178,18 +178,18 @@ impl Target for RedisLock {
         let delay = Settings::read(options)?.restart_delay.as_secs_f64().to_string();
         let (address, port) = (node.client.to_string(), PORT.to_string());
         let server = ["--bind", &address, "--port", &port, "--protected-mode", "no"];
-        let forgets = ["--save", "", "--appendonly", "no"];
-        let args = ["-c", START, "sh", &delay].into_iter().chain(server).chain(forgets);
+        let no_persistence = ["--save", "", "--appendonly", "no"];
+        let args = ["-c", START, "sh", &delay].into_iter().chain(server).chain(no_persistence);
         Ok(ProcessSpec::new(Program::Path("sh".into()), args.map(str::to_owned).collect()))
     }
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
         let redis = Redis::default();
-        let status = timeout(STATUS_LIMIT, redis.status(&client_address(node))).await;
+        let status = timeout(STATUS_TIMEOUT, redis.status(&client_address(node))).await;
         match status.map_err(|_| "no answer".to_owned())? {
             // Each is its own primary, which tells nothing.
             Ok(_) => Ok(NodeStatus { primary: false, term: None, leader: None, applied: None }),
-            Err(trouble) => Err(trouble.reason),
+            Err(error) => Err(error.reason),
         }
     }
 
@@ -223,25 +223,25 @@ mod tests {
 
     #[test]
     fn what_is_not_said_follows_from_the_ttl() {
-        let usual = settings(5, &[]).unwrap();
-        assert_eq!((usual.algorithm, usual.rules.checks_owner), (Algorithm::Redlock, true));
+        let default = settings(5, &[]).unwrap();
+        assert_eq!((default.algorithm, default.rules.checks_owner), (Algorithm::Redlock, true));
         let short = settings(5, &[("ttl", "500ms"), ("restart-delay", "0")]).unwrap();
         assert_eq!(short.rules.drift, Duration::from_millis(50));
         assert_eq!(short.restart_delay, Duration::ZERO);
-        assert!(usual.restart_delay > usual.rules.ttl);
+        assert!(default.restart_delay > default.rules.ttl);
     }
 
     #[test]
     fn options_that_make_no_sense_are_refused_with_what_would() {
-        for (nodes, option, value, told) in [
+        for (nodes, option, value, expected) in [
             (5, "algorithm", "paxos", "redlock"),
             (5, "algorithm", "owned", "--nodes 1"),
             (1, "ttl", "soon", "300ms"),
             (1, "drift", "2s", "say less"),
             (3, "restart-delay", "1000s", "10 s"),
         ] {
-            let refused = settings(nodes, &[(option, value)]).unwrap_err().reason;
-            assert!(refused.contains(told), "{option}={value}: {refused}");
+            let error = settings(nodes, &[(option, value)]).unwrap_err().reason;
+            assert!(error.contains(expected), "{option}={value}: {error}");
         }
     }
 

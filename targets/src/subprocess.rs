@@ -14,7 +14,7 @@ use tokio::process::{Child, Command};
 use tokio::time::sleep;
 
 /// How often a program is looked at while we wait for its end.
-const LOOK_EVERY: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// A program that was started. Killed with everything that it started when dropped.
 pub struct Subprocess {
@@ -46,8 +46,8 @@ impl Subprocess {
     /// Whether it has ended.
     pub fn has_ended(&self) -> bool {
         // It is not reaped by that: its number, which is that of its group, must not become another's.
-        let look = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT | WaitPidFlag::WNOHANG;
-        self.pid().is_none_or(|pid| !matches!(waitid(Id::Pid(pid), look), Ok(WaitStatus::StillAlive)))
+        let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT | WaitPidFlag::WNOHANG;
+        self.pid().is_none_or(|pid| !matches!(waitid(Id::Pid(pid), flags), Ok(WaitStatus::StillAlive)))
     }
 
     /// Waits until it has ended, and ends whatever it has left behind.
@@ -56,7 +56,7 @@ impl Subprocess {
     /// When its status cannot be had.
     pub async fn wait(&mut self) -> io::Result<ExitStatus> {
         while !self.has_ended() {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         self.kill();
         self.child.wait().await

@@ -15,6 +15,9 @@ use workloads::Client;
 use crate::endpoints;
 use crate::membership::Membership;
 
+#[doc(hidden)]
+pub use crate::compat::target::*;
+
 /// Where a node is.
 #[derive(Clone, Debug)]
 pub struct NodeAddress {
@@ -53,7 +56,7 @@ pub struct ProcessSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<NodeFile>,
     /// How it is asked to end.
-    #[serde(default, skip_serializing_if = "StopSignal::is_usual")]
+    #[serde(default, skip_serializing_if = "StopSignal::is_default")]
     pub stop: StopSignal,
 }
 
@@ -96,21 +99,21 @@ pub const RESERVED: &str = ".stormglass";
 const SERVER_LOG: &str = "server.log";
 
 impl NodeFile {
-    /// Writes it below `folder`, with the folders on its way, unless it is to be left as it is.
+    /// Writes it below `dir`, with the folders on its way, unless it is to be left as it is.
     ///
     /// # Errors
     /// When the disk will not have it, or its path leads out of the folder.
-    pub fn write(&self, folder: &Path) -> std::io::Result<()> {
+    pub fn write(&self, dir: &Path) -> std::io::Result<()> {
         if !Path::new(&self.path).components().all(|step| matches!(step, Component::Normal(_))) {
             return Err(std::io::Error::other("its path leads out of the node's folder"));
         }
-        let path = folder.join(&self.path);
+        let path = dir.join(&self.path);
         // A power failure may have left nothing but its name.
         if self.once && path.metadata().is_ok_and(|file| file.len() > 0) {
             return Ok(());
         }
-        if let Some(folder) = path.parent() {
-            std::fs::create_dir_all(folder)?;
+        if let Some(dir) = path.parent() {
+            std::fs::create_dir_all(dir)?;
         }
         match &self.content {
             FileContent::Text(text) => std::fs::write(&path, text)?,
@@ -147,7 +150,7 @@ pub enum StopSignal {
 
 impl StopSignal {
     /// Whether it goes without saying.
-    fn is_usual(&self) -> bool {
+    fn is_default(&self) -> bool {
         *self == StopSignal::default()
     }
 }
@@ -158,11 +161,11 @@ pub fn is_installed(program: &str) -> bool {
         return Path::new(program).exists();
     }
     let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
+    std::env::split_paths(&path).any(|dir| dir.join(program).is_file())
 }
 
 /// A program as somebody names it at a shell, for whoever starts it elsewhere: a path is one from here.
-pub fn as_at_a_shell(program: &str) -> String {
+pub fn resolve_program(program: &str) -> String {
     match std::path::absolute(program) {
         Ok(path) if program.contains('/') => path.to_string_lossy().into_owned(),
         _ => program.to_owned(),

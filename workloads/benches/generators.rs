@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use checkers::{Event, EventType};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use workloads::generator::{GeneratorExt, Roster, any, reserve, sleep};
+use workloads::generator::{GeneratorExt, Workers, any, reserve, sleep};
 use workloads::{Generator, Next, Op, Thread, WorkloadOptions, by_name};
 
 const OPERATIONS: u32 = 2_000_000;
@@ -50,7 +50,7 @@ fn measure<G: Generator>(name: &str, threads: u32, make: impl Fn() -> G) {
 
 fn rate(mut generator: impl Generator, threads: u32) -> f64 {
     // The nemesis stands idle all the time, and so before all others in the line.
-    let mut roster = Roster::new(threads, true);
+    let mut workers = Workers::new(threads, true);
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let mut busy: VecDeque<(Thread, Op)> = VecDeque::new();
     let mut time = 0;
@@ -61,14 +61,14 @@ fn rate(mut generator: impl Generator, threads: u32) -> f64 {
         if busy.len() > threads as usize / 2
             && let Some((thread, op)) = busy.pop_front()
         {
-            let event = Event::new(time, roster.process_of(thread), EventType::Ok, op.f, op.value);
-            roster.end(thread);
+            let event = Event::new(time, workers.process_of(thread), EventType::Ok, op.f, op.value);
+            workers.end(thread);
             generator.update(thread, &event);
         }
-        match roster.ask(&mut generator, time, &mut rng) {
+        match workers.ask(&mut generator, time, &mut rng) {
             Next::Invoke(thread, op) => {
-                assert!(roster.begin(thread), "{thread:?} is not free");
-                let process = roster.process_of(thread);
+                assert!(workers.begin(thread), "{thread:?} is not free");
+                let process = workers.process_of(thread);
                 let event = Event::new(time, process, EventType::Invoke, op.f.clone(), op.value.clone());
                 generator.update(thread, black_box(&event));
                 busy.push_back((thread, op));

@@ -21,9 +21,9 @@ const ACTIVE_KEYS: usize = 4;
 /// A key is retired when so many elements were appended to it, which bounds what reads bring back.
 const ELEMENTS_PER_KEY: i64 = 64;
 /// The most steps of a transaction.
-const LONGEST: usize = 4;
+const MAX_STEPS: usize = 4;
 /// The keys used last are read at the end.
-const KEYS_READ_AT_THE_END: u64 = 20;
+const FINAL_READ_KEYS: u64 = 20;
 /// A thread gives up its final reads after so many in a row that were not `ok`.
 const FINAL_READ_TRIES: u32 = 10;
 
@@ -82,7 +82,7 @@ impl Workload for Append {
         let used = Arc::clone(&self.used);
         let reads = each_thread(move |_| {
             let used = used.load(Relaxed);
-            let mut keys = used.saturating_sub(KEYS_READ_AT_THE_END)..used;
+            let mut keys = used.saturating_sub(FINAL_READ_KEYS)..used;
             from_fn_while(move |_| keys.next().map(|number| Op::new("txn", Value::list([read(key(number))]))))
                 .until_failing(FINAL_READ_TRIES)
         });
@@ -127,7 +127,7 @@ impl AppendGenerator {
 impl Generator for AppendGenerator {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         ctx.invoke_with(|ctx| {
-            let steps = ctx.rng.random_range(1..=LONGEST);
+            let steps = ctx.rng.random_range(1..=MAX_STEPS);
             let steps: Vec<Value> = (0..steps).map(|_| self.step(ctx.rng)).collect();
             Op { f: self.txn.clone(), value: Value::from(steps) }
         })

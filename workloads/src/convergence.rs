@@ -22,7 +22,7 @@ const READ_ONE_IN: u32 = 4;
 /// A thread gives up its final reads after so many in a row that were not `ok`.
 const FINAL_READ_TRIES: u32 = 20;
 /// The longest time to settle that leaves some for the reads.
-const LONGEST_SETTLE: Duration = Duration::from_secs(20);
+const MAX_SETTLE: Duration = Duration::from_secs(20);
 
 /// The `convergence` workload.
 #[derive(Debug)]
@@ -67,8 +67,8 @@ impl Workload for Convergence {
         if name != "settle" {
             return Err(format!("the workload `convergence` has no option `{name}`"));
         }
-        let seconds = value.parse().ok().map(Duration::from_secs).filter(|time| *time <= LONGEST_SETTLE);
-        let most = LONGEST_SETTLE.as_secs();
+        let seconds = value.parse().ok().map(Duration::from_secs).filter(|time| *time <= MAX_SETTLE);
+        let most = MAX_SETTLE.as_secs();
         self.settle = seconds.ok_or(format!("{name}={value}: write a number of seconds, at most {most}"))?;
         Ok(())
     }

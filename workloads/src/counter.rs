@@ -17,7 +17,7 @@ use crate::workload::{Workload, WorkloadOptions};
 /// How many counters there are: more than one, so that an increment of the wrong one shows.
 const COUNTERS: u32 = 4;
 /// The most that is added at once. More than 1, so that a sum tells which increments are missing.
-const LARGEST_STEP: i64 = 5;
+const MAX_INCREMENT: i64 = 5;
 /// One in so many operations is a read.
 const READ_ONE_IN: u32 = 4;
 /// A thread gives up its final reads after so many in a row that were not `ok`.
@@ -78,7 +78,7 @@ impl Generator for CounterGenerator {
             if ctx.rng.random_range(0..READ_ONE_IN) == 0 {
                 return read(counter);
             }
-            let step = ctx.rng.random_range(1..=LARGEST_STEP);
+            let step = ctx.rng.random_range(1..=MAX_INCREMENT);
             Op { f: self.increment.clone(), value: Value::pair(name(counter), step) }
         })
     }

@@ -20,7 +20,7 @@ const FINAL_TRIES: u64 = 50;
 #[derive(Debug, Default)]
 pub struct Election;
 
-fn ask() -> Op {
+fn leader_op() -> Op {
     Op::new("leader", Value::Nil)
 }
 
@@ -34,13 +34,13 @@ impl Workload for Election {
     }
 
     fn generator(&self, _options: &WorkloadOptions) -> Box<dyn Generator> {
-        repeat(ask()).boxed()
+        repeat(leader_op()).boxed()
     }
 
     /// A client of each node asks once more.
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
-        let asks = each_thread(|_| repeat(ask()).limit(FINAL_TRIES).until_ok());
-        Some(asks.on_threads(options.one_thread_per_node()).boxed())
+        let queries = each_thread(|_| repeat(leader_op()).limit(FINAL_TRIES).until_ok());
+        Some(queries.on_threads(options.one_thread_per_node()).boxed())
     }
 
     /// A server of ours may be killed before a term is on disk that it has told.

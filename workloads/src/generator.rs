@@ -14,7 +14,7 @@
 //! | [`pace`] | `stagger` and `delay`: when |
 //! | [`on`], [`reserve`](mod@reserve), [`each`] | on which threads |
 //! | [`adapt`] | `map`, `filter`, `inspect` |
-//! | [`roster`] | threads, who is idle and which process each runs: for whoever runs a generator |
+//! | [`workers`] | threads, who is idle and which process each runs: for whoever runs a generator |
 //! | [`simulate`] | runs a generator in virtual time |
 //!
 //! ```
@@ -40,13 +40,13 @@ pub mod ext;
 pub mod on;
 pub mod pace;
 pub mod reserve;
-pub mod roster;
 pub mod sequence;
 pub mod simulate;
 pub mod source;
 #[cfg(test)]
 mod testing;
 pub mod until;
+pub mod workers;
 
 use checkers::{Event, Process};
 use rand_chacha::ChaCha8Rng;
@@ -58,9 +58,12 @@ pub use each::{each_process, each_thread};
 pub use ext::GeneratorExt;
 pub use pace::per_second;
 pub use reserve::reserve;
-pub use roster::Roster;
 pub use sequence::{concat, cycle, phases};
 pub use source::{from_fn, from_fn_while, log, nothing, ops, repeat, sleep};
+pub use workers::Workers;
+
+#[doc(hidden)]
+pub use crate::compat::generator::*;
 
 /// A worker thread of the runner: 0 to `concurrency` − 1, or the nemesis' own.
 ///
@@ -95,7 +98,7 @@ impl Context<'_> {
 
     /// The same moment with nobody free: nothing can be emitted, so that asking only shows
     /// whether a generator is done.
-    pub fn with_nobody_free(&mut self) -> Context<'_> {
+    pub fn without_free_threads(&mut self) -> Context<'_> {
         Context {
             time: self.time,
             free: &[],

@@ -33,6 +33,7 @@
 
 pub mod append;
 pub mod client;
+mod compat;
 pub mod convergence;
 pub mod counter;
 pub mod election;

@@ -19,7 +19,7 @@
 //! longer than it is. `"fenced": false` in a write tells the resource not to look at the token. An acquire that waited in
 //! vain is a `fail`, and its error begins with `held` if that is why.
 
-pub(crate) mod ending;
+pub(crate) mod final_phase;
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::client::{CRASH, Op};
 use crate::generator::{Context, Generator, Next, Thread, earlier, nanoseconds};
 use crate::workload::{Setting, Workload, WorkloadOptions};
-use ending::Holders;
+use final_phase::Holders;
 
 /// For how long a holder stands still, in thousandths of its lease.
 const STALL_PER_MILLE: std::ops::RangeInclusive<u64> = 1_500..=3_000;
@@ -178,11 +178,11 @@ impl Workload for Lock {
 
 /// What becomes of somebody who is given the lock.
 #[derive(Clone, Copy, Debug, Default)]
-enum Fortune {
+enum Behavior {
     #[default]
     Works,
     /// For so many thousandths of the lease.
-    StandsStill(u64),
+    Stalls(u64),
     Crashes,
 }
 
@@ -195,7 +195,7 @@ struct Contender {
     pause: u64,
     /// When it last asked for the lock.
     asked_at: u64,
-    fortune: Fortune,
+    behavior: Behavior,
     /// What it knows of the lock that it believes to hold.
     hold: Option<Hold>,
 }
@@ -235,19 +235,19 @@ impl LockGenerator {
         &mut self.contenders[at]
     }
 
-    fn fortune(&self, rng: &mut ChaCha8Rng) -> Fortune {
+    fn behavior(&self, rng: &mut ChaCha8Rng) -> Behavior {
         if one_in(rng, self.options.stall_one_in) {
-            Fortune::StandsStill(rng.random_range(STALL_PER_MILLE))
+            Behavior::Stalls(rng.random_range(STALL_PER_MILLE))
         } else if one_in(rng, self.options.crash_one_in) {
-            Fortune::Crashes
+            Behavior::Crashes
         } else {
-            Fortune::Works
+            Behavior::Works
         }
     }
 
     /// The next step of a contender; `None` if it only works for its `pause`.
     fn step(&mut self, number: u32, rng: &mut ChaCha8Rng) -> Option<Op> {
-        let fortune = self.fortune(rng);
+        let behavior = self.behavior(rng);
         let pause = rng.random_range(0..=2 * nanoseconds(self.options.step));
         let rest = rng.random_range(0..=2 * self.rest);
         let renews = one_in(rng, self.options.renew_one_in);
@@ -256,7 +256,7 @@ impl LockGenerator {
         contender.pause = pause;
         let (name, value) = match &mut contender.hold {
             None => {
-                contender.fortune = fortune;
+                contender.behavior = behavior;
                 (0, clock)
             }
             Some(Hold { crashes: true, .. }) => {
@@ -319,13 +319,13 @@ impl Contender {
             crashes: false,
         };
         self.due = event.time + self.pause;
-        match (self.fortune, lease) {
-            (Fortune::StandsStill(per_mille), Some(lease)) => {
+        match (self.behavior, lease) {
+            (Behavior::Stalls(per_mille), Some(lease)) => {
                 hold.renews_first = per_mille % 2 == 0;
                 let stall = (lease / 1_000).saturating_mul(per_mille);
                 self.due = self.due.max(self.asked_at.saturating_add(waited).saturating_add(stall));
             }
-            (Fortune::Crashes, Some(_)) => hold.crashes = true,
+            (Behavior::Crashes, Some(_)) => hold.crashes = true,
             // Without a lease the lock might never be free again after a crash.
             _ => {}
         }

@@ -14,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::client::Op;
 use crate::generator::{Context, Generator, Next, Thread, earlier, nanoseconds};
-use crate::lock::ending::Holders;
+use crate::lock::final_phase::Holders;
 use crate::workload::{Setting, Workload, WorkloadOptions};
 
 /// Few, so that clients meet.
@@ -89,18 +89,18 @@ impl Workload for Locks {
 enum Step {
     /// Chooses two locks, and asks for the first.
     #[default]
-    Begin,
+    AcquireFirst,
     /// Asks for the second.
-    AskSecond,
+    AcquireSecond,
     /// Keeps the first, between two attempts.
-    KeepFirst,
+    RenewFirst,
     /// Lets go of the second, then of the first.
-    LeaveSecond,
-    LeaveFirst,
+    ReleaseSecond,
+    ReleaseFirst,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Philosopher {
+struct ClientState {
     step: Step,
     wants: [usize; 2],
     due: u64,
@@ -110,15 +110,15 @@ struct Philosopher {
 
 struct LocksGenerator {
     ordered: bool,
-    clients: Vec<Philosopher>,
+    clients: Vec<ClientState>,
     holders: Holders,
 }
 
 impl LocksGenerator {
-    fn client(&mut self, number: u32) -> &mut Philosopher {
+    fn client(&mut self, number: u32) -> &mut ClientState {
         let at = number as usize;
         if at >= self.clients.len() {
-            self.clients.resize_with(at + 1, Philosopher::default);
+            self.clients.resize_with(at + 1, ClientState::default);
         }
         &mut self.clients[at]
     }
@@ -132,17 +132,17 @@ impl LocksGenerator {
         let client = self.client(number);
         client.pause = 0;
         match client.step {
-            Step::Begin => {
+            Step::AcquireFirst => {
                 client.wants = wants;
                 op("acquire", wants[0])
             }
-            Step::AskSecond => {
+            Step::AcquireSecond => {
                 client.pause = work;
                 op("acquire", client.wants[1])
             }
-            Step::KeepFirst => op("renew", client.wants[0]),
-            Step::LeaveSecond => op("release", client.wants[1]),
-            Step::LeaveFirst => {
+            Step::RenewFirst => op("renew", client.wants[0]),
+            Step::ReleaseSecond => op("release", client.wants[1]),
+            Step::ReleaseFirst => {
                 client.pause = rest;
                 op("release", client.wants[0])
             }
@@ -173,13 +173,13 @@ impl Generator for LocksGenerator {
         let client = self.client(number);
         client.step = match (client.step, event.event_type) {
             // Its process is dead, and what it had goes with its leases.
-            (_, EventType::Info) => Step::Begin,
-            (Step::Begin | Step::KeepFirst, EventType::Ok) => Step::AskSecond,
-            (Step::AskSecond, EventType::Ok) => Step::LeaveSecond,
-            (Step::AskSecond, _) => Step::KeepFirst,
+            (_, EventType::Info) => Step::AcquireFirst,
+            (Step::AcquireFirst | Step::RenewFirst, EventType::Ok) => Step::AcquireSecond,
+            (Step::AcquireSecond, EventType::Ok) => Step::ReleaseSecond,
+            (Step::AcquireSecond, _) => Step::RenewFirst,
             // Whoever has lost the first one begins again.
-            (Step::KeepFirst, _) | (Step::LeaveSecond, _) => Step::LeaveFirst,
-            (Step::Begin | Step::LeaveFirst, _) => Step::Begin,
+            (Step::RenewFirst, _) | (Step::ReleaseSecond, _) => Step::ReleaseFirst,
+            (Step::AcquireFirst | Step::ReleaseFirst, _) => Step::AcquireFirst,
         };
         client.due = event.time + client.pause;
     }

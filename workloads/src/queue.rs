@@ -17,7 +17,7 @@ use crate::workload::{Setting, Workload, WorkloadOptions};
 /// How long servers have to agree on who they are.
 const SETTLE: Duration = Duration::from_secs(5);
 /// The longest `settle` that leaves time to empty the queue.
-const LONGEST_SETTLE: Duration = Duration::from_secs(20);
+const MAX_SETTLE: Duration = Duration::from_secs(20);
 /// A thread gives up after so many dequeues in a row that were not answered.
 const TRIES: u32 = 20;
 
@@ -35,7 +35,7 @@ impl Workload for Queue {
     }
 
     fn generator(&self, _options: &WorkloadOptions) -> Box<dyn Generator> {
-        Box::new(QueueGenerator { enqueue: Name::from("enqueue"), enqueued: 0, inside: 0 })
+        Box::new(QueueGenerator { enqueue: Name::from("enqueue"), enqueued: 0, length: 0 })
     }
 
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
@@ -114,8 +114,8 @@ impl Workload for ConfigurableQueue {
                 return Err(format!("{name}={value}: write exactly-once, at-least-once or at-most-once"));
             }
             ("settle", _) => {
-                let time = value.parse().ok().map(Duration::from_secs).filter(|time| *time <= LONGEST_SETTLE);
-                let most = LONGEST_SETTLE.as_secs();
+                let time = value.parse().ok().map(Duration::from_secs).filter(|time| *time <= MAX_SETTLE);
+                let most = MAX_SETTLE.as_secs();
                 self.settle =
                     time.ok_or(format!("{name}={value}: write a number of seconds, at most {most}"))?;
             }
@@ -151,17 +151,16 @@ fn dequeue() -> Op {
 /// Takes out what there is, until there is nothing.
 #[derive(Debug, Default)]
 struct Drain {
-    found_it_empty: bool,
+    is_empty: bool,
 }
 
 impl Generator for Drain {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
-        if self.found_it_empty { Next::Done } else { ctx.invoke_with(|_| dequeue()) }
+        if self.is_empty { Next::Done } else { ctx.invoke_with(|_| dequeue()) }
     }
 
     fn update(&mut self, _thread: Thread, event: &Event) {
-        self.found_it_empty |=
-            event.event_type == EventType::Ok && event.f == *"dequeue" && event.value.is_nil();
+        self.is_empty |= event.event_type == EventType::Ok && event.f == *"dequeue" && event.value.is_nil();
     }
 }
 
@@ -169,7 +168,7 @@ struct QueueGenerator {
     enqueue: Name,
     enqueued: i64,
     /// How many elements are in the queue, as far as answers tell.
-    inside: i64,
+    length: i64,
 }
 
 impl Generator for QueueGenerator {
@@ -177,7 +176,7 @@ impl Generator for QueueGenerator {
         ctx.invoke_with(|ctx| {
             // A queue that is always empty shows nothing of what happens to those who wait in it, and one
             // that grows for ever is emptied for ever: it has some hundred elements.
-            let dequeues = if self.inside > 100 { 3 } else { 2 };
+            let dequeues = if self.length > 100 { 3 } else { 2 };
             if self.enqueued > 0 && ctx.rng.random_range(0..5) < dequeues {
                 return dequeue();
             }
@@ -188,7 +187,7 @@ impl Generator for QueueGenerator {
 
     fn update(&mut self, _thread: Thread, event: &Event) {
         if event.event_type == EventType::Ok && !event.value.is_nil() {
-            self.inside += if event.f == self.enqueue { 1 } else { -1 };
+            self.length += if event.f == self.enqueue { 1 } else { -1 };
         }
     }
 }

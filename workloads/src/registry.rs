@@ -9,7 +9,7 @@ use crate::locks::Locks;
 use crate::queue::ConfigurableQueue;
 use crate::register::Register;
 use crate::set::Set;
-use crate::watch::Watch;
+use crate::watch::WatchWorkload;
 use crate::workload::Workload;
 
 /// A workload that can be chosen.
@@ -31,7 +31,7 @@ static ALL: [Entry; 10] = [
     Entry { name: "queue", build: || Box::new(ConfigurableQueue::default()) },
     Entry { name: "register", build: || Box::new(Register::default()) },
     Entry { name: "set", build: || Box::new(Set::default()) },
-    Entry { name: "watch", build: || Box::new(Watch::default()) },
+    Entry { name: "watch", build: || Box::new(WatchWorkload::default()) },
 ];
 
 /// Every workload there is, in the order of the alphabet.

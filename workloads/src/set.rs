@@ -44,7 +44,7 @@ impl Default for SetOptions {
 }
 
 /// What can be promised, by the names that a user types.
-const PROMISES: [(&str, SetPromise); 3] = [
+const GUARANTEES: [(&str, SetPromise); 3] = [
     ("linearizable", SetPromise::Linearizable),
     ("per-element", SetPromise::PerElement),
     ("durable", SetPromise::Durable),
@@ -91,8 +91,8 @@ impl Workload for Set {
         if name != "promise" {
             return Err(format!("the workload `set` has no option `{name}`"));
         }
-        let found = PROMISES.iter().find(|(known, _)| *known == value);
-        let known = || PROMISES.map(|(known, _)| known).join(", ");
+        let found = GUARANTEES.iter().find(|(known, _)| *known == value);
+        let known = || GUARANTEES.map(|(known, _)| known).join(", ");
         self.promise = found
             .map(|(_, promise)| *promise)
             .ok_or_else(|| format!("{name}={value}: there are {}", known()))?;

@@ -14,6 +14,9 @@ use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, Thread, phases, repeat};
 use crate::workload::{Workload, WorkloadOptions};
 
+#[doc(hidden)]
+pub use crate::compat::watch::*;
+
 /// One thread in so many watches.
 const WATCHER_ONE_IN: u32 = 3;
 /// How often each watcher asks in vain at the end before it is given up.
@@ -25,11 +28,11 @@ const LAST_VALUE: i64 = -1;
 
 /// The `watch` workload.
 #[derive(Debug, Default)]
-pub struct Watch {
+pub struct WatchWorkload {
     watchers: Arc<Mutex<Watchers>>,
 }
 
-impl Workload for Watch {
+impl Workload for WatchWorkload {
     fn name(&self) -> &'static str {
         "watch"
     }
@@ -74,9 +77,9 @@ fn lock(watchers: &Mutex<Watchers>) -> std::sync::MutexGuard<'_, Watchers> {
 #[derive(Clone, Copy, Debug, Default)]
 struct Watcher {
     /// The last revision that it was told.
-    heard: i64,
+    last_revision: i64,
     /// How often it has asked at the end and was told nothing.
-    asked: u32,
+    empty_polls: u32,
 }
 
 /// How far all have come.
@@ -88,8 +91,8 @@ struct Watchers {
 }
 
 impl Watcher {
-    fn ask(&self) -> Op {
-        Op::new("watch", Value::Map([(Value::from("from"), Value::Int(self.heard + 1))].into()))
+    fn watch_op(&self) -> Op {
+        Op::new("watch", Value::Map([(Value::from("from"), Value::Int(self.last_revision + 1))].into()))
     }
 }
 
@@ -103,13 +106,13 @@ impl Watchers {
     }
 
     /// Takes note of what a thread was told.
-    fn hear(&mut self, thread: Thread, event: &Event) {
+    fn observe(&mut self, thread: Thread, event: &Event) {
         let (Thread::Client(number), EventType::Ok) = (thread, event.event_type) else { return };
         let last = event.value.as_list().and_then(<[Value]>::last).and_then(Value::as_pair);
         if let Some((revision, _)) = last.filter(|_| event.f == *"watch") {
             let watcher = self.of(number);
-            watcher.heard = revision.as_int().unwrap_or(watcher.heard);
-            watcher.asked = 0;
+            watcher.last_revision = revision.as_int().unwrap_or(watcher.last_revision);
+            watcher.empty_polls = 0;
         }
     }
 }
@@ -125,7 +128,7 @@ impl Generator for WatchGenerator {
         let Some(&thread) = ctx.free.first() else { return Next::Pending(None) };
         match thread {
             Thread::Client(number) if number % WATCHER_ONE_IN == 0 => {
-                Next::Invoke(thread, lock(&self.watchers).of(number).ask())
+                Next::Invoke(thread, lock(&self.watchers).of(number).watch_op())
             }
             _ => {
                 self.written += 1;
@@ -135,7 +138,7 @@ impl Generator for WatchGenerator {
     }
 
     fn update(&mut self, thread: Thread, event: &Event) {
-        lock(&self.watchers).hear(thread, event);
+        lock(&self.watchers).observe(thread, event);
     }
 }
 
@@ -170,12 +173,12 @@ impl Generator for LastWatches {
             let Thread::Client(number) = thread else { continue };
             let last = watchers.last;
             let watcher = watchers.of(number);
-            if watcher.heard >= last || watcher.asked >= LAST_WATCHES {
+            if watcher.last_revision >= last || watcher.empty_polls >= LAST_WATCHES {
                 continue;
             }
             if ctx.free.contains(&thread) {
-                watcher.asked += 1;
-                return Next::Invoke(thread, watcher.ask());
+                watcher.empty_polls += 1;
+                return Next::Invoke(thread, watcher.watch_op());
             }
             waits = true;
         }
@@ -183,6 +186,6 @@ impl Generator for LastWatches {
     }
 
     fn update(&mut self, thread: Thread, event: &Event) {
-        lock(&self.0).hear(thread, event);
+        lock(&self.0).observe(thread, event);
     }
 }

@@ -10,7 +10,7 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use workloads::generator::simulate::{End, Response, Simulation, Trace};
 use workloads::generator::{
-    Roster, any, concat, cycle, each_process, each_thread, flip_flop, from_fn_while, log, mix, nothing, ops,
+    Workers, any, concat, cycle, each_process, each_thread, flip_flop, from_fn_while, log, mix, nothing, ops,
     per_second, phases, repeat, reserve, sleep,
 };
 use workloads::memory_kv::{MemoryFaults, MemoryKv};
@@ -66,7 +66,7 @@ fn one_of_each() -> Vec<(&'static str, Box<dyn Generator>)> {
 }
 
 /// Any outcome, after 0 to 9 ms.
-fn by_chance(rng: &mut ChaCha8Rng) -> Response {
+fn random_response(rng: &mut ChaCha8Rng) -> Response {
     let after = rng.random_range(0..10);
     match rng.random_range(0..3) {
         0 => Response::ok_after_ms(after),
@@ -80,14 +80,18 @@ fn done_is_final_and_reached_whatever_the_outcomes() {
     for seed in 0..50 {
         for (name, mut generator) in one_of_each() {
             let simulation = Simulation { nemesis: true, seed, ..Simulation::with_clients(3) };
-            let trace = simulation.run(&mut generator, |_, rng| by_chance(rng));
+            let trace = simulation.run(&mut generator, |_, rng| random_response(rng));
             assert_eq!(trace.end, End::Done, "{name} with seed {seed}");
             assert!(trace.history().is_ok(), "{name} with seed {seed}");
-            let roster = Roster::new(3, true);
+            let workers = Workers::new(3, true);
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
             for ask in 1..20 {
                 let time = trace.time + ask * 1_000_000;
-                assert_eq!(roster.ask(&mut generator, time, &mut rng), Next::Done, "{name} with seed {seed}");
+                assert_eq!(
+                    workers.ask(&mut generator, time, &mut rng),
+                    Next::Done,
+                    "{name} with seed {seed}"
+                );
             }
         }
     }
@@ -96,13 +100,13 @@ fn done_is_final_and_reached_whatever_the_outcomes() {
 #[test]
 fn nobody_free_means_no_operation() {
     for (name, mut generator) in one_of_each() {
-        let mut roster = Roster::new(2, true);
-        for thread in roster.threads().to_vec() {
-            assert!(roster.begin(thread));
+        let mut workers = Workers::new(2, true);
+        for thread in workers.threads().to_vec() {
+            assert!(workers.begin(thread));
         }
         let mut rng = ChaCha8Rng::seed_from_u64(0);
         for time in 0..20 {
-            let next = roster.ask(&mut generator, time, &mut rng);
+            let next = workers.ask(&mut generator, time, &mut rng);
             assert!(!matches!(next, Next::Invoke(..)), "{name} gave {next:?}");
         }
     }
@@ -123,7 +127,7 @@ fn combinators_work_one_within_the_other() {
     let rest = sleep(2_000 * MS).boxed();
     let last = each_thread(|_| repeat(Op::new("final", 1)).limit(9).until_ok()).on_clients().boxed();
     let simulation = Simulation { nemesis: true, ..Simulation::with_clients(5) };
-    let trace = simulation.run(&mut phases(vec![main, heal, rest, last]), |_, rng| by_chance(rng));
+    let trace = simulation.run(&mut phases(vec![main, heal, rest, last]), |_, rng| random_response(rng));
 
     assert_eq!(trace.end, End::Done);
     assert!(trace.history().is_ok());
@@ -144,7 +148,7 @@ fn combinators_work_one_within_the_other() {
 const OPTIONS: WorkloadOptions = WorkloadOptions { concurrency: 10, nodes: 5, compare_and_set: true };
 
 /// A minute of the workload at 500 operations a second, then its end.
-fn minute(workload: &dyn Workload, store: &MemoryKv) -> Trace {
+fn run_one_minute(workload: &dyn Workload, store: &MemoryKv) -> Trace {
     let load = workload.generator(&OPTIONS).stagger(per_second(500.0)).time_limit(Duration::from_secs(60));
     let last = workload.final_generator(&OPTIONS).expect("the workload has a final generator");
     let simulation = Simulation { max_operations: u64::MAX, ..Simulation::with_clients(OPTIONS.concurrency) };
@@ -173,7 +177,7 @@ fn written(event: &Event) -> Option<i64> {
 
 #[test]
 fn register_writes_each_value_once_to_a_key() {
-    let trace = minute(&Register::default(), &MemoryKv::new());
+    let trace = run_one_minute(&Register::default(), &MemoryKv::new());
     let mut seen = HashSet::new();
     for event in trace.invocations().filter(|event| event.f != *"read") {
         let value = written(event).expect("a value to write");
@@ -184,7 +188,7 @@ fn register_writes_each_value_once_to_a_key() {
 
 #[test]
 fn register_keeps_its_proportions_and_most_cas_succeed() {
-    let trace = minute(&Register::default(), &MemoryKv::new());
+    let trace = run_one_minute(&Register::default(), &MemoryKv::new());
     let (main, _) = split(&trace, 60);
     let number = |f: &str, event_type| {
         main.iter().filter(|event| event.f == *f && event.event_type == event_type).count() as f64
@@ -212,7 +216,7 @@ fn register_cas_of_a_lone_client_fails_only_on_purpose() {
 #[test]
 fn register_has_several_keys_at_once_and_retires_each() {
     let options = RegisterOptions { active_keys: Some(3), operations_per_key: 100, ..Default::default() };
-    let trace = minute(&Register::new(options), &MemoryKv::new());
+    let trace = run_one_minute(&Register::new(options), &MemoryKv::new());
     let (main, _) = split(&trace, 60);
     let mut operations: BTreeMap<&str, usize> = BTreeMap::new();
     let mut recent: Vec<&str> = Vec::new();
@@ -241,7 +245,7 @@ fn register_has_a_fifth_of_the_threads_as_keys_but_at_least_two() {
 
 #[test]
 fn register_ends_with_a_read_of_each_last_key_by_a_client_of_each_node() {
-    let trace = minute(&Register::default(), &MemoryKv::new());
+    let trace = run_one_minute(&Register::default(), &MemoryKv::new());
     let (main, last) = split(&trace, 60);
     let used: Vec<&str> = main.iter().filter(|event| event.is_invoke()).map(|event| key_of(event)).collect();
     let mut reads: BTreeMap<&str, BTreeSet<u32>> = BTreeMap::new();
@@ -285,13 +289,13 @@ fn register_without_a_main_phase_has_nothing_to_read() {
 
 #[test]
 fn register_is_the_same_for_the_same_seed() {
-    let trace = || minute(&Register::default(), &MemoryKv::new()).timeline();
+    let trace = || run_one_minute(&Register::default(), &MemoryKv::new()).timeline();
     assert_eq!(trace(), trace());
 }
 
 #[test]
 fn set_adds_each_element_once_and_reads_thin_out() {
-    let trace = minute(&Set::default(), &MemoryKv::new());
+    let trace = run_one_minute(&Set::default(), &MemoryKv::new());
     let (main, last) = split(&trace, 60);
     let adds: Vec<i64> =
         trace.invocations().filter(|e| e.f == *"add").map(|e| e.value.as_int().unwrap()).collect();
@@ -321,7 +325,7 @@ fn set_tries_its_final_read_a_bounded_number_of_times() {
 #[test]
 fn set_reads_only_at_the_end_if_so_told() {
     let set = Set::new(SetOptions { read_one_in: 0, ..Default::default() });
-    let trace = minute(&set, &MemoryKv::new());
+    let trace = run_one_minute(&set, &MemoryKv::new());
     assert_eq!(trace.invocations().filter(|event| event.f == *"read").count(), 5);
 }
 
@@ -352,19 +356,19 @@ fn sequential_register_errors(faults: MemoryFaults) -> usize {
 
 #[test]
 fn memory_keeps_its_promise_unless_told_otherwise() {
-    let sound = MemoryFaults::default();
-    assert_eq!(sequential_register_errors(sound), 0);
-    assert!(sequential_register_errors(MemoryFaults { stale_reads: 0.05, ..sound }) > 50);
-    assert!(sequential_register_errors(MemoryFaults { lost_writes: 0.05, ..sound }) > 50);
+    let correct = MemoryFaults::default();
+    assert_eq!(sequential_register_errors(correct), 0);
+    assert!(sequential_register_errors(MemoryFaults { stale_reads: 0.05, ..correct }) > 50);
+    assert!(sequential_register_errors(MemoryFaults { lost_writes: 0.05, ..correct }) > 50);
     // Without the deliberately stale cas, one client alone would never find this out.
-    assert!(sequential_register_errors(MemoryFaults { blind_cas: 1.0, ..sound }) > 50);
+    assert!(sequential_register_errors(MemoryFaults { blind_cas: 1.0, ..correct }) > 50);
 }
 
 #[test]
 fn memory_loses_adds_only_if_told_to() {
     let lost = |lost_adds| {
         let faults = MemoryFaults { lost_adds, ..MemoryFaults::default() };
-        let trace = minute(&Set::default(), &MemoryKv::with_faults(faults, 1));
+        let trace = run_one_minute(&Set::default(), &MemoryKv::with_faults(faults, 1));
         let last = trace.events.iter().rfind(|event| event.event_type == EventType::Ok).unwrap();
         let present: HashSet<&Value> = last.value.as_list().unwrap().iter().collect();
         let acknowledged = |e: &&Event| e.f == *"add" && e.event_type == EventType::Ok;
@@ -374,7 +378,7 @@ fn memory_loses_adds_only_if_told_to() {
     assert!(lost(0.01) > 200);
 }
 
-fn at_once(client: &mut impl Client, op: &Op) -> Outcome {
+fn invoke_now(client: &mut impl Client, op: &Op) -> Outcome {
     match pin!(client.invoke(op)).poll(&mut Poller::from_waker(Waker::noop())) {
         Poll::Ready(outcome) => outcome,
         Poll::Pending => panic!("{op:?} did not answer at once"),
@@ -384,41 +388,41 @@ fn at_once(client: &mut impl Client, op: &Op) -> Outcome {
 #[test]
 fn clients_without_a_target_answer_at_once() {
     let write = Op::new("write", Value::pair("r0", 1));
-    assert_eq!(at_once(&mut NoopClient, &write), Outcome::Ok(write.value.clone()));
+    assert_eq!(invoke_now(&mut NoopClient, &write), Outcome::Ok(write.value.clone()));
 
     let store = MemoryKv::new();
     let (mut one, mut other) = (store.client(), store.client());
     let read = Op::new("read", Value::pair("r0", Value::Nil));
     let cas = |from, to| Op::new("cas", Value::pair("r0", Value::pair(from, to)));
-    assert_eq!(at_once(&mut one, &read), Outcome::Ok(Value::pair("r0", Value::Nil)));
-    assert_eq!(at_once(&mut one, &write), Outcome::Ok(write.value.clone()));
-    assert_eq!(at_once(&mut other, &read), Outcome::Ok(Value::pair("r0", 1)));
-    assert_eq!(at_once(&mut other, &cas(1, 2)), Outcome::Ok(cas(1, 2).value));
-    assert!(matches!(at_once(&mut one, &cas(1, 3)), Outcome::Fail(_)));
-    assert!(matches!(at_once(&mut one, &Op::new("drop", Value::Nil)), Outcome::Fail(_)));
+    assert_eq!(invoke_now(&mut one, &read), Outcome::Ok(Value::pair("r0", Value::Nil)));
+    assert_eq!(invoke_now(&mut one, &write), Outcome::Ok(write.value.clone()));
+    assert_eq!(invoke_now(&mut other, &read), Outcome::Ok(Value::pair("r0", 1)));
+    assert_eq!(invoke_now(&mut other, &cas(1, 2)), Outcome::Ok(cas(1, 2).value));
+    assert!(matches!(invoke_now(&mut one, &cas(1, 3)), Outcome::Fail(_)));
+    assert!(matches!(invoke_now(&mut one, &Op::new("drop", Value::Nil)), Outcome::Fail(_)));
 
     let all = Op::new("read", Value::Nil);
-    assert_eq!(at_once(&mut one, &Op::new("add", 7)), Outcome::Ok(Value::Int(7)));
-    assert_eq!(at_once(&mut other, &all), Outcome::Ok(Value::list([Value::Int(7)])));
+    assert_eq!(invoke_now(&mut one, &Op::new("add", 7)), Outcome::Ok(Value::Int(7)));
+    assert_eq!(invoke_now(&mut other, &all), Outcome::Ok(Value::list([Value::Int(7)])));
 }
 
 /// What the checkers of a workload say of a minute of it, the worst first.
 fn verdict(workload: &dyn Workload, faults: MemoryFaults) -> (Verdict, String) {
-    let history = minute(workload, &MemoryKv::with_faults(faults, 1)).history().unwrap();
-    let judgements = workload.checkers().into_iter().map(|checker| {
-        let judgement = checker.check(&history, &Budget::default());
-        (judgement.verdict, format!("{}: {}", checker.name(), judgement.reason))
+    let history = run_one_minute(workload, &MemoryKv::with_faults(faults, 1)).history().unwrap();
+    let results = workload.checkers().into_iter().map(|checker| {
+        let result = checker.check(&history, &Budget::default());
+        (result.verdict, format!("{}: {}", checker.name(), result.reason))
     });
-    judgements.max_by_key(|(verdict, _)| *verdict).unwrap()
+    results.max_by_key(|(verdict, _)| *verdict).unwrap()
 }
 
 #[test]
 fn every_workload_of_a_store_is_valid_on_a_sound_one_and_invalid_on_one_that_forgets() {
-    let sound = MemoryFaults::default();
-    let forgets = MemoryFaults { lost_writes: 0.01, lost_adds: 0.01, ..sound };
+    let correct = MemoryFaults::default();
+    let forgets = MemoryFaults { lost_writes: 0.01, lost_adds: 0.01, ..correct };
     for name in ["append", "counter", "queue", "register", "set", "watch"] {
         let workload = || (workloads::by_name(name).unwrap().build)();
-        let (kept, reason) = verdict(&*workload(), sound);
+        let (kept, reason) = verdict(&*workload(), correct);
         assert_eq!(kept, Verdict::Valid, "{reason}");
         let (broken, reason) = verdict(&*workload(), forgets);
         assert_eq!(broken, Verdict::Invalid, "{name}: {reason}");

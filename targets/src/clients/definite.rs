@@ -2,9 +2,12 @@
 //!
 //! An error that nobody has classified may have happened after all, and says so in its text.
 
+#[doc(hidden)]
+pub use crate::compat::definite::*;
+
 /// What an error says of the request that met it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Meaning {
+pub enum ErrorClass {
     /// It did not happen and never will, and no other node would do it either.
     Refused,
     /// It did not happen and never will; another node may be able to do it.
@@ -13,69 +16,69 @@ pub enum Meaning {
     Doubtful,
 }
 
-use Meaning::{Doubtful, NotHere, Refused};
+use ErrorClass::{Doubtful, NotHere, Refused};
 
 /// Why a request was not answered as it should be.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
-pub struct Trouble {
+pub struct ClientError {
     /// What that says of the request.
-    pub meaning: Meaning,
+    pub meaning: ErrorClass,
     /// In words.
     pub reason: String,
 }
 
-impl Trouble {
+impl ClientError {
     /// It never left us: there is no connection.
     pub fn unsent(reason: impl ToString) -> Self {
-        Trouble { meaning: NotHere, reason: reason.to_string() }
+        ClientError { meaning: NotHere, reason: reason.to_string() }
     }
 
     /// It was sent, and no whole answer came.
     pub fn unanswered(reason: impl ToString) -> Self {
-        Trouble { meaning: Doubtful, reason: reason.to_string() }
+        ClientError { meaning: Doubtful, reason: reason.to_string() }
     }
 
     /// The server looked at it and did not do it.
     pub fn refused(reason: impl ToString) -> Self {
-        Trouble { meaning: Refused, reason: reason.to_string() }
+        ClientError { meaning: Refused, reason: reason.to_string() }
     }
 
     /// A compare-and-set found another value than it was to find.
-    pub fn other_value() -> Self {
+    pub fn cas_mismatch() -> Self {
         Self::refused("the register has another value")
     }
 
     /// An error reply of Redis: its code and its text, as they came.
     pub fn redis(text: &str) -> Self {
-        Self::looked_up(REDIS, text, text.to_owned())
+        Self::classify(REDIS, text, text.to_owned())
     }
 
     /// An error of etcd, by its message.
     pub fn etcd(message: &str) -> Self {
-        Self::looked_up(ETCD, message, message.to_owned())
+        Self::classify(ETCD, message, message.to_owned())
     }
 
     /// An error of PostgreSQL, by its SQLSTATE.
     pub fn postgres(state: &str, message: &str) -> Self {
-        Self::looked_up(POSTGRES, state, format!("{message} (SQLSTATE {state})"))
+        Self::classify(POSTGRES, state, format!("{message} (SQLSTATE {state})"))
     }
 
-    fn looked_up(table: Table, error: &str, reason: String) -> Self {
-        match table.iter().find(|(beginning, _)| error.starts_with(beginning)) {
-            Some((_, meaning)) => Trouble { meaning: *meaning, reason },
-            None => Trouble { meaning: Doubtful, reason: format!("unclassified: {reason}") },
+    fn classify(table: ErrorTable, error: &str, reason: String) -> Self {
+        match table.iter().find(|(prefix, _)| error.starts_with(prefix)) {
+            Some((_, meaning)) => ClientError { meaning: *meaning, reason },
+            None => ClientError { meaning: Doubtful, reason: format!("unclassified: {reason}") },
         }
     }
 }
 
 /// How an error begins, and what it means. The first that fits counts.
-type Table = &'static [(&'static str, Meaning)];
+type ErrorTable = &'static [(&'static str, ErrorClass)];
 
 /// Redis refuses these before it executes a command (`processCommand` in its `server.c`). In a script they
 /// come from the command that was refused, and what the script had written before stays: they count for
 /// scripts whose only write is the last thing that can fail.
-const REDIS: Table = &[
+const REDIS: ErrorTable = &[
     ("READONLY", NotHere),
     ("MOVED", NotHere),
     ("ASK", NotHere),
@@ -102,7 +105,7 @@ const REDIS: Table = &[
 
 /// The messages of etcd's `rpctypes`. Its codes do not tell: `Unavailable` is both a cluster that
 /// never took the request and one that timed out with it.
-const ETCD: Table = &[
+const ETCD: ErrorTable = &[
     ("etcdserver: no leader", NotHere),
     ("etcdserver: not leader", NotHere),
     ("etcdserver: too many requests", NotHere),
@@ -131,7 +134,7 @@ const ETCD: Table = &[
 /// within it takes it back. In doubt is what can also come with the commit or after it, from PostgreSQL or
 /// from others that speak its protocol and try again by themselves: a lack of room or memory, a time limit,
 /// a duplicate that may be their own first attempt, and all that ends the connection.
-const POSTGRES: Table = &[
+const POSTGRES: ErrorTable = &[
     ("08", Doubtful),
     ("22", Refused),
     ("23", Doubtful),
@@ -160,20 +163,20 @@ mod tests {
 
     #[test]
     fn what_nobody_classified_may_have_happened_and_says_so() {
-        for trouble in [
-            Trouble::redis("ERR no idea"),
-            Trouble::etcd("etcdserver: no idea"),
-            Trouble::postgres("XX000", "no idea"),
+        for error in [
+            ClientError::redis("ERR no idea"),
+            ClientError::etcd("etcdserver: no idea"),
+            ClientError::postgres("XX000", "no idea"),
         ] {
-            assert_eq!(trouble.meaning, Doubtful);
-            assert!(trouble.reason.starts_with("unclassified: ") && trouble.reason.contains("no idea"));
+            assert_eq!(error.meaning, Doubtful);
+            assert!(error.reason.starts_with("unclassified: ") && error.reason.contains("no idea"));
         }
     }
 
     #[test]
     fn etcd_may_have_applied_what_it_had_no_room_for() {
-        let trouble = Trouble::etcd("etcdserver: mvcc: database space exceeded");
-        assert_eq!(trouble.meaning, Doubtful);
+        let error = ClientError::etcd("etcdserver: mvcc: database space exceeded");
+        assert_eq!(error.meaning, Doubtful);
     }
 
     #[test]
@@ -185,10 +188,10 @@ mod tests {
             }
         }
         for state in ["23505", "25P04", "53100", "53200", "57014", "57P01"] {
-            assert_eq!(Trouble::postgres(state, "").meaning, Doubtful, "{state}");
+            assert_eq!(ClientError::postgres(state, "").meaning, Doubtful, "{state}");
         }
-        assert_eq!(Trouble::postgres("25006", "").meaning, NotHere);
-        assert_eq!(Trouble::postgres("40001", "").meaning, Refused);
-        assert_eq!(Trouble::postgres("40003", "").meaning, Doubtful);
+        assert_eq!(ClientError::postgres("25006", "").meaning, NotHere);
+        assert_eq!(ClientError::postgres("40001", "").meaning, Refused);
+        assert_eq!(ClientError::postgres("40003", "").meaning, Doubtful);
     }
 }

@@ -15,14 +15,14 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use checkers::Value;
 use serde_json::{Value as Json, json};
 
-use super::definite::Trouble;
+use super::definite::ClientError;
 use super::store::{Connection, Protocol, Request, from_text, to_text};
-use super::stream::Security;
-use super::web::{Ask, WebConnection};
+use super::stream::TlsConfig;
+use super::web::{HttpRequest, WebConnection};
 use crate::locks::LockService;
 use crate::target::NodeStatus;
 use lock::EtcdLock;
-use watch::Watching;
+use watch::WatchStream;
 
 /// The keys of the set's elements begin so.
 const SET_PREFIX: &str = "set/";
@@ -41,18 +41,19 @@ pub struct Etcd {
     /// Its password.
     pub password: Option<String>,
     /// TLS, if that is wanted.
-    pub security: Option<Security>,
+    pub security: Option<TlsConfig>,
 }
 
 impl Etcd {
     /// Connects, and says who we are.
-    pub(crate) async fn dial(&self, address: &str) -> Result<WebConnection, Trouble> {
-        let mut web = WebConnection::open_by(address, self.security.as_ref()).await?;
+    pub(crate) async fn dial(&self, address: &str) -> Result<WebConnection, ClientError> {
+        let mut web = WebConnection::open_with_tls(address, self.security.as_ref()).await?;
         if let Some(user) = &self.user {
-            let who = json!({"name": user, "password": self.password.as_deref().unwrap_or_default()});
+            let credentials = json!({"name": user, "password": self.password.as_deref().unwrap_or_default()});
             // Whatever became of it, no operation was asked for.
-            let known = call(&mut web, "auth/authenticate", &who).await.map_err(Trouble::unsent)?;
-            web.authorize(known["token"].as_str().unwrap_or_default())?;
+            let response =
+                call(&mut web, "auth/authenticate", &credentials).await.map_err(ClientError::unsent)?;
+            web.authorize(response["token"].as_str().unwrap_or_default())?;
         }
         Ok(web)
     }
@@ -75,18 +76,18 @@ impl Etcd {
 
 #[async_trait]
 impl Protocol for Etcd {
-    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, Trouble> {
+    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
         let web = self.dial(address).await?;
         Ok(Box::new(EtcdConnection {
             web,
-            how: self.clone(),
+            config: self.clone(),
             address: address.to_owned(),
-            watching: None,
+            stream: None,
             first: None,
         }))
     }
 
-    async fn status(&self, address: &str) -> Result<NodeStatus, Trouble> {
+    async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         let mut web = self.dial(address).await?;
         let status = call(&mut web, "maintenance/status", &json!({})).await?;
         // A member that knows no leader leaves the field out.
@@ -96,17 +97,17 @@ impl Protocol for Etcd {
     }
 
     async fn digests(&self, addresses: &[String]) -> Option<Vec<Result<String, String>>> {
-        Some(digest::of_all(self, addresses).await)
+        Some(digest::collect(self, addresses).await)
     }
 
-    async fn is_untouched(&self, address: &str) -> Result<bool, Trouble> {
+    async fn is_untouched(&self, address: &str) -> Result<bool, ClientError> {
         let mut range = self.all_keys();
         range["count_only"] = json!(true);
         let found = call(&mut self.dial(address).await?, "kv/range", &range).await?;
         Ok(number(&found["count"]).unwrap_or(0) == 0)
     }
 
-    async fn remove_all(&self, address: &str) -> Result<bool, Trouble> {
+    async fn remove_all(&self, address: &str) -> Result<bool, ClientError> {
         call(&mut self.dial(address).await?, "kv/deleterange", &self.all_keys()).await.map(|_| true)
     }
 
@@ -117,20 +118,20 @@ impl Protocol for Etcd {
 
 struct EtcdConnection {
     web: WebConnection,
-    how: Etcd,
+    config: Etcd,
     address: String,
     /// What comes of the key that is watched, once somebody has asked.
-    watching: Option<Watching>,
+    stream: Option<WatchStream>,
     /// The revision that made the key that is watched.
     first: Option<i64>,
 }
 
 #[async_trait]
 impl Connection for EtcdConnection {
-    async fn perform(&mut self, request: Request<'_>) -> Result<Value, Trouble> {
-        let key = |name: &str| self.how.key(name);
+    async fn perform(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
+        let key = |name: &str| self.config.key(name);
         let text = |value: &Value| BASE64.encode(to_text(value));
-        let serializable = self.how.serializable_reads;
+        let serializable = self.config.serializable_reads;
         match request {
             Request::Read { key: name } => {
                 let found = self.range(json!({"key": key(name), "serializable": serializable})).await?;
@@ -159,10 +160,10 @@ impl Connection for EtcdConnection {
                 let done =
                     call(&mut self.web, "kv/txn", &json!({"compare": [holds], "success": [put]})).await?;
                 // What is false is left out.
-                if done["succeeded"] == true { Ok(Value::Nil) } else { Err(Trouble::other_value()) }
+                if done["succeeded"] == true { Ok(Value::Nil) } else { Err(ClientError::cas_mismatch()) }
             }
-            Request::Increment { key, by } => txn::increment(&mut self.web, &self.how, key, by).await,
-            Request::Transact { steps } => txn::transact(&mut self.web, &self.how, steps).await,
+            Request::Increment { key, by } => txn::increment(&mut self.web, &self.config, key, by).await,
+            Request::Transact { steps } => txn::transact(&mut self.web, &self.config, steps).await,
             Request::Publish { value } => {
                 let put = json!({"key": key(WATCHED), "value": text(value)});
                 let done = call(&mut self.web, "kv/put", &put).await?;
@@ -170,7 +171,7 @@ impl Connection for EtcdConnection {
                 revision.map(Value::Int).ok_or_else(|| unexpected(&done.to_string()))
             }
             Request::Watch { from } => self.watch(from).await,
-            Request::Enqueue { .. } | Request::Dequeue => Err(request.unknown()),
+            Request::Enqueue { .. } | Request::Dequeue => Err(request.unsupported()),
         }
     }
 
@@ -181,7 +182,7 @@ impl Connection for EtcdConnection {
 
 impl EtcdConnection {
     /// Goes on watching where the last watch ended, or begins anew.
-    async fn watch(&mut self, from: i64) -> Result<Value, Trouble> {
+    async fn watch(&mut self, from: i64) -> Result<Value, ClientError> {
         // Whoever begins at the beginning begins with the key: before it there may be what others have done there,
         // and what is compacted.
         let from = match (from, self.first) {
@@ -192,33 +193,34 @@ impl EtcdConnection {
                 None => return Ok(Value::list([])),
             },
         };
-        let mut watching = match self.watching.take().filter(|watching| watching.next() == from) {
-            Some(watching) => watching,
+        let mut stream = match self.stream.take().filter(|stream| stream.next() == from) {
+            Some(stream) => stream,
             None => {
-                Watching::begin(self.how.dial(&self.address).await?, &self.how.key(WATCHED), from).await?
+                WatchStream::begin(self.config.dial(&self.address).await?, &self.config.key(WATCHED), from)
+                    .await?
             }
         };
-        let events = watching.events().await?;
-        self.watching = Some(watching);
+        let events = stream.events().await?;
+        self.stream = Some(stream);
         Ok(events)
     }
 
     /// The revision that made a key, if it is there.
-    async fn first_revision(&mut self, name: &str) -> Result<Option<i64>, Trouble> {
-        let range = json!({"key": self.how.key(name), "keys_only": true});
+    async fn first_revision(&mut self, name: &str) -> Result<Option<i64>, ClientError> {
+        let range = json!({"key": self.config.key(name), "keys_only": true});
         let found = call(&mut self.web, "kv/range", &range).await?;
         Ok(number(&found["kvs"][0]["create_revision"]).and_then(|at| i64::try_from(at).ok()))
     }
 
     /// The values of a range of keys.
-    async fn range(&mut self, range: Json) -> Result<Vec<Value>, Trouble> {
+    async fn range(&mut self, range: Json) -> Result<Vec<Value>, ClientError> {
         let found = call(&mut self.web, "kv/range", &range).await?;
         found["kvs"].as_array().into_iter().flatten().map(value_of).collect()
     }
 }
 
 /// What is in a pair of key and value. Empty text is left out.
-fn value_of(pair: &Json) -> Result<Value, Trouble> {
+fn value_of(pair: &Json) -> Result<Value, ClientError> {
     let value = || {
         let bytes = BASE64.decode(pair["value"].as_str().unwrap_or_default()).ok()?;
         Some(from_text(std::str::from_utf8(&bytes).ok()?))
@@ -226,10 +228,12 @@ fn value_of(pair: &Json) -> Result<Value, Trouble> {
     value().ok_or_else(|| unexpected(&pair.to_string()))
 }
 
-async fn call(web: &mut WebConnection, path: &str, body: &Json) -> Result<Json, Trouble> {
-    let answer = web.ask(&Ask::post_json(&format!("/v3/{path}"), body)).await?;
+async fn call(web: &mut WebConnection, path: &str, body: &Json) -> Result<Json, ClientError> {
+    let answer = web.ask(&HttpRequest::post_json(&format!("/v3/{path}"), body)).await?;
     if answer.status == 404 {
-        return Err(Trouble::refused("it has no JSON interface of version 3, which begins with etcd 3.3"));
+        return Err(ClientError::refused(
+            "it has no JSON interface of version 3, which begins with etcd 3.3",
+        ));
     }
     let mut json: Json = serde_json::from_str(&answer.body).map_err(|_| unexpected(&answer.body))?;
     // Where there may be several answers, each is wrapped.
@@ -241,7 +245,7 @@ async fn call(web: &mut WebConnection, path: &str, body: &Json) -> Result<Json, 
     }
     // 3.4 has the message in both, later ones in `message` alone.
     match json["message"].as_str().or_else(|| json["error"].as_str()) {
-        Some(message) => Err(Trouble::etcd(message)),
+        Some(message) => Err(ClientError::etcd(message)),
         None => Err(unexpected(&answer.body)),
     }
 }
@@ -251,6 +255,6 @@ fn number(field: &Json) -> Option<u64> {
     field.as_str().and_then(|digits| digits.parse().ok())
 }
 
-fn unexpected(answer: &str) -> Trouble {
-    Trouble::unanswered(format!("etcd answered {:?}", answer.chars().take(200).collect::<String>()))
+fn unexpected(answer: &str) -> ClientError {
+    ClientError::unanswered(format!("etcd answered {:?}", answer.chars().take(200).collect::<String>()))
 }

@@ -32,13 +32,13 @@ const MAX_LINE_BYTES: u64 = 16 << 20;
 const MAX_LOG_BYTES: usize = 1 << 20;
 /// How long to wait before a program that was not ready is started again: whatever is wrong is not mended
 /// by asking a thousand times a second.
-const PAUSE_AFTER_REFUSAL: Duration = Duration::from_millis(50);
+const RESTART_PAUSE: Duration = Duration::from_millis(50);
 /// How long a program may take from its start until it is ready, where it is only tried.
-const TRIAL_LIMIT: Duration = Duration::from_secs(30);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often a program that is tried may end or refuse before it is given up.
-const TRIALS: u32 = 3;
+const STARTUP_ATTEMPTS: u32 = 3;
 /// How long a program that ended may take to close its standard error.
-const LAST_WORDS_LIMIT: Duration = Duration::from_millis(500);
+const EXIT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How the program is started.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -117,7 +117,7 @@ enum Kind {
 pub struct ExternalClient {
     program: Program,
     hello: Hello,
-    running: Option<Running>,
+    running: Option<ClientProcess>,
     node: Option<Name>,
 }
 
@@ -132,38 +132,38 @@ impl ExternalClient {
     /// # Errors
     /// Why it is not, with its last words.
     pub async fn try_to_start(&mut self) -> Result<(), String> {
-        let (deadline, mut refusals) = (Instant::now() + TRIAL_LIMIT, 0);
+        let (deadline, mut failures) = (Instant::now() + STARTUP_TIMEOUT, 0);
         loop {
             let Err(reason) = self.ready().await.map(drop) else { return Ok(()) };
             // One that is kept is still starting.
-            refusals += u32::from(self.running.is_none());
-            if refusals == TRIALS || Instant::now() >= deadline {
+            failures += u32::from(self.running.is_none());
+            if failures == STARTUP_ATTEMPTS || Instant::now() >= deadline {
                 return Err(reason);
             }
         }
     }
 
     /// The program, when it has answered the greeting. Nothing was asked of it if there is an error.
-    async fn ready(&mut self) -> Result<&mut Running, String> {
-        let mut running = match self.running.take().and_then(Running::if_still_there) {
+    async fn ready(&mut self) -> Result<&mut ClientProcess, String> {
+        let mut running = match self.running.take().and_then(ClientProcess::if_alive) {
             Some(running) => running,
-            None => match Running::start(&self.program, &self.hello).await {
+            None => match ClientProcess::start(&self.program, &self.hello).await {
                 Ok(running) => running,
                 Err(reason) => {
-                    sleep(PAUSE_AFTER_REFUSAL).await;
+                    sleep(RESTART_PAUSE).await;
                     return Err(reason);
                 }
             },
         };
-        if !running.greeted {
-            let patience = Duration::from_millis(self.hello.op_timeout_ms).mul_f64(0.75);
-            match timeout(patience, running.answer(0)).await {
-                Ok(Ok(answer)) if answer.kind == Kind::Ok => running.greeted = true,
-                Ok(refused) => {
-                    sleep(PAUSE_AFTER_REFUSAL).await;
+        if !running.handshake_done {
+            let time_limit = Duration::from_millis(self.hello.op_timeout_ms).mul_f64(0.75);
+            match timeout(time_limit, running.answer(0)).await {
+                Ok(Ok(answer)) if answer.kind == Kind::Ok => running.handshake_done = true,
+                Ok(failure) => {
+                    sleep(RESTART_PAUSE).await;
                     let error = |answer: Answer| answer.error.unwrap_or_default();
                     return Err(
-                        refused.map_or_else(|e| e, |a| format!("the client is not ready: {}", error(a)))
+                        failure.map_or_else(|e| e, |a| format!("the client is not ready: {}", error(a)))
                     );
                 }
                 // On a busy machine a large program takes its time; it is ready for a later operation.
@@ -180,7 +180,7 @@ impl ExternalClient {
 #[async_trait]
 impl Client for ExternalClient {
     async fn invoke(&mut self, op: &Op) -> Outcome {
-        let starting = self.running.as_ref().is_none_or(|running| !running.greeted).then(Instant::now);
+        let starting = self.running.as_ref().is_none_or(|running| !running.handshake_done).then(Instant::now);
         let (startup, answer) = match self.ready().await {
             Ok(running) => (starting.map_or(Duration::ZERO, |since| since.elapsed()), running.ask(op).await),
             Err(reason) => return Outcome::Fail(Value::from(reason)),
@@ -208,25 +208,25 @@ impl Client for ExternalClient {
 }
 
 /// A process of the program.
-struct Running {
+struct ClientProcess {
     process: Subprocess,
     stdin: ChildStdin,
     stdout: BufReader<ChildStdout>,
     /// What came of a line so far.
     line: Vec<u8>,
     stderr: JoinHandle<()>,
-    last_words: Arc<Mutex<String>>,
-    greeted: bool,
+    last_stderr_line: Arc<Mutex<String>>,
+    handshake_done: bool,
     last_id: u64,
 }
 
-impl Drop for Running {
+impl Drop for ClientProcess {
     fn drop(&mut self) {
         self.stderr.abort();
     }
 }
 
-impl Running {
+impl ClientProcess {
     /// Starts the program and greets it.
     async fn start(program: &Program, hello: &Hello) -> Result<Self, String> {
         let (name, args) = program.command.split_first().ok_or("the client has no command")?;
@@ -242,15 +242,15 @@ impl Running {
         };
         let log = program.log.as_ref().map(|path| OpenOptions::new().create(true).append(true).open(path));
         let log = log.transpose().map_err(|error| format!("cannot open the client's log: {error}"))?;
-        let last_words = Arc::default();
-        let mut running = Running {
-            stderr: tokio::spawn(listen(stderr, log, Arc::clone(&last_words))),
+        let last_stderr_line = Arc::default();
+        let mut running = ClientProcess {
+            stderr: tokio::spawn(capture_stderr(stderr, log, Arc::clone(&last_stderr_line))),
             stdout: BufReader::new(stdout),
             process,
             stdin,
             line: Vec::new(),
-            last_words,
-            greeted: false,
+            last_stderr_line,
+            handshake_done: false,
             last_id: 0,
         };
         running.send(&Request { id: 0, f: "hello", value: hello }).await?;
@@ -258,8 +258,8 @@ impl Running {
     }
 
     /// One that ended between two operations was asked nothing since, and is replaced.
-    fn if_still_there(self) -> Option<Self> {
-        (!self.greeted || !self.process.has_ended()).then_some(self)
+    fn if_alive(self) -> Option<Self> {
+        (!self.handshake_done || !self.process.has_ended()).then_some(self)
     }
 
     async fn ask(&mut self, op: &Op) -> Result<Answer, String> {
@@ -273,7 +273,7 @@ impl Running {
         line.push(b'\n');
         match self.stdin.write_all(&line).await.and(self.stdin.flush().await) {
             Ok(()) => Ok(()),
-            Err(_) => Err(self.ended().await),
+            Err(_) => Err(self.describe_exit().await),
         }
     }
 
@@ -281,7 +281,7 @@ impl Running {
     async fn answer(&mut self, id: u64) -> Result<Answer, String> {
         match read_line(&mut self.stdout, &mut self.line).await {
             Ok(true) => {}
-            Ok(false) => return Err(self.ended().await),
+            Ok(false) => return Err(self.describe_exit().await),
             Err(error) => return Err(format!("the client's answer cannot be read: {error}")),
         }
         let line = std::mem::take(&mut self.line);
@@ -295,16 +295,16 @@ impl Running {
     }
 
     /// How the program ended, with what it said last.
-    async fn ended(&mut self) -> String {
-        let status = timeout(LAST_WORDS_LIMIT, self.process.wait()).await;
-        let _ = timeout(LAST_WORDS_LIMIT, &mut self.stderr).await;
-        let how = match status {
+    async fn describe_exit(&mut self) -> String {
+        let status = timeout(EXIT_TIMEOUT, self.process.wait()).await;
+        let _ = timeout(EXIT_TIMEOUT, &mut self.stderr).await;
+        let summary = match status {
             Ok(Ok(status)) => format!("the client ended ({status})"),
             _ => "the client closed its standard output".to_owned(),
         };
-        match lock(&self.last_words).as_str() {
-            "" => how,
-            words => format!("{how}: {words}"),
+        match lock(&self.last_stderr_line).as_str() {
+            "" => summary,
+            line => format!("{summary}: {line}"),
         }
     }
 }
@@ -321,7 +321,7 @@ async fn read_line(stream: &mut (impl AsyncBufRead + Unpin), line: &mut Vec<u8>)
 }
 
 /// Keeps what a program says on standard error.
-async fn listen(stderr: ChildStderr, mut log: Option<File>, last_words: Arc<Mutex<String>>) {
+async fn capture_stderr(stderr: ChildStderr, mut log: Option<File>, last_stderr_line: Arc<Mutex<String>>) {
     let mut stderr = BufReader::new(stderr);
     let (mut line, mut kept) = (Vec::new(), 0);
     while let Ok(true) = read_line(&mut stderr, &mut line).await {
@@ -332,13 +332,13 @@ async fn listen(stderr: ChildStderr, mut log: Option<File>, last_words: Arc<Mute
         }
         let text = String::from_utf8_lossy(&line);
         if !text.trim().is_empty() {
-            *lock(&last_words) = text.trim().chars().take(300).collect();
+            *lock(&last_stderr_line) = text.trim().chars().take(300).collect();
         }
         line.clear();
     }
 }
 
 /// A panic elsewhere does not make the words wrong.
-fn lock(words: &Mutex<String>) -> std::sync::MutexGuard<'_, String> {
-    words.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(line: &Mutex<String>) -> std::sync::MutexGuard<'_, String> {
+    line.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -25,6 +25,9 @@ pub mod stream;
 pub mod web;
 pub mod zookeeper;
 
-pub use definite::{Meaning, Trouble};
+pub use definite::{ClientError, ErrorClass};
 pub use store::{Connection, Protocol, Request};
 pub use store_client::{Route, StoreClient};
+
+#[doc(hidden)]
+pub use crate::compat::definite::*;

@@ -11,7 +11,7 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Config, NoTls, Row};
 
-use super::definite::Trouble;
+use super::definite::ClientError;
 use super::store::{Connection, Protocol, Request, from_text, to_text};
 use crate::locks::LockService;
 use crate::target::NodeStatus;
@@ -47,12 +47,12 @@ impl Default for Postgres {
 
 #[async_trait]
 impl Protocol for Postgres {
-    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, Trouble> {
+    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
         Ok(Box::new(self.dial(address).await?))
     }
 
     /// Whoever replays the log of another is no primary.
-    async fn status(&self, address: &str) -> Result<NodeStatus, Trouble> {
+    async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         let primary = self.dial(address).await?.is_primary().await?;
         Ok(NodeStatus { primary, term: None, leader: None, applied: None })
     }
@@ -68,15 +68,15 @@ pub(crate) struct PrimaryOnly(pub(crate) Postgres);
 #[async_trait]
 impl Protocol for PrimaryOnly {
     /// One check per connection is enough: a primary must restart to become a standby.
-    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, Trouble> {
+    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
         let connection = self.0.dial(address).await?;
-        if !connection.is_primary().await.map_err(Trouble::unsent)? {
-            return Err(Trouble::unsent("the server is a standby"));
+        if !connection.is_primary().await.map_err(ClientError::unsent)? {
+            return Err(ClientError::unsent("the server is a standby"));
         }
         Ok(Box::new(connection))
     }
 
-    async fn status(&self, address: &str) -> Result<NodeStatus, Trouble> {
+    async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         self.0.status(address).await
     }
 
@@ -86,17 +86,18 @@ impl Protocol for PrimaryOnly {
 }
 
 impl Postgres {
-    async fn dial(&self, address: &str) -> Result<PostgresConnection, Trouble> {
+    async fn dial(&self, address: &str) -> Result<PostgresConnection, ClientError> {
         let (host, port) = address
             .rsplit_once(':')
             .and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.parse().ok()?)))
-            .ok_or_else(|| Trouble::unsent(format!("`{address}` is no host and port")))?;
+            .ok_or_else(|| ClientError::unsent(format!("`{address}` is no host and port")))?;
         let mut config = Config::new();
         config.host(host).port(port).user(&self.user).dbname(&self.database).application_name("stormglass");
         if let Some(password) = &self.password {
             config.password(password);
         }
-        let (client, connection) = config.connect(NoTls).await.map_err(|e| Trouble::unsent(trouble(e)))?;
+        let (client, connection) =
+            config.connect(NoTls).await.map_err(|e| ClientError::unsent(client_error(e)))?;
         let driver = tokio::spawn(async move {
             // Its end is seen by whoever asks.
             let _ = connection.await;
@@ -119,24 +120,24 @@ impl Drop for PostgresConnection {
 
 #[async_trait]
 impl Connection for PostgresConnection {
-    async fn perform(&mut self, request: Request<'_>) -> Result<Value, Trouble> {
+    async fn perform(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
         if !Self::knows(request) {
-            return Err(request.unknown());
+            return Err(request.unsupported());
         }
         let mut done = self.attempt(request).await;
         // The first one to come makes the tables.
         if let Err(error) = &done
             && error.code() == Some(&SqlState::UNDEFINED_TABLE)
         {
-            let made = self.client.batch_execute(TABLES).await;
-            if let Err(error) = made
-                && !is_made_by_another(&error)
+            let created = self.client.batch_execute(TABLES).await;
+            if let Err(error) = created
+                && !is_concurrent_creation(&error)
             {
-                return Err(Trouble::unsent(trouble(error)));
+                return Err(ClientError::unsent(client_error(error)));
             }
             done = self.attempt(request).await;
         }
-        done.map_err(trouble)?.ok_or_else(Trouble::other_value)
+        done.map_err(client_error)?.ok_or_else(ClientError::cas_mismatch)
     }
 
     fn is_open(&self) -> bool {
@@ -145,8 +146,9 @@ impl Connection for PostgresConnection {
 }
 
 impl PostgresConnection {
-    async fn is_primary(&self) -> Result<bool, Trouble> {
-        let rows = self.client.query_typed("SELECT NOT pg_is_in_recovery()", &[]).await.map_err(trouble)?;
+    async fn is_primary(&self) -> Result<bool, ClientError> {
+        let rows =
+            self.client.query_typed("SELECT NOT pg_is_in_recovery()", &[]).await.map_err(client_error)?;
         Ok(rows.first().and_then(|row| row.try_get(0).ok()).unwrap_or(false))
     }
 
@@ -198,17 +200,17 @@ fn texts<'a>(arguments: &'a [&'a str]) -> Vec<(&'a (dyn ToSql + Sync), Type)> {
 }
 
 /// Two who make tables at once get in each other's way; they are there then.
-fn is_made_by_another(error: &tokio_postgres::Error) -> bool {
+fn is_concurrent_creation(error: &tokio_postgres::Error) -> bool {
     [Some(&SqlState::UNIQUE_VIOLATION), Some(&SqlState::DUPLICATE_TABLE)].contains(&error.code())
 }
 
-fn trouble(error: tokio_postgres::Error) -> Trouble {
+fn client_error(error: tokio_postgres::Error) -> ClientError {
     match error.as_db_error() {
-        Some(error) => Trouble::postgres(error.code().code(), error.message()),
+        Some(error) => ClientError::postgres(error.code().code(), error.message()),
         // With its cause, which the text of the error leaves out.
         None => match std::error::Error::source(&error) {
-            Some(cause) => Trouble::unanswered(format!("{error}: {cause}")),
-            None => Trouble::unanswered(error),
+            Some(cause) => ClientError::unanswered(format!("{error}: {cause}")),
+            None => ClientError::unanswered(error),
         },
     }
 }

@@ -4,10 +4,10 @@ use async_trait::async_trait;
 use checkers::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::definite::Trouble;
+use super::definite::ClientError;
 use super::resp::{self, Reply};
-use super::store::{Connection, Protocol, Request, Step, answered, from_text, to_text};
-use super::stream::{Security, Stream};
+use super::store::{Connection, Protocol, Request, Step, from_text, to_text, with_read_results};
+use super::stream::{Stream, TlsConfig};
 use crate::target::NodeStatus;
 
 /// The key under which the set is.
@@ -33,55 +33,55 @@ pub struct Redis {
     /// Ask nobody but primaries, also for what replicas would answer.
     pub primaries_only: bool,
     /// TLS, if that is wanted.
-    pub security: Option<Security>,
+    pub security: Option<TlsConfig>,
 }
 
 #[async_trait]
 impl Protocol for Redis {
     /// Whoever may ask primaries alone looks at the role once, as clients of Sentinel are told to: a primary that
     /// is made a replica hangs up.
-    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, Trouble> {
-        let mut wire = self.dial(address).await?;
+    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
+        let mut connection = self.dial(address).await?;
         // Whatever became of it, no operation was asked for.
-        if self.primaries_only && !role(&mut wire).await.map_err(Trouble::unsent)?.primary {
-            return Err(Trouble::unsent("it is a replica"));
+        if self.primaries_only && !role(&mut connection).await.map_err(ClientError::unsent)?.primary {
+            return Err(ClientError::unsent("it is a replica"));
         }
-        Ok(Box::new(RedisConnection { wire, prefix: self.prefix.clone() }))
+        Ok(Box::new(RedisConnection { connection, prefix: self.prefix.clone() }))
     }
 
     /// By `ROLE`: a master is a primary. How far is told in bytes of its replication stream.
-    async fn status(&self, address: &str) -> Result<NodeStatus, Trouble> {
-        let mut wire = self.dial(address).await?;
+    async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
+        let mut connection = self.dial(address).await?;
         // Which is refused while it loads its data, as `ROLE` is not.
-        wire.call(&["PING"]).await?;
-        role(&mut wire).await
+        connection.call(&["PING"]).await?;
+        role(&mut connection).await
     }
 
-    async fn is_untouched(&self, address: &str) -> Result<bool, Trouble> {
-        let mut wire = self.dial(address).await?;
+    async fn is_untouched(&self, address: &str) -> Result<bool, ClientError> {
+        let mut connection = self.dial(address).await?;
         let mut cursor = "0".to_owned();
         loop {
-            let found = self.scan(&mut wire, &mut cursor).await?;
+            let found = self.scan(&mut connection, &mut cursor).await?;
             if !found.is_empty() || cursor == "0" {
                 return Ok(found.is_empty());
             }
         }
     }
 
-    async fn remove_all(&self, address: &str) -> Result<bool, Trouble> {
-        let mut wire = self.dial(address).await?;
+    async fn remove_all(&self, address: &str) -> Result<bool, ClientError> {
+        let mut connection = self.dial(address).await?;
         // What a replica has goes with what its primary has.
-        if !role(&mut wire).await?.primary {
+        if !role(&mut connection).await?.primary {
             return Ok(false);
         }
         let mut cursor = "0".to_owned();
         loop {
-            let keys = self.scan(&mut wire, &mut cursor).await?;
+            let keys = self.scan(&mut connection, &mut cursor).await?;
             // One by one, since those of a cluster are in many slots; but all at once.
             let removals: Vec<_> = keys.into_iter().map(|key| vec!["DEL".to_owned(), key]).collect();
-            for reply in wire.call_all(&removals).await? {
+            for reply in connection.call_all(&removals).await? {
                 if let Reply::Error(text) = reply {
-                    return Err(Trouble::redis(&text));
+                    return Err(ClientError::redis(&text));
                 }
             }
             if cursor == "0" {
@@ -91,8 +91,8 @@ impl Protocol for Redis {
     }
 }
 
-async fn role(wire: &mut Wire) -> Result<NodeStatus, Trouble> {
-    let role = wire.call(&["ROLE"]).await?;
+async fn role(connection: &mut RespConnection) -> Result<NodeStatus, ClientError> {
+    let role = connection.call(&["ROLE"]).await?;
     let Reply::List(role) = &role else { return Err(unexpected(&role)) };
     let offset = |reply: Option<&Reply>| match reply {
         Some(Reply::Int(offset)) => u64::try_from(*offset).ok(),
@@ -107,12 +107,16 @@ async fn role(wire: &mut Wire) -> Result<NodeStatus, Trouble> {
 
 impl Redis {
     /// Some keys that begin as ours do, from the cursor on, which is 0 again after the last ones.
-    async fn scan(&self, wire: &mut Wire, cursor: &mut String) -> Result<Vec<String>, Trouble> {
+    async fn scan(
+        &self,
+        connection: &mut RespConnection,
+        cursor: &mut String,
+    ) -> Result<Vec<String>, ClientError> {
         let special = |c: char| "*?[]^-\\".contains(c);
         let literal: String =
             self.prefix.chars().flat_map(|c| special(c).then_some('\\').into_iter().chain([c])).collect();
         let pattern = format!("{literal}*");
-        let reply = wire.call(&["SCAN", cursor, "MATCH", &pattern, "COUNT", "1000"]).await?;
+        let reply = connection.call(&["SCAN", cursor, "MATCH", &pattern, "COUNT", "1000"]).await?;
         let Reply::List(parts) = &reply else { return Err(unexpected(&reply)) };
         let [Reply::Text(next), Reply::List(keys)] = parts.as_slice() else { return Err(unexpected(&reply)) };
         next.clone_into(cursor);
@@ -124,55 +128,55 @@ impl Redis {
     }
 
     /// Connects, and says who we are.
-    pub(crate) async fn dial(&self, address: &str) -> Result<Wire, Trouble> {
+    pub(crate) async fn dial(&self, address: &str) -> Result<RespConnection, ClientError> {
         let stream = Stream::connect(address, self.security.as_ref()).await?;
-        let mut wire = Wire { stream, received: Vec::new() };
+        let mut connection = RespConnection { stream, received: Vec::new() };
         if let Some(password) = &self.password {
-            let words: Vec<&str> =
+            let args: Vec<&str> =
                 ["AUTH"].into_iter().chain(self.user.as_deref()).chain([password.as_str()]).collect();
             // Whatever became of it, no operation was asked for.
-            wire.call(&words).await.map_err(Trouble::unsent)?;
+            connection.call(&args).await.map_err(ClientError::unsent)?;
         }
-        Ok(wire)
+        Ok(connection)
     }
 }
 
 struct RedisConnection {
-    wire: Wire,
+    connection: RespConnection,
     prefix: String,
 }
 
 #[async_trait]
 impl Connection for RedisConnection {
-    async fn perform(&mut self, request: Request<'_>) -> Result<Value, Trouble> {
+    async fn perform(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
         let name = |key: &str| format!("{}{key}", self.prefix);
         match request {
-            Request::Read { key } => match self.wire.call(&["GET", &name(key)]).await? {
+            Request::Read { key } => match self.connection.call(&["GET", &name(key)]).await? {
                 Reply::Text(text) => Ok(from_text(&text)),
                 Reply::Nil => Ok(Value::Nil),
                 other => Err(unexpected(&other)),
             },
             Request::Write { key, value } => {
-                match self.wire.call(&["SET", &name(key), &to_text(value)]).await? {
+                match self.connection.call(&["SET", &name(key), &to_text(value)]).await? {
                     Reply::Text(_) => Ok(Value::Nil),
                     other => Err(unexpected(&other)),
                 }
             }
             Request::CompareAndSet { key, from, to } => {
-                let words = ["EVAL", COMPARE_AND_SET, "1", &name(key), &to_text(from), &to_text(to)];
-                match self.wire.call(&words).await? {
+                let args = ["EVAL", COMPARE_AND_SET, "1", &name(key), &to_text(from), &to_text(to)];
+                match self.connection.call(&args).await? {
                     Reply::Int(1) => Ok(Value::Nil),
-                    Reply::Int(0) => Err(Trouble::other_value()),
+                    Reply::Int(0) => Err(ClientError::cas_mismatch()),
                     other => Err(unexpected(&other)),
                 }
             }
             Request::Add { element } => {
-                match self.wire.call(&["SADD", &name(SET_KEY), &to_text(element)]).await? {
+                match self.connection.call(&["SADD", &name(SET_KEY), &to_text(element)]).await? {
                     Reply::Int(_) => Ok(Value::Nil),
                     other => Err(unexpected(&other)),
                 }
             }
-            Request::Elements => match self.wire.call(&["SMEMBERS", &name(SET_KEY)]).await? {
+            Request::Elements => match self.connection.call(&["SMEMBERS", &name(SET_KEY)]).await? {
                 Reply::List(members) => members
                     .iter()
                     .map(|member| match member {
@@ -184,36 +188,36 @@ impl Connection for RedisConnection {
                 other => Err(unexpected(&other)),
             },
             Request::Increment { key, by } => {
-                match self.wire.call(&["INCRBY", &name(key), &by.to_string()]).await? {
+                match self.connection.call(&["INCRBY", &name(key), &by.to_string()]).await? {
                     Reply::Int(_) => Ok(Value::Nil),
                     other => Err(unexpected(&other)),
                 }
             }
             Request::Enqueue { element } => {
-                match self.wire.call(&["RPUSH", &name(QUEUE_KEY), &to_text(element)]).await? {
+                match self.connection.call(&["RPUSH", &name(QUEUE_KEY), &to_text(element)]).await? {
                     Reply::Int(_) => Ok(Value::Nil),
                     other => Err(unexpected(&other)),
                 }
             }
-            Request::Dequeue => match self.wire.call(&["LPOP", &name(QUEUE_KEY)]).await? {
+            Request::Dequeue => match self.connection.call(&["LPOP", &name(QUEUE_KEY)]).await? {
                 Reply::Text(text) => Ok(from_text(&text)),
                 Reply::Nil => Ok(Value::Nil),
                 other => Err(unexpected(&other)),
             },
             Request::Transact { steps } => self.transact(steps).await,
-            Request::Publish { .. } | Request::Watch { .. } => Err(request.unknown()),
+            Request::Publish { .. } | Request::Watch { .. } => Err(request.unsupported()),
         }
     }
 
     fn is_open(&self) -> bool {
-        self.wire.is_open()
+        self.connection.is_open()
     }
 }
 
 impl RedisConnection {
     /// All steps between `MULTI` and `EXEC`: nobody else's command comes between, and none is executed if one
     /// was refused.
-    async fn transact(&mut self, steps: &[Value]) -> Result<Value, Trouble> {
+    async fn transact(&mut self, steps: &[Value]) -> Result<Value, ClientError> {
         let commands = steps.iter().filter_map(Step::of).map(|step| {
             let list = format!("{}{LIST_PREFIX}{}", self.prefix, step.key());
             match step {
@@ -221,18 +225,18 @@ impl RedisConnection {
                 Step::Append { element, .. } => vec!["RPUSH".to_owned(), list, to_text(element)],
             }
         });
-        let words = |word: &str| vec![word.to_owned()];
-        let commands: Vec<_> = [words("MULTI")].into_iter().chain(commands).chain([words("EXEC")]).collect();
-        let mut replies = self.wire.call_all(&commands).await?;
+        let args = |word: &str| vec![word.to_owned()];
+        let commands: Vec<_> = [args("MULTI")].into_iter().chain(commands).chain([args("EXEC")]).collect();
+        let mut replies = self.connection.call_all(&commands).await?;
         let done = match replies.pop() {
             Some(Reply::List(done)) => done,
             Some(Reply::Error(end)) => {
                 // The first refusal says why the whole was given up.
-                let refusal = replies.iter().find_map(|reply| match reply {
+                let first_error = replies.iter().find_map(|reply| match reply {
                     Reply::Error(text) if end.starts_with("EXECABORT") => Some(text.as_str()),
                     _ => None,
                 });
-                return Err(Trouble::redis(refusal.unwrap_or(&end)));
+                return Err(ClientError::redis(first_error.unwrap_or(&end)));
             }
             other => return Err(unexpected(&other.unwrap_or(Reply::Nil))),
         };
@@ -251,37 +255,37 @@ impl RedisConnection {
                 other => return Err(unexpected(other)),
             }
         }
-        Ok(answered(steps, lists))
+        Ok(with_read_results(steps, lists))
     }
 }
 
 /// A socket, and what came of a reply so far.
-pub(crate) struct Wire {
+pub(crate) struct RespConnection {
     stream: Stream,
     received: Vec<u8>,
 }
 
-impl Wire {
+impl RespConnection {
     /// Whether the server has not hung up, as far as is known without asking.
     pub(crate) fn is_open(&self) -> bool {
         // Nothing is under way, so whatever can be read is the end, or what nobody asked for.
-        self.stream.is_quiet()
+        self.stream.is_idle()
     }
 
     /// Asks, and waits for the reply. One that is an error is an error.
-    pub(crate) async fn call(&mut self, words: &[&str]) -> Result<Reply, Trouble> {
-        self.send(&resp::request(words)).await?;
+    pub(crate) async fn call(&mut self, args: &[&str]) -> Result<Reply, ClientError> {
+        self.send(&resp::request(args)).await?;
         match self.reply().await? {
-            Reply::Error(text) => Err(Trouble::redis(&text)),
+            Reply::Error(text) => Err(ClientError::redis(&text)),
             reply => Ok(reply),
         }
     }
 
     /// Asks several things at once, and waits for all replies, also those that are errors.
-    async fn call_all(&mut self, commands: &[Vec<String>]) -> Result<Vec<Reply>, Trouble> {
-        let request = |words: &Vec<String>| {
-            let words: Vec<&str> = words.iter().map(String::as_str).collect();
-            resp::request(&words)
+    async fn call_all(&mut self, commands: &[Vec<String>]) -> Result<Vec<Reply>, ClientError> {
+        let request = |args: &Vec<String>| {
+            let args: Vec<&str> = args.iter().map(String::as_str).collect();
+            resp::request(&args)
         };
         let bytes: Vec<u8> = commands.iter().flat_map(request).collect();
         self.send(&bytes).await?;
@@ -292,28 +296,28 @@ impl Wire {
         Ok(replies)
     }
 
-    async fn send(&mut self, bytes: &[u8]) -> Result<(), Trouble> {
+    async fn send(&mut self, bytes: &[u8]) -> Result<(), ClientError> {
         self.received.clear();
-        self.stream.write_all(bytes).await.map_err(Trouble::unanswered)?;
-        self.stream.flush().await.map_err(Trouble::unanswered)
+        self.stream.write_all(bytes).await.map_err(ClientError::unanswered)?;
+        self.stream.flush().await.map_err(ClientError::unanswered)
     }
 
     /// The next reply, whatever it is.
-    async fn reply(&mut self) -> Result<Reply, Trouble> {
+    async fn reply(&mut self) -> Result<Reply, ClientError> {
         loop {
-            if let Some((reply, length)) = resp::reply(&self.received).map_err(Trouble::unanswered)? {
+            if let Some((reply, length)) = resp::reply(&self.received).map_err(ClientError::unanswered)? {
                 self.received.drain(..length);
                 return Ok(reply);
             }
             let read = self.stream.read_buf(&mut self.received).await;
-            if read.map_err(Trouble::unanswered)? == 0 {
-                return Err(Trouble::unanswered("the server hung up"));
+            if read.map_err(ClientError::unanswered)? == 0 {
+                return Err(ClientError::unanswered("the server hung up"));
             }
         }
     }
 }
 
-pub(crate) fn unexpected(reply: &Reply) -> Trouble {
+pub(crate) fn unexpected(reply: &Reply) -> ClientError {
     let reply: String = format!("{reply:?}").chars().take(200).collect();
-    Trouble::unanswered(format!("Redis answered {reply}"))
+    ClientError::unanswered(format!("Redis answered {reply}"))
 }

@@ -4,9 +4,12 @@ use async_trait::async_trait;
 use checkers::Value;
 use workloads::Op;
 
-use super::definite::Trouble;
+use super::definite::ClientError;
 use crate::locks::LockService;
 use crate::target::NodeStatus;
+
+#[doc(hidden)]
+pub use crate::compat::store::*;
 
 /// What a store is asked.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -107,7 +110,7 @@ impl<'a> Step<'a> {
 }
 
 /// The steps with what their reads found, in their order.
-pub fn answered(steps: &[Value], found: impl IntoIterator<Item = Value>) -> Value {
+pub fn with_read_results(steps: &[Value], found: impl IntoIterator<Item = Value>) -> Value {
     let mut found = found.into_iter();
     Value::list(steps.iter().map(|step| match (Step::of(step), step.as_list()) {
         (Some(Step::Read { .. }), Some([f, key, _])) => {
@@ -121,7 +124,7 @@ impl<'a> Request<'a> {
     /// The request that an operation of a workload is, if it is one.
     pub fn of(op: &'a Op) -> Option<Self> {
         // Nil stands for what is not there, which cannot be written.
-        let there = |value: &'a Value| (!value.is_nil()).then_some(value);
+        let non_nil = |value: &'a Value| (!value.is_nil()).then_some(value);
         // A transaction of two steps looks like a pair.
         if op.f == *"txn" {
             let steps = op.value.as_list()?;
@@ -130,10 +133,10 @@ impl<'a> Request<'a> {
         let Some((key, value)) = op.value.as_pair() else {
             return match op.f.as_str() {
                 "read" if op.value.is_nil() => Some(Request::Elements),
-                "add" => Some(Request::Add { element: there(&op.value)? }),
-                "enqueue" => Some(Request::Enqueue { element: there(&op.value)? }),
+                "add" => Some(Request::Add { element: non_nil(&op.value)? }),
+                "enqueue" => Some(Request::Enqueue { element: non_nil(&op.value)? }),
                 "dequeue" if op.value.is_nil() => Some(Request::Dequeue),
-                "write" => Some(Request::Publish { value: there(&op.value)? }),
+                "write" => Some(Request::Publish { value: non_nil(&op.value)? }),
                 "watch" => Some(Request::Watch { from: op.value["from"].as_int()? }),
                 _ => None,
             };
@@ -142,17 +145,17 @@ impl<'a> Request<'a> {
         match op.f.as_str() {
             "read" | "final-read" => Some(Request::Read { key }),
             "increment" => Some(Request::Increment { key, by: value.as_int()? }),
-            "write" => Some(Request::Write { key, value: there(value)? }),
+            "write" => Some(Request::Write { key, value: non_nil(value)? }),
             "cas" => {
                 let (from, to) = value.as_pair()?;
-                Some(Request::CompareAndSet { key, from: there(from)?, to: there(to)? })
+                Some(Request::CompareAndSet { key, from: non_nil(from)?, to: non_nil(to)? })
             }
             _ => None,
         }
     }
 
     /// Whether it changes nothing, so that it did not happen if it was not answered.
-    pub fn only_reads(&self) -> bool {
+    pub fn is_read_only(&self) -> bool {
         match self {
             Request::Read { .. } | Request::Elements | Request::Watch { .. } => true,
             Request::Transact { steps } => {
@@ -177,10 +180,10 @@ impl<'a> Request<'a> {
     }
 
     /// Why a store that has no such thing refuses it.
-    pub fn unknown(&self) -> Trouble {
+    pub fn unsupported(&self) -> ClientError {
         let request = format!("{self:?}");
         let name = request.split([' ', '{']).next().unwrap_or_default().to_lowercase();
-        Trouble::refused(format!("this store has no `{name}`"))
+        ClientError::refused(format!("this store has no `{name}`"))
     }
 }
 
@@ -191,13 +194,13 @@ pub trait Protocol: Send + Sync {
     ///
     /// # Errors
     /// When there is no connection. Nothing was asked then.
-    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, Trouble>;
+    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError>;
 
     /// Asks the server at `address` how it is.
     ///
     /// # Errors
     /// When it does not answer, or not as one that serves.
-    async fn status(&self, address: &str) -> Result<NodeStatus, Trouble>;
+    async fn status(&self, address: &str) -> Result<NodeStatus, ClientError>;
 
     /// What these servers hold, in short: equal if the data is. `None` if such servers do not tell.
     async fn digests(&self, _addresses: &[String]) -> Option<Vec<Result<String, String>>> {
@@ -208,7 +211,7 @@ pub trait Protocol: Send + Sync {
     ///
     /// # Errors
     /// When it does not say.
-    async fn is_untouched(&self, _address: &str) -> Result<bool, Trouble> {
+    async fn is_untouched(&self, _address: &str) -> Result<bool, ClientError> {
         Ok(true)
     }
 
@@ -216,7 +219,7 @@ pub trait Protocol: Send + Sync {
     ///
     /// # Errors
     /// When some may be left.
-    async fn remove_all(&self, _address: &str) -> Result<bool, Trouble> {
+    async fn remove_all(&self, _address: &str) -> Result<bool, ClientError> {
         Ok(true)
     }
 
@@ -236,7 +239,7 @@ pub trait Connection: Send {
     ///
     /// # Errors
     /// What kept it from being done, with what that means.
-    async fn perform(&mut self, request: Request<'_>) -> Result<Value, Trouble>;
+    async fn perform(&mut self, request: Request<'_>) -> Result<Value, ClientError>;
 
     /// Whether the server has not hung up, as far as is known without asking.
     fn is_open(&self) -> bool;
@@ -291,11 +294,14 @@ mod tests {
         let Some(request @ Request::Transact { steps: asked }) = Request::of(&txn) else {
             panic!("{:?}", Request::of(&txn))
         };
-        assert!(!request.only_reads() && Request::Transact { steps: &steps[..1] }.only_reads());
+        assert!(!request.is_read_only() && Request::Transact { steps: &steps[..1] }.is_read_only());
         let list = Value::list([Value::Int(7)]);
-        assert_eq!(answered(asked, [list.clone()]), Value::list([step("r", list), steps[1].clone()]));
+        assert_eq!(
+            with_read_results(asked, [list.clone()]),
+            Value::list([step("r", list), steps[1].clone()])
+        );
         assert_eq!(Request::of(&Op::new("txn", Value::list([step("drop", Value::Nil)]))), None);
-        assert_eq!(Request::Dequeue.unknown(), Trouble::refused("this store has no `dequeue`"));
+        assert_eq!(Request::Dequeue.unsupported(), ClientError::refused("this store has no `dequeue`"));
     }
 
     #[test]

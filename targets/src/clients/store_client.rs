@@ -10,11 +10,11 @@ use checkers::{Name, Value};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use workloads::{Client, Op, Outcome};
 
-use super::definite::{Meaning, Trouble};
+use super::definite::{ClientError, ErrorClass};
 use super::store::{Connection, Protocol, Request};
 
 /// How long a connection may take.
-const CONNECT_LIMIT: Duration = Duration::from_millis(500);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long to wait before all nodes are asked again.
 const ROUND_PAUSE: Duration = Duration::from_millis(50);
 
@@ -42,11 +42,11 @@ pub struct StoreClient {
     nodes: Vec<Server>,
     home: usize,
     /// Who was asked last.
-    at: usize,
+    current: usize,
     /// Who served each key last, where that matters.
     served: HashMap<String, usize>,
     route: Route,
-    patience: Duration,
+    time_limit: Duration,
 }
 
 /// One node, as a client sees it.
@@ -75,77 +75,77 @@ impl StoreClient {
             protocol,
             nodes,
             home,
-            at: home,
+            current: home,
             served: HashMap::new(),
             route,
-            patience: op_timeout.mul_f64(0.75),
+            time_limit: op_timeout.mul_f64(0.75),
         }
     }
 
-    async fn until_done(&mut self, request: Request<'_>) -> Result<Value, Trouble> {
-        let deadline = Instant::now() + self.patience;
+    async fn perform_with_failover(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
+        let deadline = Instant::now() + self.time_limit;
         let first = match self.route {
             Route::Home | Route::Anywhere => self.home,
             // A key that is new is where others are, if they are all in one place.
-            Route::Primary => self.served.get(request.key()).copied().unwrap_or(self.at),
+            Route::Primary => self.served.get(request.key()).copied().unwrap_or(self.current),
         };
-        self.at = first;
+        self.current = first;
         loop {
-            let trouble = match self.ask(request, deadline).await {
-                Err(trouble) if trouble.meaning == Meaning::NotHere && self.route != Route::Home => trouble,
-                Err(trouble) if trouble.meaning == Meaning::NotHere && !self.is_connected() => {
+            let error = match self.attempt(request, deadline).await {
+                Err(error) if error.meaning == ErrorClass::NotHere && self.route != Route::Home => error,
+                Err(error) if error.meaning == ErrorClass::NotHere && !self.is_connected() => {
                     sleep_until(deadline.min(Instant::now() + PAUSE_AFTER_NO_CONNECTION)).await;
-                    return Err(trouble);
+                    return Err(error);
                 }
                 done => {
-                    if self.route == Route::Primary && self.served.get(request.key()) != Some(&self.at) {
-                        self.served.insert(request.key().to_owned(), self.at);
+                    if self.route == Route::Primary && self.served.get(request.key()) != Some(&self.current) {
+                        self.served.insert(request.key().to_owned(), self.current);
                     }
                     return done;
                 }
             };
-            self.at = (self.at + 1) % self.nodes.len().max(1);
-            if self.at == first {
+            self.current = (self.current + 1) % self.nodes.len().max(1);
+            if self.current == first {
                 tokio::time::sleep(ROUND_PAUSE).await;
             }
             if Instant::now() >= deadline {
-                return Err(trouble);
+                return Err(error);
             }
         }
     }
 
     /// Whether there is a connection to whom was asked last.
     fn is_connected(&self) -> bool {
-        self.nodes.get(self.at).is_some_and(|server| server.connection.is_some())
+        self.nodes.get(self.current).is_some_and(|server| server.connection.is_some())
     }
 
-    async fn ask(&mut self, request: Request<'_>, deadline: Instant) -> Result<Value, Trouble> {
-        let Some(server) = self.nodes.get_mut(self.at) else {
-            return Err(Trouble::unsent("there is no node"));
+    async fn attempt(&mut self, request: Request<'_>, deadline: Instant) -> Result<Value, ClientError> {
+        let Some(server) = self.nodes.get_mut(self.current) else {
+            return Err(ClientError::unsent("there is no node"));
         };
         let mut connection = match server.connection.take().filter(|connection| connection.is_open()) {
             Some(connection) => connection,
-            None => match timeout(CONNECT_LIMIT, self.protocol.connect(&server.address)).await {
+            None => match timeout(CONNECT_TIMEOUT, self.protocol.connect(&server.address)).await {
                 Ok(connected) => connected?,
                 Err(_) => {
-                    return Err(Trouble::unsent(format!(
+                    return Err(ClientError::unsent(format!(
                         "no connection to {} within {} ms",
                         server.name,
-                        CONNECT_LIMIT.as_millis()
+                        CONNECT_TIMEOUT.as_millis()
                     )));
                 }
             },
         };
         let answer = match timeout_at(deadline, connection.perform(request)).await {
             Ok(answer) => answer,
-            Err(_) => Err(Trouble::unanswered(format!(
+            Err(_) => Err(ClientError::unanswered(format!(
                 "no answer from {} within {} ms",
                 server.name,
-                self.patience.as_millis()
+                self.time_limit.as_millis()
             ))),
         };
         // What is in doubt may yet be answered, and must not be taken for the answer to the next.
-        if !matches!(&answer, Err(trouble) if trouble.meaning == Meaning::Doubtful) {
+        if !matches!(&answer, Err(error) if error.meaning == ErrorClass::Doubtful) {
             server.connection = Some(connection);
         }
         answer
@@ -161,7 +161,7 @@ impl Client for StoreClient {
                 op.f, op.value
             )));
         };
-        match (self.until_done(request).await, request) {
+        match (self.perform_with_failover(request).await, request) {
             (Ok(found), Request::Read { key }) => Outcome::Ok(Value::pair(key, found)),
             (
                 Ok(found),
@@ -172,15 +172,15 @@ impl Client for StoreClient {
                 | Request::Watch { .. },
             ) => Outcome::Ok(found),
             (Ok(_), _) => Outcome::Ok(op.value.clone()),
-            (Err(trouble), _) if trouble.meaning == Meaning::Doubtful && !request.only_reads() => {
-                Outcome::Info(Value::from(trouble.reason))
+            (Err(error), _) if error.meaning == ErrorClass::Doubtful && !request.is_read_only() => {
+                Outcome::Info(Value::from(error.reason))
             }
-            (Err(trouble), _) => Outcome::Fail(Value::from(trouble.reason)),
+            (Err(error), _) => Outcome::Fail(Value::from(error.reason)),
         }
     }
 
     fn last_node(&self) -> Option<&Name> {
-        self.nodes.get(self.at).map(|server| &server.name)
+        self.nodes.get(self.current).map(|server| &server.name)
     }
 }
 
@@ -192,34 +192,34 @@ mod tests {
     use crate::target::NodeStatus;
 
     /// Servers that answer as told, by address; who was asked is written down.
-    struct Told {
-        answers: fn(&str) -> Result<Value, Trouble>,
+    struct FakeProtocol {
+        answers: fn(&str) -> Result<Value, ClientError>,
         asked: Arc<Mutex<Vec<String>>>,
     }
 
-    struct ToldConnection {
+    struct FakeConnection {
         address: String,
-        answers: fn(&str) -> Result<Value, Trouble>,
+        answers: fn(&str) -> Result<Value, ClientError>,
         asked: Arc<Mutex<Vec<String>>>,
     }
 
     #[async_trait]
-    impl Protocol for Told {
-        async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, Trouble> {
+    impl Protocol for FakeProtocol {
+        async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
             if address == "down" {
-                return Err(Trouble::unsent("connection refused"));
+                return Err(ClientError::unsent("connection refused"));
             }
             let asked = Arc::clone(&self.asked);
-            Ok(Box::new(ToldConnection { address: address.to_owned(), answers: self.answers, asked }))
+            Ok(Box::new(FakeConnection { address: address.to_owned(), answers: self.answers, asked }))
         }
-        async fn status(&self, _: &str) -> Result<NodeStatus, Trouble> {
-            Err(Trouble::unsent("nobody asks"))
+        async fn status(&self, _: &str) -> Result<NodeStatus, ClientError> {
+            Err(ClientError::unsent("nobody asks"))
         }
     }
 
     #[async_trait]
-    impl Connection for ToldConnection {
-        async fn perform(&mut self, _: Request<'_>) -> Result<Value, Trouble> {
+    impl Connection for FakeConnection {
+        async fn perform(&mut self, _: Request<'_>) -> Result<Value, ClientError> {
             self.asked.lock().unwrap().push(self.address.clone());
             (self.answers)(&self.address)
         }
@@ -232,10 +232,10 @@ mod tests {
     async fn outcomes(
         addresses: &[&str],
         route: Route,
-        answers: fn(&str) -> Result<Value, Trouble>,
+        answers: fn(&str) -> Result<Value, ClientError>,
     ) -> (Outcome, Outcome, Vec<String>) {
         let asked = Arc::default();
-        let protocol = Arc::new(Told { answers, asked: Arc::clone(&asked) });
+        let protocol = Arc::new(FakeProtocol { answers, asked: Arc::clone(&asked) });
         let nodes = addresses.iter().map(|&address| (Name::from(address), address.to_owned()));
         let mut client = StoreClient::new(protocol, nodes, 0, route, Duration::from_millis(200));
         let write = client.invoke(&Op::new("write", Value::pair("r", 1))).await;
@@ -247,7 +247,7 @@ mod tests {
     #[tokio::test]
     async fn a_write_in_doubt_is_info_and_a_read_in_doubt_is_a_failure() {
         let (write, read, _) =
-            outcomes(&["a"], Route::Anywhere, |_| Err(Trouble::unanswered("it hung up"))).await;
+            outcomes(&["a"], Route::Anywhere, |_| Err(ClientError::unanswered("it hung up"))).await;
         assert_eq!(write, Outcome::Info(Value::from("it hung up")));
         assert_eq!(read, Outcome::Fail(Value::from("it hung up")));
     }
@@ -266,7 +266,7 @@ mod tests {
     async fn whoever_may_go_anywhere_ends_at_the_node_that_serves() {
         let serves_at_c = |address: &str| match address {
             "c" => Ok(Value::Int(5)),
-            _ => Err(Trouble::redis("READONLY I follow")),
+            _ => Err(ClientError::redis("READONLY I follow")),
         };
         let (write, read, asked) = outcomes(&["down", "b", "c"], Route::Anywhere, serves_at_c).await;
         assert_eq!(write, Outcome::Ok(Value::pair("r", 1)));
@@ -275,7 +275,8 @@ mod tests {
         let (.., asked) = outcomes(&["down", "b", "c"], Route::Primary, serves_at_c).await;
         assert_eq!(asked, ["b", "c", "c"], "the primary is known then");
         // What was refused for good is refused elsewhere too.
-        let (write, _, asked) = outcomes(&["a", "b"], Route::Anywhere, |_| Err(Trouble::refused("no"))).await;
+        let (write, _, asked) =
+            outcomes(&["a", "b"], Route::Anywhere, |_| Err(ClientError::refused("no"))).await;
         assert_eq!((write, asked.len()), (Outcome::Fail(Value::from("no")), 2));
     }
 }

@@ -17,39 +17,42 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
-use super::definite::Trouble;
+use super::definite::ClientError;
 use crate::user_file::{self, CONFIG_MIB};
 
+#[doc(hidden)]
+pub use crate::compat::stream::*;
+
 /// Whom Debian's systems trust.
-const USUAL_AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
+const SYSTEM_CA_BUNDLE: &str = "/etc/ssl/certs/ca-certificates.crt";
 
 /// How connections are secured, and whom we trust.
 #[derive(Clone)]
-pub struct Security(Arc<ClientConfig>);
+pub struct TlsConfig(Arc<ClientConfig>);
 
-impl std::fmt::Debug for Security {
+impl std::fmt::Debug for TlsConfig {
     /// Without the key that is in it.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("TLS")
     }
 }
 
-impl PartialEq for Security {
+impl PartialEq for TlsConfig {
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
 }
 
-impl Eq for Security {}
+impl Eq for TlsConfig {}
 
-impl Security {
+impl TlsConfig {
     /// Trusts the authorities in this PEM file, or those of the system; shows the certificate and its key if
     /// the server wants to know who we are.
     ///
     /// # Errors
     /// A file that cannot be read or does not have what it should.
-    pub fn new(authorities: Option<&Path>, own: Option<(&Path, &Path)>) -> Result<Self, String> {
-        let from = authorities.unwrap_or(Path::new(USUAL_AUTHORITIES));
+    pub fn new(authorities: Option<&Path>, identity: Option<(&Path, &Path)>) -> Result<Self, String> {
+        let from = authorities.unwrap_or(Path::new(SYSTEM_CA_BUNDLE));
         let mut roots = RootCertStore::empty();
         for authority in certificates(from)? {
             // One that is broken does not make the others useless.
@@ -65,17 +68,17 @@ impl Security {
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?
             .with_root_certificates(roots);
-        let config = match own {
+        let config = match identity {
             None => builder.with_no_client_auth(),
             Some((certificate, key)) => {
                 let secret = PrivateKeyDer::from_pem_slice(&pem(key)?)
                     .map_err(|error| format!("{}: {error}", key.display()))?;
                 let chain = certificates(certificate)?;
-                let refused = |error| format!("{}: {error}", certificate.display());
-                builder.with_client_auth_cert(chain, secret).map_err(refused)?
+                let invalid = |error| format!("{}: {error}", certificate.display());
+                builder.with_client_auth_cert(chain, secret).map_err(invalid)?
             }
         };
-        Ok(Security(Arc::new(config)))
+        Ok(TlsConfig(Arc::new(config)))
     }
 }
 
@@ -101,21 +104,21 @@ impl Stream {
     ///
     /// # Errors
     /// When there is no connection, or none that can be trusted.
-    pub async fn connect(address: &str, security: Option<&Security>) -> Result<Self, Trouble> {
-        let stream = TcpStream::connect(address).await.map_err(Trouble::unsent)?;
-        stream.set_nodelay(true).map_err(Trouble::unsent)?;
-        let Some(Security(config)) = security else { return Ok(Stream::Plain(stream)) };
+    pub async fn connect(address: &str, security: Option<&TlsConfig>) -> Result<Self, ClientError> {
+        let stream = TcpStream::connect(address).await.map_err(ClientError::unsent)?;
+        stream.set_nodelay(true).map_err(ClientError::unsent)?;
+        let Some(TlsConfig(config)) = security else { return Ok(Stream::Plain(stream)) };
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
-        let name = ServerName::try_from(host.to_owned()).map_err(Trouble::unsent)?;
+        let name = ServerName::try_from(host.to_owned()).map_err(ClientError::unsent)?;
         let secured = TlsConnector::from(Arc::clone(config)).connect(name, stream).await;
         secured
             .map(|stream| Stream::Secure(Box::new(stream)))
-            .map_err(|error| Trouble::unsent(format!("no TLS with {address}: {error}")))
+            .map_err(|error| ClientError::unsent(format!("no TLS with {address}: {error}")))
     }
 
     /// Whether the server has neither hung up nor said what nobody asked for, as far as is known without
     /// asking.
-    pub fn is_quiet(&self) -> bool {
+    pub fn is_idle(&self) -> bool {
         let socket = match self {
             Stream::Plain(stream) => stream,
             Stream::Secure(stream) => stream.get_ref().0,

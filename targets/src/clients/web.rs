@@ -10,15 +10,18 @@ use hyper::{Method, Request, Response, Uri};
 use hyper_util::rt::TokioIo;
 use tokio::task::JoinHandle;
 
-use super::definite::Trouble;
-use super::stream::{Security, Stream};
+use super::definite::ClientError;
+use super::stream::{Stream, TlsConfig};
+
+#[doc(hidden)]
+pub use crate::compat::web::*;
 
 /// The largest answer that is read.
 const MAX_BODY: usize = 64 << 20;
 
 /// What is asked.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Ask {
+pub struct HttpRequest {
     /// `GET`, `PUT`, …
     pub method: String,
     /// With the query: `/v1/kv/a?consistent`.
@@ -29,29 +32,29 @@ pub struct Ask {
     pub body: String,
 }
 
-impl Ask {
+impl HttpRequest {
     /// The content of this path.
     pub fn get(path: &str) -> Self {
-        Ask { method: "GET".to_owned(), path: path.to_owned(), ..Ask::default() }
+        HttpRequest { method: "GET".to_owned(), path: path.to_owned(), ..HttpRequest::default() }
     }
 
     /// A JSON document sent to this path.
     pub fn post_json(path: &str, body: &serde_json::Value) -> Self {
         let headers = vec![("content-type".to_owned(), "application/json".to_owned())];
-        Ask { method: "POST".to_owned(), path: path.to_owned(), headers, body: body.to_string() }
+        HttpRequest { method: "POST".to_owned(), path: path.to_owned(), headers, body: body.to_string() }
     }
 }
 
 /// What a server answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answer {
+pub struct HttpResponse {
     /// Such as 200.
     pub status: u16,
     /// The text that came with it.
     pub body: String,
 }
 
-impl Answer {
+impl HttpResponse {
     /// Whether the status says that it was done.
     pub fn is_success(&self) -> bool {
         (200..300).contains(&self.status)
@@ -79,18 +82,18 @@ impl WebConnection {
     ///
     /// # Errors
     /// When there is no connection.
-    pub async fn open(address: &str) -> Result<Self, Trouble> {
-        Self::open_by(address, None).await
+    pub async fn open(address: &str) -> Result<Self, ClientError> {
+        Self::open_with_tls(address, None).await
     }
 
     /// The same, by TLS if there is a word about it.
     ///
     /// # Errors
     /// When there is no connection, or none that can be trusted.
-    pub async fn open_by(address: &str, security: Option<&Security>) -> Result<Self, Trouble> {
-        let host = HeaderValue::from_str(address).map_err(Trouble::unsent)?;
+    pub async fn open_with_tls(address: &str, security: Option<&TlsConfig>) -> Result<Self, ClientError> {
+        let host = HeaderValue::from_str(address).map_err(ClientError::unsent)?;
         let stream = Stream::connect(address, security).await?;
-        let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(Trouble::unsent)?;
+        let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(ClientError::unsent)?;
         let driver = tokio::spawn(async move {
             // Its end is seen by whoever asks.
             let _ = connection.await;
@@ -102,8 +105,8 @@ impl WebConnection {
     ///
     /// # Errors
     /// When it cannot stand in a header.
-    pub fn authorize(&mut self, token: &str) -> Result<(), Trouble> {
-        self.authorization = Some(HeaderValue::from_str(token).map_err(Trouble::unsent)?);
+    pub fn authorize(&mut self, token: &str) -> Result<(), ClientError> {
+        self.authorization = Some(HeaderValue::from_str(token).map_err(ClientError::unsent)?);
         Ok(())
     }
 
@@ -116,36 +119,36 @@ impl WebConnection {
     ///
     /// # Errors
     /// When it could not be sent, or was not answered.
-    pub async fn ask(&mut self, ask: &Ask) -> Result<Answer, Trouble> {
+    pub async fn ask(&mut self, ask: &HttpRequest) -> Result<HttpResponse, ClientError> {
         let response = self.send(ask).await?;
         let status = response.status().as_u16();
         let body = Limited::new(response.into_body(), MAX_BODY).collect().await;
-        let body = body.map_err(Trouble::unanswered)?.to_bytes();
-        Ok(Answer { status, body: String::from_utf8_lossy(&body).into_owned() })
+        let body = body.map_err(ClientError::unanswered)?.to_bytes();
+        Ok(HttpResponse { status, body: String::from_utf8_lossy(&body).into_owned() })
     }
 
     /// Asks for what comes line by line, and has no end.
     ///
     /// # Errors
     /// When it could not be sent, or no answer begins.
-    pub async fn listen(mut self, ask: &Ask) -> Result<Lines, Trouble> {
+    pub async fn listen(mut self, ask: &HttpRequest) -> Result<Lines, ClientError> {
         let body = self.send(ask).await?.into_body();
         Ok(Lines { body, received: Vec::new(), _web: self })
     }
 
-    async fn send(&mut self, ask: &Ask) -> Result<Response<Incoming>, Trouble> {
-        let request = self.request(ask).map_err(Trouble::unsent)?;
-        self.sender.ready().await.map_err(Trouble::unsent)?;
+    async fn send(&mut self, ask: &HttpRequest) -> Result<Response<Incoming>, ClientError> {
+        let request = self.request(ask).map_err(ClientError::unsent)?;
+        self.sender.ready().await.map_err(ClientError::unsent)?;
         self.sender.try_send_request(request).await.map_err(|mut error| {
             // It is handed back if not a byte of it was written.
             let unsent = error.take_message().is_some();
             let error = error.into_error();
-            if unsent { Trouble::unsent(error) } else { Trouble::unanswered(error) }
+            if unsent { ClientError::unsent(error) } else { ClientError::unanswered(error) }
         })
     }
 
-    fn request(&self, ask: &Ask) -> Result<Request<Full<Bytes>>, String> {
-        let Ask { method, path, headers, body } = ask;
+    fn request(&self, ask: &HttpRequest) -> Result<Request<Full<Bytes>>, String> {
+        let HttpRequest { method, path, headers, body } = ask;
         let method = Method::from_bytes(method.as_bytes()).map_err(|_| format!("`{method}` is no method"))?;
         let path: Uri = path.parse().map_err(|error| format!("the path `{path}`: {error}"))?;
         let mut request = Request::new(Full::new(Bytes::from(body.clone())));
@@ -176,21 +179,21 @@ impl Lines {
     ///
     /// # Errors
     /// When there is none any more, or one without an end.
-    pub async fn next(&mut self) -> Result<String, Trouble> {
+    pub async fn next(&mut self) -> Result<String, ClientError> {
         loop {
             if let Some(end) = self.received.iter().position(|byte| *byte == b'\n') {
                 let line: Vec<u8> = self.received.drain(..=end).collect();
                 return Ok(String::from_utf8_lossy(&line[..end]).into_owned());
             }
             if self.received.len() > MAX_BODY {
-                return Err(Trouble::unanswered("a line without an end"));
+                return Err(ClientError::unanswered("a line without an end"));
             }
             match self.body.frame().await {
                 Some(Ok(frame)) => {
                     self.received.extend_from_slice(frame.data_ref().map(Bytes::as_ref).unwrap_or_default());
                 }
-                Some(Err(error)) => return Err(Trouble::unanswered(error)),
-                None => return Err(Trouble::unanswered("the server has ended the answer")),
+                Some(Err(error)) => return Err(ClientError::unanswered(error)),
+                None => return Err(ClientError::unanswered("the server has ended the answer")),
             }
         }
     }

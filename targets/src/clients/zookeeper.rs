@@ -11,12 +11,12 @@ use checkers::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::definite::{Meaning, Trouble};
+use super::definite::{ClientError, ErrorClass};
 use super::store::{Connection, Protocol, Request, from_text, to_text};
 use crate::locks::LockService;
 use crate::target::NodeStatus;
 use lock::ZooKeeperLock;
-use wire::{Code, Kind, Node, Session};
+use wire::{Code, CreateMode, Node, Session};
 
 /// The parent of the set's elements.
 const SET: &str = "/set";
@@ -25,7 +25,7 @@ const ATTEMPTS: usize = 20;
 /// How long a server keeps the session of a client that says nothing. One of a store does not need it.
 const SESSION_MS: i32 = 2_000;
 /// The longest answer to a question about the server.
-const MAX_ANSWER: u64 = 64 << 10;
+const MAX_RESPONSE_BYTES: u64 = 64 << 10;
 
 /// How to speak to ZooKeeper.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,20 +36,20 @@ pub struct ZooKeeper {
 
 #[async_trait]
 impl Protocol for ZooKeeper {
-    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, Trouble> {
+    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
         let session = Session::open(address, SESSION_MS).await?;
         Ok(Box::new(ZooKeeperConnection { session, sync: self.sync }))
     }
 
     /// By the command `srvr`. The epoch is in the upper half of the last change's number.
-    async fn status(&self, address: &str) -> Result<NodeStatus, Trouble> {
-        let mut stream = TcpStream::connect(address).await.map_err(Trouble::unsent)?;
-        stream.write_all(b"srvr").await.map_err(Trouble::unanswered)?;
+    async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
+        let mut stream = TcpStream::connect(address).await.map_err(ClientError::unsent)?;
+        stream.write_all(b"srvr").await.map_err(ClientError::unanswered)?;
         let mut answer = String::new();
-        stream.take(MAX_ANSWER).read_to_string(&mut answer).await.map_err(Trouble::unanswered)?;
+        stream.take(MAX_RESPONSE_BYTES).read_to_string(&mut answer).await.map_err(ClientError::unanswered)?;
         let field = |name: &str| answer.lines().find_map(|line| line.strip_prefix(name));
         let mode = field("Mode: ").ok_or_else(|| {
-            Trouble::unanswered(answer.lines().next().unwrap_or("it answers nothing").to_owned())
+            ClientError::unanswered(answer.lines().next().unwrap_or("it answers nothing").to_owned())
         })?;
         let last = field("Zxid: 0x").and_then(|digits| u64::from_str_radix(digits, 16).ok());
         Ok(NodeStatus {
@@ -76,8 +76,8 @@ fn path(key: &str) -> String {
 
 #[async_trait]
 impl Connection for ZooKeeperConnection {
-    async fn perform(&mut self, request: Request<'_>) -> Result<Value, Trouble> {
-        if self.sync && request.only_reads() {
+    async fn perform(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
+        if self.sync && request.is_read_only() {
             self.session.sync("/").await?;
         }
         match request {
@@ -87,17 +87,17 @@ impl Connection for ZooKeeperConnection {
                 let path = path(key);
                 match self.find(&path).await? {
                     Some((found, version)) if found == *from => self.replace(&path, to, version).await,
-                    _ => Err(Trouble::other_value()),
+                    _ => Err(ClientError::cas_mismatch()),
                 }
             }
             Request::Increment { key, by } => self.increment(&path(key), by).await,
             Request::Add { element } => self.add(element).await,
             Request::Elements => match self.session.children(SET).await {
                 Ok(names) => Ok(Value::list(names.iter().map(|name| from_text(name)))),
-                Err(trouble) if Code::NoNode.is(&trouble) => Ok(Value::list([])),
-                Err(trouble) => Err(trouble),
+                Err(error) if Code::NoNode.is(&error) => Ok(Value::list([])),
+                Err(error) => Err(error),
             },
-            _ => Err(request.unknown()),
+            _ => Err(request.unsupported()),
         }
     }
 
@@ -108,63 +108,67 @@ impl Connection for ZooKeeperConnection {
 
 impl ZooKeeperConnection {
     /// What a znode holds, and its version.
-    async fn find(&mut self, path: &str) -> Result<Option<(Value, i32)>, Trouble> {
+    async fn find(&mut self, path: &str) -> Result<Option<(Value, i32)>, ClientError> {
         match self.session.get(path).await {
             Ok(Node { data, version, .. }) => Ok(Some((from_text(&String::from_utf8_lossy(&data)), version))),
-            Err(trouble) if Code::NoNode.is(&trouble) => Ok(None),
-            Err(trouble) => Err(trouble),
+            Err(error) if Code::NoNode.is(&error) => Ok(None),
+            Err(error) => Err(error),
         }
     }
 
-    async fn replace(&mut self, path: &str, value: &Value, version: i32) -> Result<Value, Trouble> {
+    async fn replace(&mut self, path: &str, value: &Value, version: i32) -> Result<Value, ClientError> {
         match self.session.set(path, to_text(value).as_bytes(), version).await {
-            Err(trouble) if Code::BadVersion.is(&trouble) => Err(Trouble::other_value()),
+            Err(error) if Code::BadVersion.is(&error) => Err(ClientError::cas_mismatch()),
             done => done.map(|_| Value::Nil),
         }
     }
 
     /// Whatever it holds. The first one to come makes the znode.
-    async fn write(&mut self, path: &str, value: &Value) -> Result<Value, Trouble> {
+    async fn write(&mut self, path: &str, value: &Value) -> Result<Value, ClientError> {
         let bytes = to_text(value);
         match self.session.set(path, bytes.as_bytes(), wire::ANY_VERSION).await {
-            Err(trouble) if Code::NoNode.is(&trouble) => {}
+            Err(error) if Code::NoNode.is(&error) => {}
             done => return done.map(|_| Value::Nil),
         }
-        match self.session.create(path, bytes.as_bytes(), Kind::Lasting).await {
-            Err(trouble) if Code::NodeExists.is(&trouble) => {
+        match self.session.create(path, bytes.as_bytes(), CreateMode::Persistent).await {
+            Err(error) if Code::NodeExists.is(&error) => {
                 self.session.set(path, bytes.as_bytes(), wire::ANY_VERSION).await.map(|_| Value::Nil)
             }
             done => done.map(|_| Value::Nil),
         }
     }
 
-    async fn increment(&mut self, path: &str, by: i64) -> Result<Value, Trouble> {
+    async fn increment(&mut self, path: &str, by: i64) -> Result<Value, ClientError> {
         for _ in 0..ATTEMPTS {
             let done = match self.find(path).await? {
                 Some((found, version)) => {
                     let sum = found.as_int().unwrap_or(0) + by;
                     self.replace(path, &Value::Int(sum), version).await.map(drop)
                 }
-                None => self.session.create(path, by.to_string().as_bytes(), Kind::Lasting).await.map(drop),
+                None => self
+                    .session
+                    .create(path, by.to_string().as_bytes(), CreateMode::Persistent)
+                    .await
+                    .map(drop),
             };
             match done {
-                Err(trouble) if trouble.meaning == Meaning::Refused => {}
+                Err(error) if error.meaning == ErrorClass::Refused => {}
                 done => return done.map(|()| Value::Nil),
             }
         }
-        Err(Trouble::refused("others have changed it every time"))
+        Err(ClientError::refused("others have changed it every time"))
     }
 
-    async fn add(&mut self, element: &Value) -> Result<Value, Trouble> {
+    async fn add(&mut self, element: &Value) -> Result<Value, ClientError> {
         let path = format!("{SET}/{}", to_text(element));
-        let mut done = self.session.create(&path, b"", Kind::Lasting).await;
-        if matches!(&done, Err(trouble) if Code::NoNode.is(trouble)) {
+        let mut done = self.session.create(&path, b"", CreateMode::Persistent).await;
+        if matches!(&done, Err(error) if Code::NoNode.is(error)) {
             self.session.create_if_absent(SET).await?;
-            done = self.session.create(&path, b"", Kind::Lasting).await;
+            done = self.session.create(&path, b"", CreateMode::Persistent).await;
         }
         match done {
             // One that was there already is there now.
-            Err(trouble) if Code::NodeExists.is(&trouble) => Ok(Value::Nil),
+            Err(error) if Code::NodeExists.is(&error) => Ok(Value::Nil),
             done => done.map(|_| Value::Nil),
         }
     }

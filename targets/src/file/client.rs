@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::fields::{Field, FileError, Text};
 use super::http::{Http, Rules};
-use super::questions::Primary;
+use super::probes::Primary;
 use super::template::{Scope, Templates};
 use crate::clients::etcd::Etcd;
 use crate::clients::postgres::{Postgres, PrimaryOnly};
@@ -64,7 +64,7 @@ impl ClientDefinition {
     pub fn read(field: &Field) -> Result<Self, FileError> {
         let table = field.table()?;
         let protocol =
-            table.needed("protocol", "one of redis, etcd, postgres, zookeeper, http, json-lines")?;
+            table.required("protocol", "one of redis, etcd, postgres, zookeeper, http, json-lines")?;
         let protocol = protocol.one_of(PROTOCOLS)?;
         let own: &[&str] = match protocol {
             Kind::Redis => &["anywhere", "user", "password", "prefix"],
@@ -74,7 +74,7 @@ impl ClientDefinition {
             Kind::Http => &["anywhere", "read", "write", "cas", "add", "elements"],
             Kind::Program => &["command", "cas"],
         };
-        table.only(&[&["protocol", "address"], own, &["reads"]].concat())?;
+        table.reject_unknown(&[&["protocol", "address"], own, &["reads"]].concat())?;
         let text = |name| table.text(name);
         let speaks = match protocol {
             Kind::Redis => {
@@ -89,11 +89,11 @@ impl ClientDefinition {
             Kind::ZooKeeper => Speaks::ZooKeeper { reads: text("reads")? },
             Kind::Http => Speaks::Http(Arc::new(Rules::read(&table)?)),
             Kind::Program => Speaks::Program {
-                command: table.needed("command", "the program that is the client")?.texts()?,
+                command: table.required("command", "the program that is the client")?.texts()?,
                 cas: table.field("cas").map_or(Ok(true), |field| field.flag())?,
             },
         };
-        let address = table.needed("address", "such as \"{{ node.client_ip }}:6379\"")?.text()?;
+        let address = table.required("address", "such as \"{{ node.client_ip }}:6379\"")?.text()?;
         let route = if table.flag("anywhere")? { Route::Anywhere } else { Route::Home };
         let reads_from = text("reads")?.filter(|_| !matches!(protocol, Kind::Etcd | Kind::ZooKeeper));
         Ok(ClientDefinition { address, route, reads_from, speaks })
@@ -109,7 +109,7 @@ impl ClientDefinition {
     /// # Errors
     /// An invalid `reads`.
     pub fn route(&self, templates: &Templates, scope: &Scope) -> Result<Route, FileError> {
-        Ok(match (self.reads_primary(templates, scope)?, self.tells_primary()) {
+        Ok(match (self.reads_primary(templates, scope)?, self.reports_primary()) {
             (false, _) => self.route,
             (true, true) => Route::Primary,
             // A `PrimaryClient` chooses the node.
@@ -121,16 +121,16 @@ impl ClientDefinition {
     ///
     /// # Errors
     /// They need it and the file lacks it; an invalid `reads`.
-    pub fn role_question<'p>(
+    pub fn role_probe<'p>(
         &self,
         primary: Option<&'p Arc<Primary>>,
         templates: &Templates,
         scope: &Scope,
     ) -> Result<Option<&'p Arc<Primary>>, FileError> {
-        let needed = self.reads_primary(templates, scope)? && !self.tells_primary();
-        let Some(reads) = self.reads_from.as_ref().filter(|_| needed) else { return Ok(None) };
+        let required = self.reads_primary(templates, scope)? && !self.reports_primary();
+        let Some(reads) = self.reads_from.as_ref().filter(|_| required) else { return Ok(None) };
         let missing = "this protocol cannot tell which node is primary; add a [primary] table";
-        primary.map(Some).ok_or_else(|| reads.place.error(missing))
+        primary.map(Some).ok_or_else(|| reads.location.error(missing))
     }
 
     /// The workloads that its protocol can do.
@@ -152,7 +152,7 @@ impl ClientDefinition {
     }
 
     /// Whether its protocol tells who is primary.
-    pub fn tells_primary(&self) -> bool {
+    pub fn reports_primary(&self) -> bool {
         !matches!(self.speaks, Speaks::Http(_) | Speaks::Program { .. })
     }
 
@@ -183,10 +183,10 @@ impl ClientDefinition {
     ///
     /// # Errors
     /// A template that is wrong.
-    pub fn speaker(&self, templates: &Arc<Templates>, scope: &Scope) -> Result<Speaker, FileError> {
+    pub fn transport(&self, templates: &Arc<Templates>, scope: &Scope) -> Result<Transport, FileError> {
         let text = |text: &Option<Text>| text.as_ref().map(|text| templates.render(text, scope)).transpose();
         let primaries_only = self.reads_primary(templates, scope)?;
-        Ok(Speaker::Store(match &self.speaks {
+        Ok(Transport::Store(match &self.speaks {
             Speaks::Redis { user, password, prefix } => Arc::new(Redis {
                 user: text(user)?,
                 password: text(password)?,
@@ -203,11 +203,11 @@ impl ClientDefinition {
                 Arc::new(ZooKeeper { sync: kind_of_read(reads, text(reads)?, ["plain", "sync"])? })
             }
             Speaks::Postgres { user, password, database } => {
-                let usual = Postgres::default();
+                let default = Postgres::default();
                 let postgres = Postgres {
-                    user: text(user)?.unwrap_or(usual.user),
+                    user: text(user)?.unwrap_or(default.user),
                     password: text(password)?,
-                    database: text(database)?.unwrap_or(usual.database),
+                    database: text(database)?.unwrap_or(default.database),
                 };
                 if primaries_only { Arc::new(PrimaryOnly(postgres)) } else { Arc::new(postgres) }
             }
@@ -217,7 +217,7 @@ impl ClientDefinition {
                 scope: scope.clone(),
             }),
             Speaks::Program { command, .. } => {
-                return Ok(Speaker::Program(templates.render_all(command, scope)?));
+                return Ok(Transport::Program(templates.render_all(command, scope)?));
             }
         }))
     }
@@ -227,7 +227,7 @@ impl ClientDefinition {
     /// # Errors
     /// The first template that is wrong.
     pub fn check(&self, templates: &Arc<Templates>, scope: &Scope) -> Result<(), FileError> {
-        self.speaker(templates, scope)?;
+        self.transport(templates, scope)?;
         match &self.speaks {
             Speaks::Http(rules) => rules.check(templates, scope),
             _ => Ok(()),
@@ -240,14 +240,14 @@ fn kind_of_read(field: &Option<Text>, given: Option<String>, kinds: [&str; 2]) -
     match (field, given) {
         (Some(field), Some(other)) if !kinds.contains(&other.as_str()) => {
             let known = kinds.join(", ");
-            Err(field.place.error(format!("`{other}` is no kind of read; there are: {known}")))
+            Err(field.location.error(format!("`{other}` is no kind of read; there are: {known}")))
         }
         (_, given) => Ok(given.as_deref() == Some(kinds[1])),
     }
 }
 
 /// Who speaks to a node.
-pub enum Speaker {
+pub enum Transport {
     /// We, by a protocol.
     Store(Arc<dyn Protocol>),
     /// A program, started so.

@@ -9,14 +9,14 @@ use toml::Spanned;
 use toml::de::DeTable;
 
 use super::client::ClientDefinition;
-use super::fields::{Field, FileError, Place, Source, Table, Text};
+use super::fields::{Field, FileError, Location, Source, Table, Text};
 use super::node::{NodeDefinition, node_name};
-use super::questions::Primary;
+use super::probes::Primary;
 
 /// More nodes than this are no cluster that anybody tests.
-const MOST_NODES: i64 = 1000;
+const MAX_NODES: i64 = 1000;
 /// Longest name of a target, in bytes.
-const LONGEST_NAME: usize = 40;
+const MAX_NAME_BYTES: usize = 40;
 
 const FIELDS: &[&str] = &[
     "name",
@@ -44,15 +44,15 @@ pub struct Definition {
     pub workloads: Vec<&'static str>,
     /// How many nodes it can have, and where that is said.
     pub nodes: RangeInclusive<usize>,
-    pub nodes_place: Place,
+    pub nodes_location: Location,
     /// Whether its servers never talk to each other.
     pub independent_servers: bool,
     pub ports: BTreeMap<String, u16>,
-    pub options: Vec<Choice>,
+    pub options: Vec<OptionDefinition>,
     pub peers: Option<Peers>,
     pub node: NodeDefinition,
     /// What is different on some nodes, by their names.
-    pub special: BTreeMap<String, NodeDefinition>,
+    pub overrides: BTreeMap<String, NodeDefinition>,
     pub client: ClientDefinition,
     pub primary: Option<Arc<Primary>>,
     /// Where other members reach a node, if members can come and go.
@@ -63,7 +63,7 @@ pub struct Definition {
 
 /// An option that `--opt` sets.
 #[derive(Debug)]
-pub struct Choice {
+pub struct OptionDefinition {
     pub name: String,
     pub default: String,
     pub summary: String,
@@ -85,21 +85,21 @@ pub struct Peers {
 }
 
 impl Definition {
-    /// Reads all of a file; `here` is the folder that it is in.
+    /// Reads all of a file; `base_dir` is the folder that it is in.
     ///
     /// # Errors
     /// The first thing that is wrong.
-    pub fn read(source: &Source, table: &Spanned<DeTable>, here: &Path) -> Result<Self, FileError> {
+    pub fn read(source: &Source, table: &Spanned<DeTable>, base_dir: &Path) -> Result<Self, FileError> {
         let top = Table::whole(source, table.get_ref());
-        top.only(FIELDS)?;
-        let node = top.needed("node", "how a server is started: [node] command = \"…\"")?;
-        let client = top.needed("client", "how to speak to a node: [client] protocol = \"redis\"")?;
+        top.reject_unknown(FIELDS)?;
+        let node = top.required("node", "how a server is started: [node] command = \"…\"")?;
+        let client = top.required("client", "how to speak to a node: [client] protocol = \"redis\"")?;
         let client = ClientDefinition::read(&client)?;
-        let (nodes, nodes_place) = sizes(&top)?;
+        let (nodes, nodes_location) = sizes(&top)?;
         Ok(Definition {
             name: match top.text("name")? {
                 Some(text) => name(&text)?,
-                None => name_of_file(source, &top.place)?,
+                None => name_of_file(source, &top.location)?,
             },
             summary: match top.text("summary")? {
                 Some(summary) => summary.text,
@@ -110,15 +110,15 @@ impl Definition {
                 None => client.workloads(),
             },
             nodes,
-            nodes_place,
+            nodes_location,
             independent_servers: independent_servers(source, &top, &client)?,
             packages: top.each("packages", |name, field| Ok((name.to_owned(), field.text()?)))?,
             ports: top.each("ports", port)?,
-            options: top.each("options", choice)?,
+            options: top.each("options", option)?,
             peers: top.field("peers").map(|field| peers(&field)).transpose()?,
-            node: NodeDefinition::read_whole(&node, here)?,
-            special: top.each("nodes", |name, field| {
-                Ok((node_name(name, field)?, NodeDefinition::read(field, here)?))
+            node: NodeDefinition::read_common(&node, base_dir)?,
+            overrides: top.each("nodes", |name, field| {
+                Ok((node_name(name, field)?, NodeDefinition::read(field, base_dir)?))
             })?,
             membership: top.field("membership").map(|field| membership(&field, &client)).transpose()?,
             client,
@@ -144,34 +144,34 @@ fn independent_servers(source: &Source, top: &Table, client: &ClientDefinition) 
 }
 
 /// How many nodes there can be, and where that is said.
-fn sizes(top: &Table) -> Result<(RangeInclusive<usize>, Place), FileError> {
+fn sizes(top: &Table) -> Result<(RangeInclusive<usize>, Location), FileError> {
     let bound = |name: &str, default: i64| match top.field(name) {
-        Some(field) => field.number(1..=MOST_NODES, "number of nodes"),
+        Some(field) => field.number(1..=MAX_NODES, "number of nodes"),
         None => Ok(default),
     };
-    let (least, most) = (bound("min_nodes", 1)?, bound("max_nodes", MOST_NODES)?);
-    let said = top.field("max_nodes").or_else(|| top.field("min_nodes"));
-    let place = said.map_or_else(|| top.place.clone(), |field| field.place);
-    if least > most {
-        return Err(place.error(format!("max_nodes is {most}, and min_nodes is {least}")));
+    let (min, max) = (bound("min_nodes", 1)?, bound("max_nodes", MAX_NODES)?);
+    let size_field = top.field("max_nodes").or_else(|| top.field("min_nodes"));
+    let location = size_field.map_or_else(|| top.location.clone(), |field| field.location);
+    if min > max {
+        return Err(location.error(format!("max_nodes is {max}, and min_nodes is {min}")));
     }
-    Ok((least as usize..=most as usize, place))
+    Ok((min as usize..=max as usize, location))
 }
 
 /// The name of a target is that of a folder too.
 fn name(text: &Text) -> Result<String, FileError> {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '_';
-    if !text.text.is_empty() && text.text.len() <= LONGEST_NAME && text.text.chars().all(plain) {
+    if !text.text.is_empty() && text.text.len() <= MAX_NAME_BYTES && text.text.chars().all(plain) {
         return Ok(text.text.clone());
     }
-    let allowed = format!("write up to {LONGEST_NAME} small letters, digits, - and _");
-    Err(text.place.error(format!("`{}` is no name for a target; {allowed}", text.text)))
+    let allowed = format!("write up to {MAX_NAME_BYTES} small letters, digits, - and _");
+    Err(text.location.error(format!("`{}` is no name for a target; {allowed}", text.text)))
 }
 
-fn name_of_file(source: &Source, place: &Place) -> Result<String, FileError> {
+fn name_of_file(source: &Source, location: &Location) -> Result<String, FileError> {
     let stem = source.file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-    name(&Text { text: stem, place: place.clone() })
-        .map_err(|error| place.error(format!("{}, as name = \"…\"", error.reason)))
+    name(&Text { text: stem, location: location.clone() })
+        .map_err(|error| location.error(format!("{}, as name = \"…\"", error.reason)))
 }
 
 fn port(name: &str, field: &Field) -> Result<(String, u16), FileError> {
@@ -185,19 +185,19 @@ fn workload(field: &Field) -> Result<&'static str, FileError> {
 }
 
 /// `appendfsync = "always"`, or a table that says more.
-fn choice(name: &str, field: &Field) -> Result<Choice, FileError> {
+fn option(name: &str, field: &Field) -> Result<OptionDefinition, FileError> {
     let name = name.to_owned();
     if !field.is_table() {
         let default = field.text()?.text;
         let summary = format!("`{default}` by default");
-        return Ok(Choice { name, summary, default, values: Vec::new(), secret: false });
+        return Ok(OptionDefinition { name, summary, default, values: Vec::new(), secret: false });
     }
     let table = field.table_of(&["default", "values", "summary", "secret"])?;
-    let default = table.needed("default", "the value without --opt")?.text()?;
+    let default = table.required("default", "the value without --opt")?.text()?;
     let values = table.texts("values")?.unwrap_or_default();
     let values: Vec<String> = values.into_iter().map(|value| value.text).collect();
     if !values.is_empty() && !values.contains(&default.text) {
-        return Err(default.place.error(format!("`{}` is none of its own values", default.text)));
+        return Err(default.location.error(format!("`{}` is none of its own values", default.text)));
     }
     let mut summary = table.text("summary")?.map(|text| format!("{}; ", text.text)).unwrap_or_default();
     let secret = table.flag("secret")?;
@@ -205,23 +205,23 @@ fn choice(name: &str, field: &Field) -> Result<Choice, FileError> {
     if !values.is_empty() {
         summary.push_str(&format!(", of {}", values.join(", ")));
     }
-    Ok(Choice { name, default: default.text, summary, values, secret })
+    Ok(OptionDefinition { name, default: default.text, summary, values, secret })
 }
 
 fn membership(field: &Field, client: &ClientDefinition) -> Result<Text, FileError> {
     let table = field.table_of(&["peer"])?;
     if !client.changes_members() {
         return Err(field
-            .place
+            .location
             .error("members can come and go only where clients speak the protocol `etcd`"));
     }
-    table.needed("peer", "where other members reach a node, such as \"http://{{ node.ip }}:2380\"")?.text()
+    table.required("peer", "where other members reach a node, such as \"http://{{ node.ip }}:2380\"")?.text()
 }
 
 fn peers(field: &Field) -> Result<Peers, FileError> {
     let table = field.table_of(&["each", "join", "with_self"])?;
     Ok(Peers {
-        each: table.needed("each", "how one of them is written, such as \"{{ peer.ip }}:7000\"")?.text()?,
+        each: table.required("each", "how one of them is written, such as \"{{ peer.ip }}:7000\"")?.text()?,
         join: table.text("join")?.map_or_else(|| ",".to_owned(), |join| join.text),
         with_self: table.flag("with_self")?,
     })

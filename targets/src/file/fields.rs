@@ -15,14 +15,14 @@ use toml::de::{DeTable, DeValue};
 #[error("{place}: {reason}")]
 pub struct FileError {
     /// Where.
-    pub place: Place,
+    pub place: Location,
     /// What, and what would be right.
     pub reason: String,
 }
 
 /// A field of a file: `redis.toml:12: node.args`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct Location {
     /// The file, as it was named.
     pub file: Arc<Path>,
     /// The line, from 1; 0 for the file as a whole.
@@ -31,7 +31,7 @@ pub struct Place {
     pub field: String,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.file.display())?;
         if self.line > 0 {
@@ -44,7 +44,7 @@ impl fmt::Display for Place {
     }
 }
 
-impl Place {
+impl Location {
     /// An error here.
     pub fn error(&self, reason: impl Into<String>) -> FileError {
         FileError { place: self.clone(), reason: reason.into() }
@@ -57,7 +57,7 @@ pub struct Text {
     /// What is written.
     pub text: String,
     /// Where its first line is.
-    pub place: Place,
+    pub location: Location,
 }
 
 /// A file and what is in it.
@@ -82,8 +82,8 @@ impl<'s> Source<'s> {
     pub fn parse(&self) -> Result<Spanned<DeTable<'s>>, FileError> {
         DeTable::parse(self.text).map_err(|error| {
             let line = error.span().map_or(0, |span| self.line(span.start));
-            let place = Place { file: Arc::clone(&self.file), line, field: String::new() };
-            place.error(error.message().replace('\n', "; "))
+            let location = Location { file: Arc::clone(&self.file), line, field: String::new() };
+            location.error(error.message().replace('\n', "; "))
         })
     }
 
@@ -91,8 +91,8 @@ impl<'s> Source<'s> {
         1 + self.line_ends.partition_point(|end| *end < at)
     }
 
-    fn place(&self, span: &Range<usize>, field: &str) -> Place {
-        Place { file: Arc::clone(&self.file), line: self.line(span.start), field: field.to_owned() }
+    fn location(&self, span: &Range<usize>, field: &str) -> Location {
+        Location { file: Arc::clone(&self.file), line: self.line(span.start), field: field.to_owned() }
     }
 }
 
@@ -101,25 +101,25 @@ pub struct Table<'d> {
     source: &'d Source<'d>,
     table: &'d DeTable<'d>,
     /// Where the table itself is.
-    pub place: Place,
+    pub location: Location,
 }
 
 impl<'d> Table<'d> {
     /// The table that the whole file is.
     pub fn whole(source: &'d Source<'d>, table: &'d DeTable<'d>) -> Self {
-        let place = Place { file: Arc::clone(&source.file), line: 0, field: String::new() };
-        Table { source, table, place }
+        let location = Location { file: Arc::clone(&source.file), line: 0, field: String::new() };
+        Table { source, table, location }
     }
 
     /// Complains about a field that is none of these.
     ///
     /// # Errors
     /// The first such field, with those that there are.
-    pub fn only(&self, known: &[&str]) -> Result<(), FileError> {
+    pub fn reject_unknown(&self, known: &[&str]) -> Result<(), FileError> {
         let unknown = self.fields().find(|(name, _)| !known.contains(name));
         unknown.map_or(Ok(()), |(_, field)| {
-            let there_are = known.join(", ");
-            Err(field.place.error(format!("there is no such field here; there are: {there_are}")))
+            let available_names = known.join(", ");
+            Err(field.location.error(format!("there is no such field here; there are: {available_names}")))
         })
     }
 
@@ -169,20 +169,20 @@ impl<'d> Table<'d> {
     ///
     /// # Errors
     /// When it is not: `what` it should say.
-    pub fn needed(&self, name: &str, what: &str) -> Result<Field<'d>, FileError> {
-        self.field(name).ok_or_else(|| self.place.error(format!("`{name}` is missing: {what}")))
+    pub fn required(&self, name: &str, what: &str) -> Result<Field<'d>, FileError> {
+        self.field(name).ok_or_else(|| self.location.error(format!("`{name}` is missing: {what}")))
     }
 
     /// All fields with their names, in the order of the file; for tables whose names the user chooses.
     pub fn fields(&self) -> impl Iterator<Item = (&'d str, Field<'d>)> + use<'d> {
-        let (source, within) = (self.source, self.place.field.clone());
+        let (source, within) = (self.source, self.location.field.clone());
         let mut fields: Vec<_> = self.table.iter().collect();
         fields.sort_by_key(|(key, _)| key.span().start);
         fields.into_iter().map(move |(key, value)| {
             let name: &'d str = key.get_ref();
             let path = if within.is_empty() { name.to_owned() } else { format!("{within}.{name}") };
-            let place = source.place(&key.span(), &path);
-            (name, Field { source, value, place })
+            let location = source.location(&key.span(), &path);
+            (name, Field { source, value, location })
         })
     }
 }
@@ -192,14 +192,14 @@ pub struct Field<'d> {
     source: &'d Source<'d>,
     value: &'d Spanned<DeValue<'d>>,
     /// Where it is.
-    pub place: Place,
+    pub location: Location,
 }
 
 impl<'d> Field<'d> {
-    fn wrong(&self, expected: &str) -> FileError {
+    fn invalid(&self, expected: &str) -> FileError {
         let written = self.source.text.get(self.value.span()).unwrap_or_default();
         let written: String = written.lines().next().unwrap_or_default().chars().take(60).collect();
-        self.place.error(format!("`{written}` is no {expected}"))
+        self.location.error(format!("`{written}` is no {expected}"))
     }
 
     /// Text, which may be a template.
@@ -207,16 +207,16 @@ impl<'d> Field<'d> {
     /// # Errors
     /// Anything else.
     pub fn text(&self) -> Result<Text, FileError> {
-        let text = self.value.get_ref().as_str().ok_or_else(|| self.wrong("text; write it in quotes"))?;
+        let text = self.value.get_ref().as_str().ok_or_else(|| self.invalid("text; write it in quotes"))?;
         let span = self.value.span();
         let written = self.source.text.get(span.clone()).unwrap_or_default();
-        let mut place = self.source.place(&span, &self.place.field);
+        let mut location = self.source.location(&span, &self.location.field);
         // The line end after the opening quotes is no part of the text.
         let opening = written.strip_prefix("\"\"\"").or_else(|| written.strip_prefix("'''"));
         if opening.is_some_and(|rest| rest.starts_with('\n') || rest.starts_with("\r\n")) {
-            place.line += 1;
+            location.line += 1;
         }
-        Ok(Text { text: text.to_owned(), place })
+        Ok(Text { text: text.to_owned(), location })
     }
 
     /// One of these words, and what it stands for.
@@ -227,8 +227,8 @@ impl<'d> Field<'d> {
         let known = || words.iter().map(|(word, _)| *word).collect::<Vec<_>>().join(", ");
         let found = words.iter().find(|(word, _)| self.value.get_ref().as_str() == Some(word));
         found
-            .map(|(_, meaning)| *meaning)
-            .ok_or_else(|| self.wrong(&format!("choice here; there are: {}", known())))
+            .map(|(_, value)| *value)
+            .ok_or_else(|| self.invalid(&format!("choice here; there are: {}", known())))
     }
 
     /// A whole number from this range.
@@ -239,7 +239,7 @@ impl<'d> Field<'d> {
         let integer = self.value.get_ref().as_integer();
         let number = integer.and_then(|n| i64::from_str_radix(n.as_str(), n.radix()).ok());
         number.filter(|number| range.contains(number)).ok_or_else(|| {
-            self.wrong(&format!("{what}; write a number from {} to {}", range.start(), range.end()))
+            self.invalid(&format!("{what}; write a number from {} to {}", range.start(), range.end()))
         })
     }
 
@@ -248,7 +248,7 @@ impl<'d> Field<'d> {
     /// # Errors
     /// Anything else.
     pub fn flag(&self) -> Result<bool, FileError> {
-        self.value.get_ref().as_bool().ok_or_else(|| self.wrong("choice here; write true or false"))
+        self.value.get_ref().as_bool().ok_or_else(|| self.invalid("choice here; write true or false"))
     }
 
     /// The items of a list.
@@ -257,11 +257,11 @@ impl<'d> Field<'d> {
     /// Anything else.
     pub fn list(&self) -> Result<Vec<Field<'d>>, FileError> {
         let items =
-            self.value.get_ref().as_array().ok_or_else(|| self.wrong("list; write [\"…\", \"…\"]"))?;
+            self.value.get_ref().as_array().ok_or_else(|| self.invalid("list; write [\"…\", \"…\"]"))?;
         let item = |value: &'d Spanned<DeValue<'d>>| Field {
             source: self.source,
             value,
-            place: self.source.place(&value.span(), &self.place.field),
+            location: self.source.location(&value.span(), &self.location.field),
         };
         Ok(items.iter().map(item).collect())
     }
@@ -284,8 +284,9 @@ impl<'d> Field<'d> {
     /// # Errors
     /// Anything else.
     pub fn table(&self) -> Result<Table<'d>, FileError> {
-        let table = self.value.get_ref().as_table().ok_or_else(|| self.wrong("table; write { name = … }"))?;
-        Ok(Table { source: self.source, table, place: self.place.clone() })
+        let table =
+            self.value.get_ref().as_table().ok_or_else(|| self.invalid("table; write { name = … }"))?;
+        Ok(Table { source: self.source, table, location: self.location.clone() })
     }
 
     /// A table with these fields and no others.
@@ -294,7 +295,7 @@ impl<'d> Field<'d> {
     /// Anything else.
     pub fn table_of(&self, known: &[&str]) -> Result<Table<'d>, FileError> {
         let table = self.table()?;
-        table.only(known)?;
+        table.reject_unknown(known)?;
         Ok(table)
     }
 }

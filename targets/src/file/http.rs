@@ -7,11 +7,11 @@ use checkers::Value;
 use minijinja::value::{Serde, Value as Named};
 
 use super::fields::{Field, FileError, Table, Text};
-use super::questions::answer_names;
+use super::probes::response_variables;
 use super::template::{Scope, Templates};
-use crate::clients::definite::Trouble;
+use crate::clients::definite::ClientError;
 use crate::clients::store::{Connection, Protocol, Request, from_text};
-use crate::clients::web::{Answer, Ask, WebConnection};
+use crate::clients::web::{HttpRequest, HttpResponse, WebConnection};
 use crate::target::NodeStatus;
 
 /// The requests that a file describes; those that it leaves out are refused.
@@ -62,7 +62,7 @@ impl Rules {
             // Taken for a success, it would be a change that did not happen.
             let absent = table.field(name).and_then(|field| field.table().ok()?.field("absent"));
             absent.map_or(Ok(Some(rule)), |absent| {
-                Err(absent.place.error(
+                Err(absent.location.error(
                     "only `read` and `elements` can find nothing; if a change is refused with this status, \
                      write it in `fail`",
                 ))
@@ -76,7 +76,7 @@ impl Rules {
             elements: rule("elements", "GET")?,
         };
         if rules.workloads().is_empty() {
-            return Err(table.place.error(
+            return Err(table.location.error(
                 "no workload can be done: describe `read` and `write` (and `cas`) for registers, \
                  or `add` and `elements` for a set",
             ));
@@ -131,7 +131,7 @@ impl Rules {
 }
 
 impl Rule {
-    fn read(field: &Field, usual_method: &str) -> Result<Self, FileError> {
+    fn read(field: &Field, default_method: &str) -> Result<Self, FileError> {
         let table = field.table_of(&[
             "method",
             "path",
@@ -149,8 +149,8 @@ impl Rule {
             list.iter().map(|status| Ok(status.number(100..=599, "status")? as u16)).collect()
         };
         Ok(Rule {
-            method: table.text("method")?.map_or_else(|| usual_method.to_owned(), |method| method.text),
-            path: table.needed("path", "such as \"/kv/{{ key }}\"")?.text()?,
+            method: table.text("method")?.map_or_else(|| default_method.to_owned(), |method| method.text),
+            path: table.required("path", "such as \"/kv/{{ key }}\"")?.text()?,
             headers: table.each("headers", |name, field| Ok((name.to_owned(), field.text()?)))?,
             body: table.text("body")?,
             ok: statuses("ok")?,
@@ -162,7 +162,12 @@ impl Rule {
         })
     }
 
-    fn ask(&self, request: Request<'_>, templates: &Templates, scope: &Scope) -> Result<Ask, FileError> {
+    fn ask(
+        &self,
+        request: Request<'_>,
+        templates: &Templates,
+        scope: &Scope,
+    ) -> Result<HttpRequest, FileError> {
         let value = |value: &Value| Named::from(Serde(value));
         let scope = match request {
             Request::Read { key } => scope.with([("key", Named::from(key))]),
@@ -176,7 +181,7 @@ impl Rule {
             _ => scope.clone(),
         };
         let header = |(name, text): &(String, Text)| Ok((name.clone(), templates.render(text, &scope)?));
-        Ok(Ask {
+        Ok(HttpRequest {
             method: self.method.clone(),
             path: templates.render(&self.path, &scope)?,
             headers: self.headers.iter().map(header).collect::<Result<_, FileError>>()?,
@@ -184,46 +189,51 @@ impl Rule {
         })
     }
 
-    fn judge(&self, answer: &Answer, templates: &Templates, scope: &Scope) -> Result<Value, Trouble> {
-        let Answer { status, body } = answer;
+    fn interpret(
+        &self,
+        answer: &HttpResponse,
+        templates: &Templates,
+        scope: &Scope,
+    ) -> Result<Value, ClientError> {
+        let HttpResponse { status, body } = answer;
         let shown = || format!("{status} {:?}", body.chars().take(200).collect::<String>());
         if self.absent.contains(status) {
             return Ok(Value::Nil);
         }
         if self.fail.contains(status) {
-            return Err(Trouble::refused(shown()));
+            return Err(ClientError::refused(shown()));
         }
         if self.elsewhere.contains(status) {
-            return Err(Trouble::unsent(shown()));
+            return Err(ClientError::unsent(shown()));
         }
         let done = if self.ok.is_empty() { answer.is_success() } else { self.ok.contains(status) };
         if !done {
-            return Err(Trouble::unanswered(format!("unclassified: {}", shown())));
+            return Err(ClientError::unanswered(format!("unclassified: {}", shown())));
         }
-        let scope = scope.with(answer_names(*status, body));
+        let scope = scope.with(response_variables(*status, body));
         // An answer that is not understood says nothing of what was done.
         let evaluate = |text: &Text| {
             let value = templates.evaluate(text, &scope);
-            value.map_err(|error| Trouble::unanswered(format!("{error}; the answer was {}", shown())))
+            value.map_err(|error| ClientError::unanswered(format!("{error}; the answer was {}", shown())))
         };
         if let Some(done) = &self.done
             && !evaluate(done)?.is_true()
         {
-            return Err(Trouble::refused(shown()));
+            return Err(ClientError::refused(shown()));
         }
         match &self.value {
             None if body.trim().is_empty() => Ok(Value::Nil),
             None => Ok(from_text(body.trim())),
-            Some(value) => Ok(as_written(checkers::value::to_value(&evaluate(value)?))),
+            Some(value) => Ok(parse_strings(checkers::value::to_value(&evaluate(value)?))),
         }
     }
 }
 
 /// A number that came back as text is the number that was written.
-fn as_written(value: Value) -> Value {
+fn parse_strings(value: Value) -> Value {
     match &value {
         Value::Str(text) => from_text(text),
-        Value::List(items) => Value::list(items.iter().cloned().map(as_written)),
+        Value::List(items) => Value::list(items.iter().cloned().map(parse_strings)),
         _ => value,
     }
 }
@@ -237,7 +247,7 @@ pub struct Http {
 
 #[async_trait]
 impl Protocol for Http {
-    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, Trouble> {
+    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
         Ok(Box::new(HttpConnection {
             web: WebConnection::open(address).await?,
             rules: Arc::clone(&self.rules),
@@ -247,7 +257,7 @@ impl Protocol for Http {
     }
 
     /// Who can be connected to is there; more is not known of it.
-    async fn status(&self, address: &str) -> Result<NodeStatus, Trouble> {
+    async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         WebConnection::open(address).await?;
         Ok(NodeStatus { primary: false, term: None, leader: None, applied: None })
     }
@@ -262,12 +272,12 @@ struct HttpConnection {
 
 #[async_trait]
 impl Connection for HttpConnection {
-    async fn perform(&mut self, request: Request<'_>) -> Result<Value, Trouble> {
+    async fn perform(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
         let Some(rule) = self.rules.rule(request) else {
-            return Err(Trouble::refused("the target file does not say how to do this"));
+            return Err(ClientError::refused("the target file does not say how to do this"));
         };
-        let ask = rule.ask(request, &self.templates, &self.scope).map_err(Trouble::refused)?;
-        let found = rule.judge(&self.web.ask(&ask).await?, &self.templates, &self.scope)?;
+        let ask = rule.ask(request, &self.templates, &self.scope).map_err(ClientError::refused)?;
+        let found = rule.interpret(&self.web.ask(&ask).await?, &self.templates, &self.scope)?;
         Ok(match request {
             // The set that nothing was added to may not be there.
             Request::Elements if found.is_nil() => Value::list([]),
@@ -287,7 +297,7 @@ mod tests {
 
     use super::super::fields::Source;
     use super::*;
-    use crate::clients::definite::Meaning::{Doubtful, NotHere, Refused};
+    use crate::clients::definite::ErrorClass::{Doubtful, NotHere, Refused};
 
     #[test]
     fn an_answer_means_what_the_file_says_and_nothing_if_it_does_not() {
@@ -298,12 +308,12 @@ mod tests {
         let rule = Table::whole(&source, table.get_ref()).field("rule").unwrap();
         let rule = Rule::read(&rule, "GET").unwrap();
         let scope = Scope::common(source.file.as_ref(), &Default::default(), &Default::default(), 1);
-        let judge = |status, body: &str| {
-            rule.judge(&Answer { status, body: body.to_owned() }, &Templates::default(), &scope)
+        let interpret = |status, body: &str| {
+            rule.interpret(&HttpResponse { status, body: body.to_owned() }, &Templates::default(), &scope)
         };
         let items = Value::list([Value::Int(1), Value::Int(2), Value::Nil]);
-        assert_eq!(judge(200, r#"{"done":true,"items":[1,"2",null]}"#), Ok(items));
-        assert_eq!(judge(404, ""), Ok(Value::Nil));
+        assert_eq!(interpret(200, r#"{"done":true,"items":[1,"2",null]}"#), Ok(items));
+        assert_eq!(interpret(404, ""), Ok(Value::Nil));
         for (status, body, meaning) in [
             (200, r#"{"done":false}"#, Refused),
             (409, "", Refused),
@@ -313,8 +323,8 @@ mod tests {
             (200, r#"{"items":[]}"#, Doubtful),
             (200, "what", Doubtful),
         ] {
-            assert_eq!(judge(status, body).unwrap_err().meaning, meaning, "{status} {body}");
+            assert_eq!(interpret(status, body).unwrap_err().meaning, meaning, "{status} {body}");
         }
-        assert!(judge(500, "no idea").unwrap_err().reason.starts_with("unclassified: 500"));
+        assert!(interpret(500, "no idea").unwrap_err().reason.starts_with("unclassified: 500"));
     }
 }

@@ -8,7 +8,7 @@
 //! | `fields` | the file read field by field; errors with their line |
 //! | `definition`, `node` | what a file can say |
 //! | `template` | the names that templates can use |
-//! | `questions` | is a node ready, is it the primary? |
+//! | `probes` | is a node ready, is it the primary? |
 //! | `client`, `http`, `primary_client` | how to speak to a node |
 //! | `members` | members that come and go |
 
@@ -19,7 +19,7 @@ mod http;
 mod members;
 mod node;
 mod primary_client;
-mod questions;
+mod probes;
 mod template;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,21 +44,24 @@ use crate::target::{
     Target, TargetOption, TargetOptions, is_installed,
 };
 use crate::user_file::{self, CONFIG_MIB};
-use client::Speaker;
-use definition::{Choice, Definition};
+use client::Transport;
+use definition::{Definition, OptionDefinition};
 use fields::Source;
-pub use fields::{FileError, Place};
+pub use fields::{FileError, Location};
 use node::{Content, NodeDefinition};
-use primary_client::{Candidate, PrimaryClient, RoleQuestion};
-use questions::{AskReady, LogWatch};
+use primary_client::{Candidate, PrimaryClient, RoleProbe};
+use probes::{LogWatch, ReadyProbe};
 use template::{Scope, Templates};
+
+#[doc(hidden)]
+pub use crate::compat::file::*;
 
 /// A system that a file describes.
 pub struct FileTarget {
     definition: Definition,
     templates: Arc<Templates>,
     /// The folder of the file.
-    here: PathBuf,
+    base_dir: PathBuf,
     /// How to ask the nodes that were started.
     started: Mutex<BTreeMap<Name, Arc<Started>>>,
 }
@@ -69,10 +72,10 @@ struct Started {
     /// Where other members reach it, if the file says so.
     peer_url: Option<String>,
     scope: Scope,
-    ready: Option<AskReady>,
+    ready: Option<ReadyProbe>,
     /// Whether it has been since; what a start takes is not asked again.
     was_ready: AtomicBool,
-    speaker: Speaker,
+    transport: Transport,
     log: tokio::sync::Mutex<Option<LogWatch>>,
 }
 
@@ -88,11 +91,12 @@ enum FileClient {
 /// The file, the line, the field, what is wrong with it and what would be right.
 pub fn load(path: &Path) -> Result<FileTarget, FileError> {
     let file: Arc<Path> = Arc::from(path);
-    let whole = Place { file: Arc::clone(&file), line: 0, field: String::new() };
-    let unread = |error: std::io::Error| whole.error(format!("cannot be read: {error}"));
-    let text = user_file::read_text(path, CONFIG_MIB).map_err(unread)?;
-    let here = std::path::absolute(path).map_err(unread)?.parent().map(Path::to_owned).unwrap_or_default();
-    FileTarget::read(file, &text, here)
+    let whole = Location { file: Arc::clone(&file), line: 0, field: String::new() };
+    let read_error = |error: std::io::Error| whole.error(format!("cannot be read: {error}"));
+    let text = user_file::read_text(path, CONFIG_MIB).map_err(read_error)?;
+    let base_dir =
+        std::path::absolute(path).map_err(read_error)?.parent().map(Path::to_owned).unwrap_or_default();
+    FileTarget::read(file, &text, base_dir)
 }
 
 /// The files that are part of this program, by the names of their targets.
@@ -105,22 +109,22 @@ const BUILT_IN: [(&str, &str); 3] = [
 /// The targets whose files are part of this program.
 pub fn built_in() -> impl Iterator<Item = FileTarget> {
     // Paths in their options are meant as at a shell.
-    let here = std::env::current_dir().unwrap_or_default();
+    let base_dir = std::env::current_dir().unwrap_or_default();
     // None of them is wrong, as a test says.
-    BUILT_IN
-        .iter()
-        .filter_map(move |(name, text)| FileTarget::read(Arc::from(Path::new(name)), text, here.clone()).ok())
+    BUILT_IN.iter().filter_map(move |(name, text)| {
+        FileTarget::read(Arc::from(Path::new(name)), text, base_dir.clone()).ok()
+    })
 }
 
 impl FileTarget {
-    fn read(file: Arc<Path>, text: &str, here: PathBuf) -> Result<Self, FileError> {
+    fn read(file: Arc<Path>, text: &str, base_dir: PathBuf) -> Result<Self, FileError> {
         let source = Source::new(file, text);
-        let definition = Definition::read(&source, &source.parse()?, &here)?;
-        Ok(FileTarget { definition, templates: Arc::default(), here, started: Mutex::default() })
+        let definition = Definition::read(&source, &source.parse()?, &base_dir)?;
+        Ok(FileTarget { definition, templates: Arc::default(), base_dir, started: Mutex::default() })
     }
 
     /// The options with their defaults.
-    fn chosen(&self, options: &TargetOptions) -> BTreeMap<String, String> {
+    fn option_values(&self, options: &TargetOptions) -> BTreeMap<String, String> {
         let defaults = self.definition.options.iter().map(|option| (&option.name, &option.default));
         let given = options.options.iter().map(|(name, value)| (name, value));
         defaults.chain(given).map(|(name, value)| (name.clone(), value.clone())).collect()
@@ -128,7 +132,7 @@ impl FileTarget {
 
     /// What holds for all nodes.
     fn scope(&self, options: &TargetOptions) -> Scope {
-        Scope::common(&self.here, &self.definition.ports, &self.chosen(options), options.seed)
+        Scope::common(&self.base_dir, &self.definition.ports, &self.option_values(options), options.seed)
     }
 
     fn scope_of(
@@ -144,7 +148,7 @@ impl FileTarget {
 
     fn node(&self, name: &str) -> NodeDefinition {
         let common = &self.definition.node;
-        self.definition.special.get(name).map_or_else(|| common.clone(), |own| own.over(common))
+        self.definition.overrides.get(name).map_or_else(|| common.clone(), |own| own.merged_with(common))
     }
 
     fn spec(&self, node: &NodeDefinition, scope: &Scope) -> Result<ProcessSpec, FileError> {
@@ -153,7 +157,7 @@ impl FileTarget {
         // A path is one from the file's folder; a bare name is looked for where programs are.
         let is_beside_file = command.contains('/') && !command.starts_with('/');
         let program = if is_beside_file {
-            Program::Brought(self.here.join(command))
+            Program::Brought(self.base_dir.join(command))
         } else {
             Program::Path(command.into())
         };
@@ -184,7 +188,7 @@ impl FileTarget {
             peer_url: membership.as_ref().map(render).transpose()?,
             ready: node.ready.as_ref().map(|ready| ready.render(&self.templates, &scope)).transpose()?,
             was_ready: AtomicBool::new(false),
-            speaker: client.speaker(&self.templates, &scope)?,
+            transport: client.transport(&self.templates, &scope)?,
             log: tokio::sync::Mutex::new(log.map(|log| LogWatch::from_now(log.to_owned()))),
             scope,
         })
@@ -228,7 +232,7 @@ impl FileTarget {
         process: Process,
         options: &TargetOptions,
     ) -> Result<FileClient, String> {
-        let at_home = cluster.get(home).ok_or("the cluster has no such node")?;
+        let home_node = cluster.get(home).ok_or("the cluster has no such node")?;
         let common = self.scope(options);
         let client = &self.definition.client;
         let mut nodes = Vec::new();
@@ -238,38 +242,38 @@ impl FileTarget {
             let address = self.templates.render(&client.address, &scope).map_err(|e| e.to_string())?;
             nodes.push((node.name.clone(), address, scope));
         }
-        let speaker = client.speaker(&self.templates, &nodes[home].2).map_err(|e| e.to_string())?;
+        let transport = client.transport(&self.templates, &nodes[home].2).map_err(|e| e.to_string())?;
         let route = client.route(&self.templates, &nodes[home].2).map_err(|e| e.to_string())?;
         let address = nodes[home].1.clone();
         let nodes = nodes.into_iter().map(|(name, address, _)| (name, address));
-        let command = match speaker {
-            Speaker::Store(protocol) => {
-                let (locks, patience) = (Arc::clone(&protocol), options.op_timeout);
-                let store = StoreClient::new(protocol, nodes, home, route, patience);
+        let command = match transport {
+            Transport::Store(protocol) => {
+                let (locks, time_limit) = (Arc::clone(&protocol), options.op_timeout);
+                let store = StoreClient::new(protocol, nodes, home, route, time_limit);
                 let make = move |name: &str| {
                     let lock = locks.lock(&address, name)?;
-                    Some(LockClient::new(lock, patience).named(process.to_string()))
+                    Some(LockClient::new(lock, time_limit).named(process.to_string()))
                 };
                 let client = StoreAndLock::new(Box::new(store), Box::new(make));
                 return Ok(FileClient::Store(Box::new(client)));
             }
-            Speaker::Program(command) => command,
+            Transport::Program(command) => command,
         };
         let program = external::Program {
             command,
-            dir: self.here.clone(),
+            dir: self.base_dir.clone(),
             // Beside the log of the node that it is at home on.
-            log: at_home.log.as_ref().map(|log| log.with_file_name("client.log")),
+            log: home_node.log.as_ref().map(|log| log.with_file_name("client.log")),
         };
         let hello = Hello {
             protocol: external::PROTOCOL,
             process: process.number(),
-            home: at_home.name.to_string(),
+            home: home_node.name.to_string(),
             address,
             nodes: nodes
                 .map(|(name, address)| external::Server { name: name.to_string(), address })
                 .collect(),
-            options: self.chosen(options),
+            options: self.option_values(options),
             seed: options.seed,
             op_timeout_ms: u64::try_from(options.op_timeout.as_millis()).unwrap_or(u64::MAX),
         };
@@ -283,18 +287,19 @@ impl FileTarget {
 
     /// Fills in every template for every node of a cluster of this size, and looks at what comes out.
     fn check(&self, options: &TargetOptions) -> Result<(), FileError> {
-        let Definition { nodes, nodes_place, special, client, primary, membership, .. } = &self.definition;
-        let cluster = pretended(options);
+        let Definition { nodes, nodes_location, overrides, client, primary, membership, .. } =
+            &self.definition;
+        let cluster = placeholder_cluster(options);
         let count = cluster.len();
         if !nodes.contains(&count) {
-            let (least, most) = (nodes.start(), nodes.end());
-            let wanted = match (least, most) {
+            let (min, max) = (nodes.start(), nodes.end());
+            let wanted = match (min, max) {
                 (1, 1) => "1 node".to_owned(),
-                (least, most) if least == most => format!("{least} nodes"),
-                (least, most) => format!("{least} to {most} nodes"),
+                (min, max) if min == max => format!("{min} nodes"),
+                (min, max) => format!("{min} to {max} nodes"),
             };
-            let nearest = count.clamp(*least, *most);
-            return Err(nodes_place
+            let nearest = count.clamp(*min, *max);
+            return Err(nodes_location
                 .error(format!("this system runs on {wanted}, not on {count}; say --nodes {nearest}")));
         }
         let common = self.scope(options);
@@ -310,7 +315,7 @@ impl FileTarget {
             let scope = self.scope_of(node, &cluster, Path::new("data"), &common, None)?;
             self.spec(&definition, &scope)?;
             client.check(&self.templates, &scope)?;
-            client.role_question(primary.as_ref(), &self.templates, &scope)?;
+            client.role_probe(primary.as_ref(), &self.templates, &scope)?;
             primary.as_ref().map_or(Ok(()), |primary| primary.check(&self.templates, &scope))?;
             let started = self.started(&definition, scope, None)?;
             let own = [(Some(&client.address), Some(started.address), "client_ip")];
@@ -318,7 +323,7 @@ impl FileTarget {
             for (text, address, name) in own {
                 let (Some(text), Some(address)) = (text, address) else { continue };
                 if let Some(other) = addresses.insert(address.clone(), &node.name) {
-                    return Err(text.place.error(format!(
+                    return Err(text.location.error(format!(
                         "{other} and {} have one address, `{address}`; use {{{{ node.{name} }}}} in it",
                         node.name
                     )));
@@ -326,12 +331,12 @@ impl FileTarget {
             }
         }
         // Templates of nodes that this cluster does not have are looked at as far as possible.
-        special.values().flat_map(NodeDefinition::templates).try_for_each(|text| self.templates.check(text))
+        overrides.values().flat_map(NodeDefinition::templates).try_for_each(|text| self.templates.check(text))
     }
 }
 
 /// A cluster of this size that does not exist, to fill templates in for.
-fn pretended(options: &TargetOptions) -> Vec<NodeAddress> {
+fn placeholder_cluster(options: &TargetOptions) -> Vec<NodeAddress> {
     let address = |third, number: usize| IpAddr::V4(Ipv4Addr::new(10, 0, third, number as u8));
     let node = |number: usize| NodeAddress {
         name: format!("n{number}").as_str().into(),
@@ -342,7 +347,7 @@ fn pretended(options: &TargetOptions) -> Vec<NodeAddress> {
     (1..=options.nodes.max(1)).map(node).collect()
 }
 
-fn refused(error: FileError) -> OptionError {
+fn option_error(error: FileError) -> OptionError {
     OptionError { reason: error.to_string() }
 }
 
@@ -375,7 +380,11 @@ impl Target for FileTarget {
     fn options(&self) -> Vec<TargetOption<'_>> {
         let options = self.definition.options.iter();
         options
-            .map(|Choice { name, summary, secret, .. }| TargetOption { name, summary, secret: *secret })
+            .map(|OptionDefinition { name, summary, secret, .. }| TargetOption {
+                name,
+                summary,
+                secret: *secret,
+            })
             .collect()
     }
 
@@ -387,11 +396,11 @@ impl Target for FileTarget {
                 return Err(OptionError { reason });
             }
         }
-        self.check(options).map_err(refused)
+        self.check(options).map_err(option_error)
     }
 
     fn missing(&self, options: &TargetOptions) -> Option<String> {
-        let cluster = pretended(options);
+        let cluster = placeholder_cluster(options);
         let scope =
             self.scope_of(&cluster[0], &cluster, Path::new("data"), &self.scope(options), None).ok()?;
         let missing = self.definition.packages.iter().find_map(|(package, text)| {
@@ -415,7 +424,7 @@ impl Target for FileTarget {
     async fn digests(&self, cluster: &[NodeAddress]) -> Option<BTreeMap<Name, Result<String, String>>> {
         let started =
             cluster.iter().map(|node| self.last_start(&node.name)).collect::<Result<Vec<_>, _>>().ok()?;
-        let Speaker::Store(protocol) = &started.first()?.speaker else { return None };
+        let Transport::Store(protocol) = &started.first()?.transport else { return None };
         let addresses: Vec<String> = started.iter().map(|started| started.address.clone()).collect();
         let digests = protocol.digests(&addresses).await?;
         Some(cluster.iter().map(|node| node.name.clone()).zip(digests).collect())
@@ -430,7 +439,7 @@ impl Target for FileTarget {
     }
 
     fn elects_primary(&self) -> bool {
-        self.definition.primary.is_some() || self.definition.client.tells_primary()
+        self.definition.primary.is_some() || self.definition.client.reports_primary()
     }
 
     fn compares_and_sets(&self, _options: &TargetOptions) -> bool {
@@ -443,8 +452,8 @@ impl Target for FileTarget {
 
     fn ready_within(&self) -> Duration {
         let common = self.definition.node.ready_within.unwrap_or(READY_WITHIN);
-        let special = self.definition.special.values().filter_map(|node| node.ready_within);
-        special.chain([common]).max().unwrap_or(common)
+        let overrides = self.definition.overrides.values().filter_map(|node| node.ready_within);
+        overrides.chain([common]).max().unwrap_or(common)
     }
 
     fn process(
@@ -454,24 +463,24 @@ impl Target for FileTarget {
         data_dir: &Path,
         options: &TargetOptions,
     ) -> Result<ProcessSpec, OptionError> {
-        self.start(node, cluster, data_dir, options, None).map_err(refused)
+        self.start(node, cluster, data_dir, options, None).map_err(option_error)
     }
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
         let started = self.last_start(&node.name)?;
         if let Some(ready) = started.ready.as_ref().filter(|_| !started.was_ready.load(Relaxed)) {
-            ready.ask(started.log.lock().await.as_mut(), &self.here).await?;
+            ready.ask(started.log.lock().await.as_mut(), &self.base_dir).await?;
             started.was_ready.store(true, Relaxed);
         }
-        let status = match &started.speaker {
-            Speaker::Store(protocol) => questions::limited(protocol.status(&started.address)).await?,
-            Speaker::Program(_) => {
-                AskReady::Tcp(started.address.clone()).ask(None, &self.here).await?;
+        let status = match &started.transport {
+            Transport::Store(protocol) => probes::with_timeout(protocol.status(&started.address)).await?,
+            Transport::Program(_) => {
+                ReadyProbe::Tcp(started.address.clone()).ask(None, &self.base_dir).await?;
                 NodeStatus { primary: false, term: None, leader: None, applied: None }
             }
         };
         let Some(primary) = &self.definition.primary else { return Ok(status) };
-        let primary = primary.ask(&self.templates, &started.scope, &self.here).await?;
+        let primary = primary.ask(&self.templates, &started.scope, &self.base_dir).await?;
         Ok(NodeStatus { primary, ..status })
     }
 
@@ -493,17 +502,16 @@ impl Target for FileTarget {
             Err(_) => self.scope_of(node, cluster, Path::new("data"), &self.scope(options), None),
         };
         let Definition { client, primary, .. } = &self.definition;
-        let question = scope(cluster.get(home).ok_or("the cluster has no such node")?)
-            .and_then(|scope| client.role_question(primary.as_ref(), &self.templates, &scope));
-        let Some(primary) = question.map_err(|e| e.to_string())?.cloned() else { return open(home) };
+        let probe = scope(cluster.get(home).ok_or("the cluster has no such node")?)
+            .and_then(|scope| client.role_probe(primary.as_ref(), &self.templates, &scope));
+        let Some(primary) = probe.map_err(|e| e.to_string())?.cloned() else { return open(home) };
         let mut nodes = Vec::new();
         for (at, node) in cluster.iter().enumerate() {
             let scope = scope(node).map_err(|e| e.to_string())?;
             nodes.push(Candidate { name: node.name.clone(), scope, client: open(at)? });
         }
-        let question =
-            RoleQuestion { primary, templates: Arc::clone(&self.templates), dir: self.here.clone() };
-        Ok(Box::new(PrimaryClient::new(nodes, home, question, options.op_timeout)))
+        let probe = RoleProbe { primary, templates: Arc::clone(&self.templates), dir: self.base_dir.clone() };
+        Ok(Box::new(PrimaryClient::new(nodes, home, probe, options.op_timeout)))
     }
 
     async fn try_client(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {

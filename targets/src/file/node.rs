@@ -6,7 +6,7 @@ use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
 use super::fields::{Field, FileError, Text};
-use super::questions::Ready;
+use super::probes::Ready;
 use crate::target::{RESERVED, StopSignal};
 
 /// The largest file that is copied to a node: before each start, and perhaps over a network.
@@ -50,13 +50,14 @@ impl NodeDefinition {
     ///
     /// # Errors
     /// The first thing that is wrong.
-    pub fn read(field: &Field, here: &Path) -> Result<Self, FileError> {
+    pub fn read(field: &Field, base_dir: &Path) -> Result<Self, FileError> {
         let table = field.table_of(&["command", "args", "env", "files", "logs", "ready", "stop"])?;
         Ok(NodeDefinition {
             command: table.text("command")?,
             args: table.texts("args")?,
             env: table.each("env", |name, field| Ok((name.to_owned(), field.text()?)))?,
-            files: table.each("files", |path, field| Ok((inside(path, field)?, file(field, here)?)))?,
+            files: table
+                .each("files", |path, field| Ok((relative_path(path, field)?, file(field, base_dir)?)))?,
             logs: table.field("logs").map(|field| logs(&field)).transpose()?,
             ready: table.field("ready").map(|field| Ready::read(&field)).transpose()?,
             ready_within: table.field("ready").map(|field| Ready::within(&field)).transpose()?.flatten(),
@@ -68,11 +69,11 @@ impl NodeDefinition {
     ///
     /// # Errors
     /// The first thing that is wrong.
-    pub fn read_whole(field: &Field, here: &Path) -> Result<Self, FileError> {
-        let node = Self::read(field, here)?;
+    pub fn read_common(field: &Field, base_dir: &Path) -> Result<Self, FileError> {
+        let node = Self::read(field, base_dir)?;
         match node.command {
             Some(_) => Ok(node),
-            None => Err(field.place.error("`command` is missing: the program that a node runs")),
+            None => Err(field.location.error("`command` is missing: the program that a node runs")),
         }
     }
 
@@ -86,15 +87,18 @@ impl NodeDefinition {
     }
 
     /// What this says, and what `common` says of the rest.
-    pub fn over(&self, common: &NodeDefinition) -> NodeDefinition {
-        fn both<T: Clone>(common: &BTreeMap<String, T>, own: &BTreeMap<String, T>) -> BTreeMap<String, T> {
-            common.iter().chain(own).map(|(name, value)| (name.clone(), value.clone())).collect()
+    pub fn merged_with(&self, common: &NodeDefinition) -> NodeDefinition {
+        fn merge<T: Clone>(
+            common: &BTreeMap<String, T>,
+            overrides: &BTreeMap<String, T>,
+        ) -> BTreeMap<String, T> {
+            common.iter().chain(overrides).map(|(name, value)| (name.clone(), value.clone())).collect()
         }
         NodeDefinition {
             command: self.command.clone().or_else(|| common.command.clone()),
             args: self.args.clone().or_else(|| common.args.clone()),
-            env: both(&common.env, &self.env),
-            files: both(&common.files, &self.files),
+            env: merge(&common.env, &self.env),
+            files: merge(&common.files, &self.files),
             logs: self.logs.clone().or_else(|| common.logs.clone()),
             ready: self.ready.clone().or_else(|| common.ready.clone()),
             ready_within: self.ready_within.or(common.ready_within),
@@ -108,28 +112,30 @@ pub fn node_name(name: &str, field: &Field) -> Result<String, FileError> {
     let number = name.strip_prefix('n').and_then(|digits| digits.parse::<u32>().ok());
     match number {
         Some(number) if number > 0 && name == format!("n{number}") => Ok(name.to_owned()),
-        _ => Err(field.place.error("this is no node; they are called n1, n2, and so on")),
+        _ => Err(field.location.error("this is no node; they are called n1, n2, and so on")),
     }
 }
 
 /// A path that stays in the node's folder.
-fn inside(path: &str, field: &Field) -> Result<String, FileError> {
+fn relative_path(path: &str, field: &Field) -> Result<String, FileError> {
     let mut steps = Path::new(path).components();
     if Path::new(path).starts_with(RESERVED) {
-        return Err(field.place.error(format!("`{RESERVED}` is for Stormglass itself; choose another name")));
+        return Err(field
+            .location
+            .error(format!("`{RESERVED}` is for Stormglass itself; choose another name")));
     }
     if path.is_empty() || path.ends_with('/') || !steps.all(|step| matches!(step, Component::Normal(_))) {
-        return Err(field.place.error(format!("`{path}` is no path below the node's folder")));
+        return Err(field.location.error(format!("`{path}` is no path below the node's folder")));
     }
     Ok(path.to_owned())
 }
 
 fn logs(field: &Field) -> Result<Vec<String>, FileError> {
-    field.list()?.iter().map(|path| inside(&path.text()?.text, path)).collect()
+    field.list()?.iter().map(|path| relative_path(&path.text()?.text, path)).collect()
 }
 
 /// `"a template"`, or a table that says more.
-fn file(field: &Field, here: &Path) -> Result<FileDefinition, FileError> {
+fn file(field: &Field, base_dir: &Path) -> Result<FileDefinition, FileError> {
     if !field.is_table() {
         return Ok(FileDefinition { content: Content::Template(field.text()?), once: false });
     }
@@ -137,21 +143,22 @@ fn file(field: &Field, here: &Path) -> Result<FileDefinition, FileError> {
     let once = table.flag("once")?;
     match (table.text("text")?, table.text("copy")?) {
         (Some(text), None) => Ok(FileDefinition { content: Content::Template(text), once }),
-        (None, Some(copy)) => Ok(FileDefinition { content: Content::Copy(copied(&copy, here)?), once }),
-        _ => Err(field.place.error("write either text = \"…\" or copy = \"a file beside this one\"")),
+        (None, Some(copy)) => Ok(FileDefinition { content: Content::Copy(copied(&copy, base_dir)?), once }),
+        _ => Err(field.location.error("write either text = \"…\" or copy = \"a file beside this one\"")),
     }
 }
 
 /// The file that `copy` names.
-fn copied(copy: &Text, here: &Path) -> Result<PathBuf, FileError> {
-    let path = here.join(&copy.text);
-    let unread = |reason: String| copy.place.error(format!("cannot copy {}: {reason}", path.display()));
+fn copied(copy: &Text, base_dir: &Path) -> Result<PathBuf, FileError> {
+    let path = base_dir.join(&copy.text);
+    let read_error =
+        |reason: String| copy.location.error(format!("cannot copy {}: {reason}", path.display()));
     let file =
-        File::open(&path).and_then(|file| file.metadata()).map_err(|error| unread(error.to_string()))?;
+        File::open(&path).and_then(|file| file.metadata()).map_err(|error| read_error(error.to_string()))?;
     match file.len() {
-        _ if !file.is_file() => Err(unread("it is no file; name each file of a folder".to_owned())),
+        _ if !file.is_file() => Err(read_error("it is no file; name each file of a folder".to_owned())),
         size if size > MAX_COPIED_BYTES => {
-            Err(unread(format!("it has {size} bytes; at most {MAX_COPIED_BYTES} are copied")))
+            Err(read_error(format!("it has {size} bytes; at most {MAX_COPIED_BYTES} are copied")))
         }
         _ => Ok(path),
     }

@@ -9,7 +9,7 @@ use checkers::{Name, Value};
 use tokio::time::{Instant, sleep, timeout};
 use workloads::{Client, Op, Outcome};
 
-use super::questions::Primary;
+use super::probes::Primary;
 use super::template::{Scope, Templates};
 use crate::clients::store::Request;
 
@@ -28,7 +28,7 @@ pub(super) struct Candidate {
 }
 
 /// How to ask a node for its role.
-pub(super) struct RoleQuestion {
+pub(super) struct RoleProbe {
     pub(super) primary: Arc<Primary>,
     pub(super) templates: Arc<Templates>,
     pub(super) dir: PathBuf,
@@ -38,7 +38,7 @@ pub(super) struct RoleQuestion {
 /// claim lasts, so that a deposed primary which keeps answering is still observed.
 pub(super) struct PrimaryClient {
     nodes: Vec<Candidate>,
-    question: RoleQuestion,
+    probe: RoleProbe,
     home: usize,
     at: usize,
     /// When `nodes[at]` last claimed to be primary.
@@ -47,17 +47,12 @@ pub(super) struct PrimaryClient {
 }
 
 impl PrimaryClient {
-    pub(super) fn new(
-        nodes: Vec<Candidate>,
-        home: usize,
-        question: RoleQuestion,
-        op_timeout: Duration,
-    ) -> Self {
-        PrimaryClient { nodes, question, home, at: home, claimed: None, search_limit: op_timeout / 2 }
+    pub(super) fn new(nodes: Vec<Candidate>, home: usize, probe: RoleProbe, op_timeout: Duration) -> Self {
+        PrimaryClient { nodes, probe, home, at: home, claimed: None, search_limit: op_timeout / 2 }
     }
 
     async fn confirm(&mut self) -> bool {
-        let RoleQuestion { primary, templates, dir } = &self.question;
+        let RoleProbe { primary, templates, dir } = &self.probe;
         let scope = self.nodes[self.at].scope.clone();
         self.claimed = (primary.ask(templates, &scope, dir).await == Ok(true)).then(Instant::now);
         self.claimed.is_some()
@@ -95,7 +90,7 @@ impl Client for PrimaryClient {
         }
         let outcome = self.nodes[self.at].client.invoke(op).await;
         let has_read =
-            matches!(outcome, Outcome::Ok(_)) && request.is_some_and(|request| request.only_reads());
+            matches!(outcome, Outcome::Ok(_)) && request.is_some_and(|request| request.is_read_only());
         if has_read && !self.confirm().await {
             return Outcome::Fail(Value::from("the node was no longer primary after the read"));
         }

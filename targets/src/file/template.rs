@@ -37,7 +37,7 @@ impl Templates {
     /// The line that asks for what there is not, with what there is.
     pub fn render(&self, text: &Text, scope: &Scope) -> Result<String, FileError> {
         let rendered = self.0.render_str(&text.text, &scope.0);
-        rendered.map_err(|error| told(text, &error, &scope.0))
+        rendered.map_err(|error| template_error(text, &error, &scope.0))
     }
 
     /// Each of the texts with its blanks filled in.
@@ -54,10 +54,10 @@ impl Templates {
     /// As [`render`](Templates::render).
     pub fn evaluate(&self, expression: &Text, scope: &Scope) -> Result<Value, FileError> {
         let value = self.0.compile_expression(&expression.text).and_then(|compiled| compiled.eval(&scope.0));
-        let value = value.map_err(|error| told(expression, &error, &scope.0))?;
+        let value = value.map_err(|error| template_error(expression, &error, &scope.0))?;
         // The engine hands out what is not there as long as nobody uses it; we would take it for nil.
         if value.is_undefined() {
-            return Err(expression.place.error(format!("`{}` is undefined", expression.text)));
+            return Err(expression.location.error(format!("`{}` is undefined", expression.text)));
         }
         Ok(value)
     }
@@ -70,7 +70,7 @@ impl Templates {
         self.0
             .template_from_str(&text.text)
             .map(|_| ())
-            .map_err(|error| told(text, &error, &Value::UNDEFINED))
+            .map_err(|error| template_error(text, &error, &Value::UNDEFINED))
     }
 
     /// The same for an expression.
@@ -81,7 +81,7 @@ impl Templates {
         self.0
             .compile_expression(&text.text)
             .map(|_| ())
-            .map_err(|error| told(text, &error, &Value::UNDEFINED))
+            .map_err(|error| template_error(text, &error, &Value::UNDEFINED))
     }
 }
 
@@ -92,19 +92,19 @@ pub struct Scope(Value);
 impl Scope {
     /// What a file says for all nodes alike.
     pub fn common(
-        here: &Path,
+        base_dir: &Path,
         ports: &BTreeMap<String, u16>,
-        chosen: &BTreeMap<String, String>,
+        option_values: &BTreeMap<String, String>,
         seed: u64,
     ) -> Self {
         // Names and values that are no text cannot be asked for.
         let environment = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
         Scope(Value::from_pairs([
-            ("here", Value::from(here.display().to_string())),
+            ("here", Value::from(base_dir.display().to_string())),
             ("seed", Value::from(seed)),
             ("ports", Value::from_pairs(ports.clone())),
-            ("opt", Value::from_pairs(chosen.clone())),
+            ("opt", Value::from_pairs(option_values.clone())),
             ("env", Value::from_pairs(environment)),
         ]))
     }
@@ -112,9 +112,9 @@ impl Scope {
     /// The same with these names added.
     pub fn with<'n>(&self, names: impl IntoIterator<Item = (&'n str, Value)>) -> Self {
         let keys = self.0.try_iter().into_iter().flatten();
-        let own = keys.filter_map(|key| Some((key.as_str()?.to_owned(), self.0.get_item(&key).ok()?)));
+        let variables = keys.filter_map(|key| Some((key.as_str()?.to_owned(), self.0.get_item(&key).ok()?)));
         let added = names.into_iter().map(|(name, value)| (name.to_owned(), value));
-        Scope(Value::from_pairs(own.chain(added)))
+        Scope(Value::from_pairs(variables.chain(added)))
     }
 
     /// What the file says for one of the nodes. If it joins a running cluster, its peers are the
@@ -141,12 +141,12 @@ impl Scope {
         };
         let nodes: Vec<Value> = cluster.iter().enumerate().map(names).collect();
         let at = cluster.iter().position(|other| other.name == node.name);
-        let own = Scope(at.and_then(|at| nodes.get(at)).cloned().unwrap_or_default());
-        let own = own.with([
+        let variables = Scope(at.and_then(|at| nodes.get(at)).cloned().unwrap_or_default());
+        let variables = variables.with([
             ("data", Value::from(data.display().to_string())),
             ("joins", Value::from(members.is_some())),
         ]);
-        let scope = self.with([("node", own.0), ("nodes", Value::from(nodes.clone()))]);
+        let scope = self.with([("node", variables.0), ("nodes", Value::from(nodes.clone()))]);
         let Some(peers) = peers else { return Ok(scope) };
         let mut written = Vec::new();
         let is_peer = |other: &NodeAddress| match members {
@@ -162,19 +162,19 @@ impl Scope {
 }
 
 /// An error of the engine as one of the file.
-fn told(text: &Text, error: &Error, scope: &Value) -> FileError {
-    let mut place = text.place.clone();
-    place.line += error.line().unwrap_or(1).saturating_sub(1);
+fn template_error(text: &Text, error: &Error, scope: &Value) -> FileError {
+    let mut location = text.location.clone();
+    location.line += error.line().unwrap_or(1).saturating_sub(1);
     let detail = error.detail().map_or_else(|| error.kind().to_string(), str::to_owned);
-    place.error(match error.kind() {
-        ErrorKind::UndefinedError => format!("{detail}{}", there_are(&detail, scope)),
+    location.error(match error.kind() {
+        ErrorKind::UndefinedError => format!("{detail}{}", available_names(&detail, scope)),
         ErrorKind::OutOfFuel => "the template does not come to an end".to_owned(),
         _ => format!("the template is wrong: {detail}"),
     })
 }
 
 /// The names beside the one that is not there: `` `node.adress` is undefined `` lists those of `node`.
-fn there_are(detail: &str, scope: &Value) -> String {
+fn available_names(detail: &str, scope: &Value) -> String {
     let missing = detail.split('`').nth(1).unwrap_or_default();
     let within = missing.rsplit_once('.').map_or("", |(within, _)| within);
     let steps = within.split('.').filter(|step| !step.is_empty());

@@ -14,8 +14,8 @@ use checkers::Value;
 use tokio::time::Instant;
 use workloads::{Client, Op, Outcome};
 
-use super::{Grant, LockService, ResourceWrite, lost, too_old};
-use crate::clients::definite::Trouble;
+use super::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
+use crate::clients::definite::ClientError;
 
 /// The register that it protects.
 const RESOURCE: &str = "resource";
@@ -33,7 +33,7 @@ pub struct RegisterLock {
     name: String,
     lease: Duration,
     /// What we wrote into the register last.
-    own: Record,
+    written: Record,
     /// What was found there last, and since when it has been there for certain.
     seen: Option<(Value, Instant)>,
 }
@@ -66,7 +66,7 @@ impl Record {
     }
 
     /// The next record, by this owner.
-    fn then(&self, owner: &str) -> Self {
+    fn successor(&self, owner: &str) -> Self {
         Record { owner: owner.to_owned(), count: self.count + 1, token: self.token }
     }
 }
@@ -79,31 +79,31 @@ impl RegisterLock {
             lock: format!("{name}lock"),
             name: owner,
             lease: LEASE,
-            own: Record::default(),
+            written: Record::default(),
             seen: None,
         }
     }
 
-    async fn read(&mut self, register: &str) -> Result<Value, Trouble> {
+    async fn read(&mut self, register: &str) -> Result<Value, ClientError> {
         let found = self.ask("read", register, Value::Nil).await?;
-        found.as_pair().map(|(_, value)| value.clone()).ok_or_else(|| Trouble::refused("no register"))
+        found.as_pair().map(|(_, value)| value.clone()).ok_or_else(|| ClientError::refused("no register"))
     }
 
     /// Replaces what was found, and fails if it is not there any more.
-    async fn replace(&mut self, register: &str, from: Value, to: Value) -> Result<(), Trouble> {
+    async fn replace(&mut self, register: &str, from: Value, to: Value) -> Result<(), ClientError> {
         self.ask("cas", register, Value::pair(from, to)).await.map(drop)
     }
 
-    async fn ask(&mut self, f: &str, register: &str, value: Value) -> Result<Value, Trouble> {
+    async fn ask(&mut self, f: &str, register: &str, value: Value) -> Result<Value, ClientError> {
         match self.store.invoke(&Op::new(f, Value::pair(register, value))).await {
             Outcome::Ok(answer) => Ok(answer),
-            Outcome::Fail(why) => Err(Trouble::refused(text(&why))),
-            Outcome::Info(why) => Err(Trouble::unanswered(text(&why))),
+            Outcome::Fail(reason) => Err(ClientError::refused(text(&reason))),
+            Outcome::Info(reason) => Err(ClientError::unanswered(text(&reason))),
         }
     }
 
     /// Whether the lease of this record is over, as far as we can tell.
-    fn has_ended(&mut self, found: &Value) -> bool {
+    fn has_expired(&mut self, found: &Value) -> bool {
         match &self.seen {
             Some((seen, since)) if seen == found => since.elapsed() >= self.lease + DRIFT,
             _ => {
@@ -114,15 +114,15 @@ impl RegisterLock {
     }
 
     /// Replaces our record by another one of ours.
-    async fn change_own(&mut self, owner: &str) -> Result<(), Trouble> {
-        let next = self.own.then(owner);
-        let (from, to) = (self.own.value(), next.value());
-        if self.own.owner.is_empty() {
-            return Err(lost());
+    async fn update_record(&mut self, owner: &str) -> Result<(), ClientError> {
+        let next = self.written.successor(owner);
+        let (from, to) = (self.written.value(), next.value());
+        if self.written.owner.is_empty() {
+            return Err(lock_lost());
         }
         let lock = self.lock.clone();
         self.replace(&lock, from, to).await?;
-        self.own = next;
+        self.written = next;
         Ok(())
     }
 }
@@ -133,38 +133,38 @@ fn text(error: &Value) -> String {
 
 #[async_trait]
 impl LockService for RegisterLock {
-    async fn acquire(&mut self) -> Result<Option<Grant>, Trouble> {
-        self.own = Record::default();
+    async fn acquire(&mut self) -> Result<Option<Grant>, ClientError> {
+        self.written = Record::default();
         let lock = self.lock.clone();
         let found = self.read(&lock).await?;
-        let record = Record::read(&found).ok_or_else(|| Trouble::refused("the lock has no record"))?;
-        if !record.owner.is_empty() && !self.has_ended(&found) {
+        let record = Record::read(&found).ok_or_else(|| ClientError::refused("the lock has no record"))?;
+        if !record.owner.is_empty() && !self.has_expired(&found) {
             return Ok(None);
         }
         let name = self.name.clone();
-        let next = Record { token: record.token + 1, ..record.then(&name) };
+        let next = Record { token: record.token + 1, ..record.successor(&name) };
         self.replace(&lock, found, next.value()).await?;
-        self.own = next;
-        Ok(Some(Grant { token: self.own.token, lease: self.lease, kept: None }))
+        self.written = next;
+        Ok(Some(Grant { token: self.written.token, lease: self.lease, kept: None }))
     }
 
-    async fn renew(&mut self) -> Result<Duration, Trouble> {
+    async fn renew(&mut self) -> Result<Duration, ClientError> {
         let name = self.name.clone();
-        self.change_own(&name).await.map(|()| self.lease)
+        self.update_record(&name).await.map(|()| self.lease)
     }
 
-    async fn release(&mut self) -> Result<(), Trouble> {
-        self.change_own("").await
+    async fn release(&mut self) -> Result<(), ClientError> {
+        self.update_record("").await
     }
 
-    async fn write(&mut self, write: ResourceWrite) -> Result<(), Trouble> {
+    async fn write(&mut self, write: ResourceWrite) -> Result<(), ClientError> {
         let next = Value::pair(write.token, write.value);
         if !write.fenced {
             return self.ask("write", RESOURCE, next).await.map(drop);
         }
         let found = self.read(RESOURCE).await?;
         if found.as_pair().and_then(|(token, _)| token.as_int()).is_some_and(|seen| seen > write.token) {
-            return Err(too_old());
+            return Err(stale_token());
         }
         // If somebody else has written since, this fails: it may have been with a newer token.
         self.replace(RESOURCE, found, next).await
@@ -208,10 +208,10 @@ mod tests {
         assert!(one.renew().await.is_err() && one.release().await.is_err());
 
         assert_eq!(two.write(write(2, true)).await, Ok(()));
-        assert_eq!(one.write(write(1, true)).await, Err(too_old()));
+        assert_eq!(one.write(write(1, true)).await, Err(stale_token()));
         assert_eq!(one.write(write(1, false)).await, Ok(()));
         assert_eq!(two.release().await, Ok(()));
-        assert_eq!(two.release().await, Err(lost()));
+        assert_eq!(two.release().await, Err(lock_lost()));
         assert_eq!(wait_for(&mut one).await, 3);
     }
 }

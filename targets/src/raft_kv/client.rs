@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 use workloads::{Client, Op, Outcome};
 
 use super::NO_LEADER_PAUSE;
-use crate::own::{ATTEMPT_LIMIT, CONNECT_LIMIT, client_address};
+use crate::in_repo::{ATTEMPT_LIMIT, CONNECT_LIMIT, client_address};
 use crate::target::NodeAddress;
 
 /// The key under which the `set` workload's elements are.
@@ -32,22 +32,22 @@ pub(super) struct RaftClient {
     session: Option<SessionId>,
     next_seq: u64,
     /// When to give up by itself.
-    patience: Duration,
+    time_limit: Duration,
 }
 
 /// What one attempt gave.
 enum Attempt {
     Answer(Response),
     /// Nothing came of it, and nothing will.
-    Nothing(String),
+    NotSent(String),
     /// It was sent, and what came of it is not known.
-    Doubt(String),
+    Indeterminate(String),
 }
 
 #[async_trait]
 impl Client for RaftClient {
     async fn invoke(&mut self, op: &Op) -> Outcome {
-        let deadline = Instant::now() + self.patience;
+        let deadline = Instant::now() + self.time_limit;
         self.go_to(self.home);
         match translate(op) {
             Ok(Translated::Read { key, keyed }) => self.read(key, keyed, deadline).await,
@@ -63,7 +63,12 @@ impl Client for RaftClient {
 
 impl RaftClient {
     /// A client at home on `cluster[home]`.
-    pub(super) fn new(cluster: &[NodeAddress], home: usize, reads_at_home: bool, patience: Duration) -> Self {
+    pub(super) fn new(
+        cluster: &[NodeAddress],
+        home: usize,
+        reads_at_home: bool,
+        time_limit: Duration,
+    ) -> Self {
         RaftClient {
             nodes: cluster.to_vec(),
             home,
@@ -72,7 +77,7 @@ impl RaftClient {
             connections: cluster.iter().map(|_| None).collect(),
             session: None,
             next_seq: 1,
-            patience,
+            time_limit,
         }
     }
 
@@ -89,7 +94,7 @@ impl RaftClient {
                 })
             }
             (Some(other), _) => Outcome::Fail(Value::from(unexpected(&other))),
-            (None, why) => Outcome::Fail(Value::from(why)),
+            (None, reason) => Outcome::Fail(Value::from(reason)),
         }
     }
 
@@ -100,16 +105,16 @@ impl RaftClient {
             None => match self.until_answered(&Request::RegisterClient, deadline).await {
                 (Some(Response::Registered { session }), _) => *self.session.insert(session),
                 (Some(other), _) => return Outcome::Fail(Value::from(unexpected(&other))),
-                (None, why) => return Outcome::Fail(Value::from(format!("no session: {why}"))),
+                (None, reason) => return Outcome::Fail(Value::from(format!("no session: {reason}"))),
             },
         };
         let seq = self.next_seq;
         self.next_seq += 1;
         let request = Request::Command(SessionCommand { session, seq, command });
-        let mut doubt: Option<String> = None;
+        let mut indeterminate: Option<String> = None;
         loop {
             let attempt = self.attempt(&request, deadline).await;
-            let why = match attempt {
+            let reason = match attempt {
                 Attempt::Answer(Response::Value(_)) => return Outcome::Ok(op.value.clone()),
                 // Executed and refused; a repetition gets the answer of the first execution.
                 Attempt::Answer(Response::Failed(Failure::Rejected(rejection))) => {
@@ -118,13 +123,13 @@ impl RaftClient {
                 Attempt::Answer(Response::Failed(failure)) => match failure {
                     Failure::NotLeader { .. } | Failure::Unavailable(_) => failure.to_string(),
                     Failure::Indefinite(reason) => {
-                        doubt.get_or_insert(format!("indefinite: {reason}"));
+                        indeterminate.get_or_insert(format!("indefinite: {reason}"));
                         failure_text(reason)
                     }
                     // No later attempt can do better.
-                    final_one => {
-                        let definite = final_one.definite() && doubt.is_none();
-                        let text = Value::from(final_one.to_string());
+                    permanent => {
+                        let definite = permanent.definite() && indeterminate.is_none();
+                        let text = Value::from(permanent.to_string());
                         // The session is of no more use.
                         self.session = None;
                         return if definite { Outcome::Fail(text) } else { Outcome::Info(text) };
@@ -133,16 +138,16 @@ impl RaftClient {
                 Attempt::Answer(other) => {
                     return Outcome::Info(Value::from(unexpected(&other)));
                 }
-                Attempt::Nothing(why) => why,
-                Attempt::Doubt(why) => {
-                    doubt.get_or_insert(why.clone());
-                    why
+                Attempt::NotSent(reason) => reason,
+                Attempt::Indeterminate(reason) => {
+                    indeterminate.get_or_insert(reason.clone());
+                    reason
                 }
             };
             if Instant::now() + NO_LEADER_PAUSE >= deadline {
-                return match doubt {
-                    Some(doubt) => Outcome::Info(Value::from(doubt)),
-                    None => Outcome::Fail(Value::from(why)),
+                return match indeterminate {
+                    Some(indeterminate) => Outcome::Info(Value::from(indeterminate)),
+                    None => Outcome::Fail(Value::from(reason)),
                 };
             }
         }
@@ -151,13 +156,13 @@ impl RaftClient {
     /// Repeats a request that may be repeated freely until it is answered.
     async fn until_answered(&mut self, request: &Request, deadline: Instant) -> (Option<Response>, String) {
         loop {
-            let why = match self.attempt(request, deadline).await {
+            let reason = match self.attempt(request, deadline).await {
                 Attempt::Answer(Response::Failed(failure)) => failure.to_string(),
                 Attempt::Answer(response) => return (Some(response), String::new()),
-                Attempt::Nothing(why) | Attempt::Doubt(why) => why,
+                Attempt::NotSent(reason) | Attempt::Indeterminate(reason) => reason,
             };
             if Instant::now() + NO_LEADER_PAUSE >= deadline {
-                return (None, why);
+                return (None, reason);
             }
         }
     }
@@ -174,23 +179,24 @@ impl RaftClient {
                     Ok(connection) => connection,
                     Err(error) => {
                         self.try_another().await;
-                        return Attempt::Nothing(error.to_string());
+                        return Attempt::NotSent(error.to_string());
                     }
                 }
             }
         };
         match timeout(limit, connection.request(request.clone())).await {
             Err(_) => {
-                let why = format!("no answer from {} within {} ms", self.nodes[at].name, limit.as_millis());
+                let reason =
+                    format!("no answer from {} within {} ms", self.nodes[at].name, limit.as_millis());
                 self.try_another().await;
-                Attempt::Doubt(why)
+                Attempt::Indeterminate(reason)
             }
             Ok(Err(error)) => {
                 self.try_another().await;
                 if error.is_definite() {
-                    Attempt::Nothing(error.to_string())
+                    Attempt::NotSent(error.to_string())
                 } else {
-                    Attempt::Doubt(error.to_string())
+                    Attempt::Indeterminate(error.to_string())
                 }
             }
             Ok(Ok(response)) => {
@@ -243,10 +249,10 @@ enum Translated {
 
 /// From a workload's operation to a request.
 fn translate(op: &Op) -> Result<Translated, String> {
-    let nonsense = || format!("raft-kv has no operation `{}` with the value {}", op.f, op.value);
+    let unsupported = || format!("raft-kv has no operation `{}` with the value {}", op.f, op.value);
     let keyed = || {
-        let (key, value) = op.value.as_pair().ok_or_else(nonsense)?;
-        let name = key.as_str().ok_or_else(nonsense)?.to_owned();
+        let (key, value) = op.value.as_pair().ok_or_else(unsupported)?;
+        let name = key.as_str().ok_or_else(unsupported)?.to_owned();
         Ok::<_, String>((name, key, value))
     };
     Ok(match op.f.as_str() {
@@ -257,19 +263,19 @@ fn translate(op: &Op) -> Result<Translated, String> {
         }
         "write" => {
             let (key, _, value) = keyed()?;
-            Translated::Command(Command::Put { key, value: to_kv(value).ok_or_else(nonsense)? })
+            Translated::Command(Command::Put { key, value: to_kv(value).ok_or_else(unsupported)? })
         }
         "cas" => {
             let (key, _, pair) = keyed()?;
-            let (from, to) = pair.as_pair().ok_or_else(nonsense)?;
-            let (from, to) = (to_kv(from).ok_or_else(nonsense)?, to_kv(to).ok_or_else(nonsense)?);
+            let (from, to) = pair.as_pair().ok_or_else(unsupported)?;
+            let (from, to) = (to_kv(from).ok_or_else(unsupported)?, to_kv(to).ok_or_else(unsupported)?);
             Translated::Command(Command::Cas { key, from, to })
         }
         "add" => {
-            let value = to_kv(&op.value).ok_or_else(nonsense)?;
+            let value = to_kv(&op.value).ok_or_else(unsupported)?;
             Translated::Command(Command::Append { key: SET_KEY.to_owned(), value })
         }
-        _ => return Err(nonsense()),
+        _ => return Err(unsupported()),
     })
 }
 

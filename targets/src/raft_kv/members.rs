@@ -10,8 +10,8 @@ use raft_kv::server::RaftServer;
 use raft_kv::types::NodeId;
 
 use super::RaftKv;
+use crate::in_repo::members::{self, ChangesMembers, MembershipReply};
 use crate::membership::Membership;
-use crate::own::members::{self, ChangesMembers, Said};
 use crate::target::{NodeAddress, OptionError, ProcessSpec, Target, TargetOptions};
 
 #[async_trait]
@@ -56,12 +56,12 @@ impl ChangesMembers for RaftServer {
         Request::Status
     }
 
-    fn said(response: Response) -> Said {
+    fn said(response: Response) -> MembershipReply {
         match response {
-            Response::Members(members) => Said::Members(members),
-            Response::Status(status) => Said::Identity(status.id),
-            Response::Failed(failure) => Said::No(failure.to_string()),
-            other => Said::No(format!("answered {other:?}")),
+            Response::Members(members) => MembershipReply::Members(members),
+            Response::Status(status) => MembershipReply::Identity(status.id),
+            Response::Failed(failure) => MembershipReply::No(failure.to_string()),
+            other => MembershipReply::No(format!("answered {other:?}")),
         }
     }
 }

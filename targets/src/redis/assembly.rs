@@ -6,20 +6,20 @@ use tokio::time::{Instant, sleep};
 
 use super::config::{PRIMARY, Topology};
 use super::{PORT, SENTINEL_PORT, client_address};
-use crate::clients::definite::Trouble;
-use crate::clients::redis::{Redis, Wire, unexpected};
+use crate::clients::definite::ClientError;
+use crate::clients::redis::{Redis, RespConnection, unexpected};
 use crate::clients::resp::Reply;
 use crate::target::NodeAddress;
 
 /// How long servers may take to find each other.
 const LIMIT: Duration = Duration::from_secs(30);
 /// How often they are asked meanwhile.
-const ASK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// All keys of a cluster are in one of these.
 const SLOTS: usize = 16_384;
 
 /// What a sentinel believes.
-pub(super) struct View {
+pub(super) struct SentinelView {
     /// The configuration's epoch: each failover has its own.
     pub(super) epoch: u64,
     /// Where the primary is.
@@ -30,12 +30,12 @@ pub(super) struct View {
 }
 
 /// Asks the sentinel of a node.
-pub(super) async fn sentinel_view(node: &NodeAddress) -> Result<View, Trouble> {
-    let mut wire = Redis::default().dial(&format!("{}:{SENTINEL_PORT}", node.client)).await?;
-    let mut before = view(&mut wire).await?;
+pub(super) async fn sentinel_view(node: &NodeAddress) -> Result<SentinelView, ClientError> {
+    let mut connection = Redis::default().dial(&format!("{}:{SENTINEL_PORT}", node.client)).await?;
+    let mut before = view(&mut connection).await?;
     loop {
         // In the middle of a failover `MASTER` has the new epoch and the old address; this has the new one.
-        let reply = wire.call(&["SENTINEL", "GET-MASTER-ADDR-BY-NAME", PRIMARY]).await?;
+        let reply = connection.call(&["SENTINEL", "GET-MASTER-ADDR-BY-NAME", PRIMARY]).await?;
         let primary = match &reply {
             Reply::List(address) => match address.first() {
                 Some(Reply::Text(ip)) => ip.clone(),
@@ -43,17 +43,17 @@ pub(super) async fn sentinel_view(node: &NodeAddress) -> Result<View, Trouble> {
             },
             _ => return Err(unexpected(&reply)),
         };
-        let after = view(&mut wire).await?;
+        let after = view(&mut connection).await?;
         // The address was that of the epoch if the epoch has not changed around it.
         if after.epoch == before.epoch {
-            return Ok(View { primary, ..after });
+            return Ok(SentinelView { primary, ..after });
         }
         before = after;
     }
 }
 
-async fn view(wire: &mut Wire) -> Result<View, Trouble> {
-    let reply = wire.call(&["SENTINEL", "MASTER", PRIMARY]).await?;
+async fn view(connection: &mut RespConnection) -> Result<SentinelView, ClientError> {
+    let reply = connection.call(&["SENTINEL", "MASTER", PRIMARY]).await?;
     let Reply::List(fields) = &reply else { return Err(unexpected(&reply)) };
     let field = |name: &str| {
         let mut pairs = fields.chunks_exact(2);
@@ -64,7 +64,7 @@ async fn view(wire: &mut Wire) -> Result<View, Trouble> {
     };
     let number =
         |name: &str| field(name).and_then(|text| text.parse().ok()).ok_or_else(|| unexpected(&reply));
-    Ok(View {
+    Ok(SentinelView {
         epoch: number("config-epoch")?,
         primary: field("ip").unwrap_or_default().to_owned(),
         is_failing_over: field("flags").is_some_and(|flags| flags.contains("failover_in_progress")),
@@ -84,36 +84,40 @@ pub(super) async fn assemble(topology: Topology, cluster: &[NodeAddress]) -> Res
     }
     for node in cluster {
         while let Err(missing) = is_ready(topology, cluster, node).await {
-            again(deadline, missing).await?;
+            wait_to_retry(deadline, missing).await?;
         }
     }
     Ok(())
 }
 
 /// Waits a moment if something is missing; gives up if the time is over.
-async fn again(deadline: Instant, missing: String) -> Result<(), String> {
+async fn wait_to_retry(deadline: Instant, missing: String) -> Result<(), String> {
     if Instant::now() >= deadline {
         return Err(format!("{missing}, {} s after the servers had started", LIMIT.as_secs()));
     }
-    sleep(ASK_EVERY).await;
+    sleep(POLL_INTERVAL).await;
     Ok(())
 }
 
-pub(super) async fn connect(node: &NodeAddress) -> Result<Wire, String> {
-    Redis::default().dial(&client_address(node)).await.map_err(|trouble| told(node, &trouble))
+pub(super) async fn connect(node: &NodeAddress) -> Result<RespConnection, String> {
+    Redis::default().dial(&client_address(node)).await.map_err(|error| node_error(node, &error))
 }
 
-pub(super) async fn ask(wire: &mut Wire, node: &NodeAddress, words: &[&str]) -> Result<Reply, String> {
-    wire.call(words).await.map_err(|trouble| format!("{}: {}", words.join(" "), told(node, &trouble)))
+pub(super) async fn ask(
+    connection: &mut RespConnection,
+    node: &NodeAddress,
+    args: &[&str],
+) -> Result<Reply, String> {
+    connection.call(args).await.map_err(|error| format!("{}: {}", args.join(" "), node_error(node, &error)))
 }
 
-pub(super) fn told(node: &NodeAddress, trouble: &Trouble) -> String {
-    format!("{}: {trouble}", node.name)
+pub(super) fn node_error(node: &NodeAddress, error: &ClientError) -> String {
+    format!("{}: {error}", node.name)
 }
 
 async fn is_ready(topology: Topology, cluster: &[NodeAddress], node: &NodeAddress) -> Result<(), String> {
-    let mut wire = connect(node).await?;
-    let role = ask(&mut wire, node, &["ROLE"]).await?;
+    let mut connection = connect(node).await?;
+    let role = ask(&mut connection, node, &["ROLE"]).await?;
     if let Reply::List(role) = &role
         && role.first() == Some(&Reply::Text("slave".to_owned()))
         && role.get(3) != Some(&Reply::Text("connected".to_owned()))
@@ -123,13 +127,13 @@ async fn is_ready(topology: Topology, cluster: &[NodeAddress], node: &NodeAddres
     let others = cluster.len() as u64 - 1;
     match topology {
         Topology::Sentinel => {
-            let view = sentinel_view(node).await.map_err(|trouble| told(node, &trouble))?;
+            let view = sentinel_view(node).await.map_err(|error| node_error(node, &error))?;
             if view.others != others || view.replicas != others {
                 return Err(format!("the sentinel of {} does not know all others", node.name));
             }
         }
         Topology::Cluster => {
-            let info = ask(&mut wire, node, &["CLUSTER", "INFO"]).await?;
+            let info = ask(&mut connection, node, &["CLUSTER", "INFO"]).await?;
             let Reply::Text(info) = &info else { return Err(format!("{} answers {info:?}", node.name)) };
             if !info.contains("cluster_state:ok") || !info.contains(&format!("known_nodes:{}", others + 1)) {
                 return Err(format!("for {} the cluster is not whole", node.name));
@@ -146,27 +150,27 @@ async fn join(cluster: &[NodeAddress], deadline: Instant) -> Result<(), String> 
     let Some(first) = cluster.first() else { return Ok(()) };
     let mut names = Vec::new();
     for (number, node) in cluster.iter().enumerate() {
-        let mut wire = connect(node).await?;
+        let mut connection = connect(node).await?;
         // No two may begin with the same epoch.
-        ask(&mut wire, node, &["CLUSTER", "SET-CONFIG-EPOCH", &(number + 1).to_string()]).await?;
+        ask(&mut connection, node, &["CLUSTER", "SET-CONFIG-EPOCH", &(number + 1).to_string()]).await?;
         if number < primaries.len() {
             let share = |n: usize| SLOTS * n / primaries.len();
             let (from, to) = (share(number).to_string(), (share(number + 1) - 1).to_string());
-            ask(&mut wire, node, &["CLUSTER", "ADDSLOTSRANGE", &from, &to]).await?;
+            ask(&mut connection, node, &["CLUSTER", "ADDSLOTSRANGE", &from, &to]).await?;
         }
-        if let Reply::Text(name) = ask(&mut wire, node, &["CLUSTER", "MYID"]).await? {
+        if let Reply::Text(name) = ask(&mut connection, node, &["CLUSTER", "MYID"]).await? {
             names.push(name);
         }
         if number > 0 {
             let (ip, port) = (first.peer.to_string(), PORT.to_string());
-            ask(&mut wire, node, &["CLUSTER", "MEET", &ip, &port]).await?;
+            ask(&mut connection, node, &["CLUSTER", "MEET", &ip, &port]).await?;
         }
     }
     for (node, of) in replicas.iter().zip(names.iter().take(primaries.len()).cycle()) {
-        let mut wire = connect(node).await?;
+        let mut connection = connect(node).await?;
         // It must have heard of its primary.
-        while let Err(missing) = ask(&mut wire, node, &["CLUSTER", "REPLICATE", of]).await {
-            again(deadline, missing).await?;
+        while let Err(missing) = ask(&mut connection, node, &["CLUSTER", "REPLICATE", of]).await {
+            wait_to_retry(deadline, missing).await?;
         }
     }
     Ok(())

@@ -6,12 +6,12 @@ use std::time::Duration;
 use serving::server::parse_duration;
 
 use super::{PORT, SENTINEL_PORT};
-use crate::target::{FileContent, NodeAddress, NodeFile, OptionError, TargetOptions, as_at_a_shell};
+use crate::target::{FileContent, NodeAddress, NodeFile, OptionError, TargetOptions, resolve_program};
 
 /// The name by which sentinels know the primary.
 pub(super) const PRIMARY: &str = "main";
 /// Three primaries, and a replica for each.
-const SMALLEST_CLUSTER: usize = 6;
+const MIN_CLUSTER_NODES: usize = 6;
 
 /// How servers belong together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,27 +61,27 @@ impl Settings {
         let given = |name: &str| {
             options.options.iter().rfind(|(known, _)| known == name).map(|(_, value)| value.as_str())
         };
-        let refuse = |reason: String| Err(OptionError { reason });
+        let reject = |reason: String| Err(OptionError { reason });
         let nodes = options.nodes;
-        let usual = if nodes == 1 { Topology::Single } else { Topology::Sentinel };
-        let topology = choice("topology", given("topology"), TOPOLOGIES, usual)?;
+        let default = if nodes == 1 { Topology::Single } else { Topology::Sentinel };
+        let topology = choice("topology", given("topology"), TOPOLOGIES, default)?;
         match topology {
             Topology::Single if nodes > 1 => {
-                return refuse(format!("--opt topology=single is one server, not {nodes}; say --nodes 1"));
+                return reject(format!("--opt topology=single is one server, not {nodes}; say --nodes 1"));
             }
             Topology::Replicas if nodes < 2 => {
-                return refuse(
+                return reject(
                     "--opt topology=replicas: a primary and replicas are two nodes or more".to_owned(),
                 );
             }
             Topology::Sentinel if nodes < 3 => {
-                return refuse(
+                return reject(
                     "--opt topology=sentinel: most sentinels must agree, so say --nodes 3 or more".into(),
                 );
             }
-            Topology::Cluster if nodes < SMALLEST_CLUSTER => {
-                return refuse(format!(
-                    "--opt topology=cluster has three primaries and a replica for each; say --nodes {SMALLEST_CLUSTER}"
+            Topology::Cluster if nodes < MIN_CLUSTER_NODES => {
+                return reject(format!(
+                    "--opt topology=cluster has three primaries and a replica for each; say --nodes {MIN_CLUSTER_NODES}"
                 ));
             }
             _ => {}
@@ -89,7 +89,7 @@ impl Settings {
         let all = [("primary", Reads::Primary), ("home", Reads::Home)];
         let reads = choice("reads", given("reads"), &all, Reads::Primary)?;
         if reads == Reads::Home && topology == Topology::Cluster {
-            return refuse("--opt reads=home: servers of a cluster send clients to the primary".to_owned());
+            return reject("--opt reads=home: servers of a cluster send clients to the primary".to_owned());
         }
         let all = [
             ("always", Persistence::Log("always")),
@@ -107,13 +107,13 @@ impl Settings {
         })?;
         let down_after = parse_duration(given("down-after").unwrap_or("1s"))
             .map_err(|error| OptionError { reason: format!("--opt down-after: {error}") })?;
-        let binary = as_at_a_shell(given("binary").unwrap_or("redis-server"));
+        let binary = resolve_program(given("binary").unwrap_or("redis-server"));
         Ok(Settings { topology, reads, binary, persistence, min_replicas, down_after })
     }
 }
 
-fn choice<T: Copy>(name: &str, given: Option<&str>, all: &[(&str, T)], usual: T) -> Result<T, OptionError> {
-    let Some(given) = given else { return Ok(usual) };
+fn choice<T: Copy>(name: &str, given: Option<&str>, all: &[(&str, T)], default: T) -> Result<T, OptionError> {
+    let Some(given) = given else { return Ok(default) };
     let known = || all.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
     let found = all.iter().find(|(name, _)| *name == given).map(|(_, value)| *value);
     found.ok_or_else(|| OptionError { reason: format!("--opt {name}={given}: there are {}", known()) })
@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn options_that_make_no_sense_are_refused_with_what_would() {
-        for (nodes, option, value, told) in [
+        for (nodes, option, value, expected) in [
             (5, "topology", "ring", "sentinel"),
             (5, "topology", "single", "--nodes 1"),
             (1, "topology", "replicas", "two nodes"),
@@ -223,8 +223,8 @@ mod tests {
             (5, "min-replicas", "most", "number"),
             (5, "down-after", "soon", "300ms"),
         ] {
-            let refused = settings(nodes, &[(option, value)]).unwrap_err().reason;
-            assert!(refused.contains(told), "{option}={value}: {refused}");
+            let error = settings(nodes, &[(option, value)]).unwrap_err().reason;
+            assert!(error.contains(expected), "{option}={value}: {error}");
         }
     }
 }

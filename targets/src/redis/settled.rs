@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::assembly::{ask, connect, sentinel_view, told};
+use super::assembly::{ask, connect, node_error, sentinel_view};
 use super::config::Topology;
 use crate::clients::resp::Reply;
 use crate::target::NodeAddress;
@@ -49,7 +49,7 @@ async fn replication(nodes: &[NodeAddress]) -> Result<Vec<String>, String> {
 
 async fn sentinels(nodes: &[NodeAddress], primaries: &[String]) -> Result<(), String> {
     for node in nodes {
-        let view = sentinel_view(node).await.map_err(|trouble| told(node, &trouble))?;
+        let view = sentinel_view(node).await.map_err(|error| node_error(node, &error))?;
         if view.is_failing_over {
             return Err(format!("the sentinel of {} is running a failover", node.name));
         }
@@ -78,10 +78,10 @@ async fn slots(nodes: &[NodeAddress]) -> Result<(), String> {
     if views.len() > 1 { Err("the nodes disagree on the owners of slots".to_owned()) } else { Ok(()) }
 }
 
-async fn text(node: &NodeAddress, words: &[&str]) -> Result<String, String> {
-    match ask(&mut connect(node).await?, node, words).await? {
+async fn text(node: &NodeAddress, args: &[&str]) -> Result<String, String> {
+    match ask(&mut connect(node).await?, node, args).await? {
         Reply::Text(text) => Ok(text),
-        other => Err(format!("{} answers {} with {other:?}", node.name, words.join(" "))),
+        other => Err(format!("{} answers {} with {other:?}", node.name, args.join(" "))),
     }
 }
 

@@ -17,7 +17,7 @@ use crate::subprocess::Subprocess;
 /// How long it may take to start.
 const START_LIMIT: Duration = Duration::from_secs(10);
 /// How often it is asked while it starts.
-const ASK_EVERY: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A server that lives as long as this.
 pub struct Resource {
@@ -33,7 +33,7 @@ impl Resource {
     /// In words, when it does not.
     pub async fn start() -> Result<Self, String> {
         let deadline = Instant::now() + START_LIMIT;
-        let failed = |why: &dyn std::fmt::Display| format!("the resource behind the lock: {why}");
+        let failed = |reason: &dyn std::fmt::Display| format!("the resource behind the lock: {reason}");
         loop {
             // Free a moment ago; if somebody else has taken it since, the server ends, and we try again.
             let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| socket.local_addr());
@@ -45,15 +45,15 @@ impl Resource {
             let server = Subprocess::start(&mut command).map_err(|error| failed(&error))?;
             while !server.has_ended() {
                 let answer = match Redis::default().dial(&address.to_string()).await {
-                    Ok(mut wire) => wire.call(&["PING"]).await.map(drop),
-                    Err(trouble) => Err(trouble),
+                    Ok(mut connection) => connection.call(&["PING"]).await.map(drop),
+                    Err(error) => Err(error),
                 };
                 match answer {
                     Ok(()) if !server.has_ended() => {
                         return Ok(Resource { address: address.to_string(), _server: server });
                     }
-                    Err(trouble) if Instant::now() >= deadline => return Err(failed(&trouble)),
-                    _ => sleep(ASK_EVERY).await,
+                    Err(error) if Instant::now() >= deadline => return Err(failed(&error)),
+                    _ => sleep(POLL_INTERVAL).await,
                 }
             }
             if Instant::now() >= deadline {

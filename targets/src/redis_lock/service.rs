@@ -8,15 +8,15 @@ use async_trait::async_trait;
 use tokio::time::{Instant, timeout};
 
 use super::bugs::{Bugs, LockBug};
-use crate::clients::definite::{Meaning, Trouble};
-use crate::clients::redis::{Redis, Wire, unexpected};
+use crate::clients::definite::{ClientError, ErrorClass};
+use crate::clients::redis::{Redis, RespConnection, unexpected};
 use crate::clients::resp::Reply;
-use crate::locks::{Grant, LockService, ResourceWrite, lost, too_old};
+use crate::locks::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 
 /// The key that is the lock, on each of its servers.
 const LOCK: &str = "lock";
 /// The keys of the resource: the next token, and what was written.
-const TICKETS: &str = "tickets";
+const TOKEN_COUNTER: &str = "tickets";
 const RESOURCE: &str = "resource";
 /// How long the resource may take to answer.
 const RESOURCE_LIMIT: Duration = Duration::from_millis(500);
@@ -55,7 +55,7 @@ pub struct RedisLockService {
     /// What the lock holds while it is ours: no two acquires have the same.
     owner: String,
     /// Whether the servers were not told yet when it ends.
-    endless: bool,
+    expiry_pending: bool,
 }
 
 /// What the servers said.
@@ -63,7 +63,7 @@ pub struct RedisLockService {
 struct Votes {
     yes: usize,
     no: usize,
-    trouble: Option<Trouble>,
+    error: Option<ClientError>,
 }
 
 impl RedisLockService {
@@ -72,7 +72,7 @@ impl RedisLockService {
         let servers = servers.into_iter().map(Server::new).collect();
         let resource = Server::new(resource.to_owned());
         let owner = String::new();
-        RedisLockService { servers, resource, rules, name, asked: 0, owner, endless: false }
+        RedisLockService { servers, resource, rules, name, asked: 0, owner, expiry_pending: false }
     }
 
     fn has(&self, bug: LockBug) -> bool {
@@ -80,21 +80,21 @@ impl RedisLockService {
     }
 
     /// How many servers must agree.
-    fn enough(&self) -> usize {
+    fn quorum(&self) -> usize {
         // BUG lock.majority-not-checked: any one will do.
         if self.has(LockBug::MajorityNotChecked) { 1 } else { self.servers.len() / 2 + 1 }
     }
 
     /// Asks one server after the other, in the same order as everybody, so that two who ask at the same
     /// time do not take half of them each. None of them gets long, or the lease would be over.
-    async fn ask_all(&mut self, words: &[&str]) -> Votes {
+    async fn call_all(&mut self, args: &[&str]) -> Votes {
         let limit = self.rules.ttl / 20;
         let mut votes = Votes::default();
         for server in &mut self.servers {
-            match server.call(words, limit).await {
+            match server.call(args, limit).await {
                 Ok(Reply::Nil | Reply::Int(0)) => votes.no += 1,
                 Ok(_) => votes.yes += 1,
-                Err(trouble) => votes.trouble = Some(trouble),
+                Err(error) => votes.error = Some(error),
             }
         }
         votes
@@ -110,45 +110,45 @@ impl RedisLockService {
     }
 
     /// Deletes what is ours.
-    async fn let_go(&mut self) -> Votes {
+    async fn release_owned(&mut self) -> Votes {
         let owner = self.owner.clone();
-        self.ask_all(&["EVAL", RELEASE_OWN, "1", LOCK, &owner]).await
+        self.call_all(&["EVAL", RELEASE_OWN, "1", LOCK, &owner]).await
     }
 
     /// Tells the servers at last when the lock ends.
     async fn set_expiry(&mut self) {
-        if std::mem::take(&mut self.endless) {
+        if std::mem::take(&mut self.expiry_pending) {
             let ttl = self.rules.ttl.as_millis().to_string();
-            self.ask_all(&["PEXPIRE", LOCK, &ttl]).await;
+            self.call_all(&["PEXPIRE", LOCK, &ttl]).await;
         }
     }
 
     /// Whether a majority did what only the holder can have done.
-    fn as_holder(&self, votes: Votes) -> Result<(), Trouble> {
+    fn require_quorum(&self, votes: Votes) -> Result<(), ClientError> {
         let majority = self.servers.len() / 2 + 1;
-        match votes.trouble {
-            _ if votes.yes >= self.enough() => Ok(()),
+        match votes.error {
+            _ if votes.yes >= self.quorum() => Ok(()),
             // However the others would have answered.
-            Some(trouble) if votes.no < majority => Err(trouble),
-            _ => Err(lost()),
+            Some(error) if votes.no < majority => Err(error),
+            _ => Err(lock_lost()),
         }
     }
 }
 
 #[async_trait]
 impl LockService for RedisLockService {
-    async fn acquire(&mut self) -> Result<Option<Grant>, Trouble> {
+    async fn acquire(&mut self) -> Result<Option<Grant>, ClientError> {
         self.asked += 1;
         self.owner = format!("{}-{}", self.name, self.asked);
         // BUG lock.expiry-set-later: the time to live comes with the next thing that the holder does.
-        self.endless = self.has(LockBug::ExpirySetLater);
+        self.expiry_pending = self.has(LockBug::ExpirySetLater);
         let (owner, ttl) = (self.owner.clone(), self.rules.ttl.as_millis().to_string());
-        let words = ["SET", LOCK, &owner, "NX", "PX", &ttl];
+        let args = ["SET", LOCK, &owner, "NX", "PX", &ttl];
         let began = Instant::now();
-        let votes = self.ask_all(if self.endless { &words[..4] } else { &words[..] }).await;
+        let votes = self.call_all(if self.expiry_pending { &args[..4] } else { &args[..] }).await;
         let lease = self.lease(began);
-        if votes.yes >= self.enough() && began.elapsed() < lease {
-            let token = match self.resource.call(&["INCR", TICKETS], RESOURCE_LIMIT).await? {
+        if votes.yes >= self.quorum() && began.elapsed() < lease {
+            let token = match self.resource.call(&["INCR", TOKEN_COUNTER], RESOURCE_LIMIT).await? {
                 Reply::Int(token) => token,
                 other => return Err(unexpected(&other)),
             };
@@ -157,55 +157,55 @@ impl LockService for RedisLockService {
                 return Ok(Some(Grant { token, lease, kept: None }));
             }
         }
-        if votes.yes > 0 || votes.trouble.is_some() {
-            self.let_go().await;
+        if votes.yes > 0 || votes.error.is_some() {
+            self.release_owned().await;
         }
-        match votes.trouble {
-            Some(trouble) if votes.yes + votes.no <= self.servers.len() / 2 => Err(trouble),
+        match votes.error {
+            Some(error) if votes.yes + votes.no <= self.servers.len() / 2 => Err(error),
             _ => Ok(None),
         }
     }
 
-    async fn renew(&mut self) -> Result<Duration, Trouble> {
+    async fn renew(&mut self) -> Result<Duration, ClientError> {
         self.set_expiry().await;
         let (owner, ttl) = (self.owner.clone(), self.rules.ttl.as_millis().to_string());
         let began = Instant::now();
         // BUG lock.renews-without-owner-check: whosever it is.
         let votes = if self.has(LockBug::RenewsWithoutOwnerCheck) {
-            self.ask_all(&["PEXPIRE", LOCK, &ttl]).await
+            self.call_all(&["PEXPIRE", LOCK, &ttl]).await
         } else {
-            self.ask_all(&["EVAL", RENEW_OWN, "1", LOCK, &owner, &ttl]).await
+            self.call_all(&["EVAL", RENEW_OWN, "1", LOCK, &owner, &ttl]).await
         };
-        self.as_holder(votes)?;
+        self.require_quorum(votes)?;
         Ok(self.lease(began))
     }
 
-    async fn release(&mut self) -> Result<(), Trouble> {
+    async fn release(&mut self) -> Result<(), ClientError> {
         self.set_expiry().await;
         // BUG lock.releases-without-owner-check: whosever it is. The algorithm `naive` does the same.
         let votes = if self.rules.checks_owner && !self.has(LockBug::ReleasesWithoutOwnerCheck) {
-            self.let_go().await
+            self.release_owned().await
         } else {
-            self.ask_all(&["DEL", LOCK]).await
+            self.call_all(&["DEL", LOCK]).await
         };
-        self.as_holder(votes)
+        self.require_quorum(votes)
     }
 
-    async fn write(&mut self, write: ResourceWrite) -> Result<(), Trouble> {
+    async fn write(&mut self, write: ResourceWrite) -> Result<(), ClientError> {
         self.set_expiry().await;
         let (token, value) = (write.token.to_string(), write.value.to_string());
         // BUG lock.resource-ignores-tokens: they are written down, and that is all.
         let answer = if write.fenced && !self.has(LockBug::ResourceIgnoresTokens) {
-            let words = ["EVAL", WRITE_FENCED, "1", RESOURCE, &token, &value];
-            self.resource.call(&words, RESOURCE_LIMIT).await?
+            let args = ["EVAL", WRITE_FENCED, "1", RESOURCE, &token, &value];
+            self.resource.call(&args, RESOURCE_LIMIT).await?
         } else {
-            let words = ["HSET", RESOURCE, "token", &token, "value", &value];
-            self.resource.call(&words, RESOURCE_LIMIT).await?;
+            let args = ["HSET", RESOURCE, "token", &token, "value", &value];
+            self.resource.call(&args, RESOURCE_LIMIT).await?;
             Reply::Int(1)
         };
         match answer {
             Reply::Int(1) => Ok(()),
-            Reply::Int(0) => Err(too_old()),
+            Reply::Int(0) => Err(stale_token()),
             other => Err(unexpected(&other)),
         }
     }
@@ -215,29 +215,29 @@ impl LockService for RedisLockService {
 struct Server {
     address: String,
     /// Taken out while a request is under way, so that one that is given up takes it along.
-    wire: Option<Wire>,
+    connection: Option<RespConnection>,
 }
 
 impl Server {
     fn new(address: String) -> Self {
-        Server { address, wire: None }
+        Server { address, connection: None }
     }
 
-    async fn call(&mut self, words: &[&str], limit: Duration) -> Result<Reply, Trouble> {
-        let Server { address, wire: kept } = self;
+    async fn call(&mut self, args: &[&str], limit: Duration) -> Result<Reply, ClientError> {
+        let Server { address, connection: kept } = self;
         let asked = async {
-            let mut wire = match kept.take().filter(Wire::is_open) {
-                Some(wire) => wire,
+            let mut connection = match kept.take().filter(RespConnection::is_open) {
+                Some(connection) => connection,
                 None => Redis::default().dial(address).await?,
             };
-            let reply = wire.call(words).await;
-            if !matches!(&reply, Err(trouble) if trouble.meaning == Meaning::Doubtful) {
-                *kept = Some(wire);
+            let reply = connection.call(args).await;
+            if !matches!(&reply, Err(error) if error.meaning == ErrorClass::Doubtful) {
+                *kept = Some(connection);
             }
             reply
         };
         let late =
-            |_| Trouble::unanswered(format!("no answer from {address} within {} ms", limit.as_millis()));
+            |_| ClientError::unanswered(format!("no answer from {address} within {} ms", limit.as_millis()));
         timeout(limit, asked).await.unwrap_or_else(|elapsed| Err(late(elapsed)))
     }
 }

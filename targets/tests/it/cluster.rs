@@ -27,7 +27,7 @@ pub fn examples() -> PathBuf {
 pub fn have(program: &str, package: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = program.contains('/') && Path::new(program).exists()
-        || std::env::split_paths(&path).any(|folder| folder.join(program).exists());
+        || std::env::split_paths(&path).any(|node_dir| node_dir.join(program).exists());
     if !found {
         println!("skipped: there is no {program}; the package {package} has it");
     }
@@ -83,14 +83,14 @@ impl<T: Target> Cluster<T> {
 
     /// Starts the server of a node.
     pub fn start(&mut self, node: usize) {
-        let data = self.folder(node).join("data");
+        let data = self.node_dir(node).join("data");
         let spec = self.target.process(&self.nodes[node], &self.nodes, &data, &self.options);
         self.run(node, spec.expect("a process"));
     }
 
     /// Starts the server of a node that has no data, and joins the others.
     pub async fn join(&mut self, node: usize) {
-        let data = self.folder(node).join("data");
+        let data = self.node_dir(node).join("data");
         let membership = self.target.membership().expect("its members can change");
         let spec = membership.joining_process(&self.nodes[node], &self.nodes, &data, &self.options).await;
         self.run(node, spec.expect("a process"));
@@ -98,25 +98,25 @@ impl<T: Target> Cluster<T> {
 
     /// Takes the data of a node whose server is down.
     pub fn wipe(&self, node: usize) {
-        std::fs::remove_dir_all(self.folder(node).join("data")).expect("a data folder");
+        std::fs::remove_dir_all(self.node_dir(node).join("data")).expect("a data folder");
     }
 
-    fn folder(&self, node: usize) -> PathBuf {
+    fn node_dir(&self, node: usize) -> PathBuf {
         self.dir.path().join(self.nodes[node].name.as_str())
     }
 
     fn run(&mut self, node: usize, spec: ProcessSpec) {
-        let folder = self.folder(node);
-        std::fs::create_dir_all(folder.join("data")).expect("a data folder");
+        let node_dir = self.node_dir(node);
+        std::fs::create_dir_all(node_dir.join("data")).expect("a data folder");
         for file in &spec.files {
-            file.write(&folder).expect("a file");
+            file.write(&node_dir).expect("a file");
         }
         let Program::Path(program) = &spec.program else { panic!("a program of ours") };
-        let log = File::options().create(true).append(true).open(folder.join("server.log")).expect("a log");
+        let log = File::options().create(true).append(true).open(node_dir.join("server.log")).expect("a log");
         let server = Command::new(program)
             .args(&spec.args)
             .envs(spec.env)
-            .current_dir(&folder)
+            .current_dir(&node_dir)
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a log"))
             .stderr(log)
@@ -178,14 +178,14 @@ impl<T> Cluster<T> {
     /// that is what it tells them: a signal that was sent is not yet a thread that stopped.
     pub fn signal(&self, node: usize, signal: Signal) {
         let server = self.servers[node].as_ref().expect("a server that runs");
-        let processes = family(server.id());
+        let processes = process_tree(server.id());
         for &process in &processes {
             // One of them may have ended by itself.
             let _ = kill(Pid::from_raw(process as i32), signal);
         }
-        let patience = Instant::now() + Duration::from_secs(10);
-        while signal == Signal::SIGSTOP && !processes.iter().all(|&process| stands_still(process)) {
-            assert!(Instant::now() < patience, "servers that do not stop");
+        let deadline = Instant::now() + Duration::from_secs(10);
+        while signal == Signal::SIGSTOP && !processes.iter().all(|&process| is_stopped(process)) {
+            assert!(Instant::now() < deadline, "servers that do not stop");
             std::thread::sleep(Duration::from_millis(1));
         }
     }
@@ -208,14 +208,14 @@ impl<T> Drop for Cluster<T> {
 }
 
 /// A process and its descendants. Those of PostgreSQL are in process groups of their own.
-fn family(pid: u32) -> Vec<u32> {
+fn process_tree(pid: u32) -> Vec<u32> {
     let children = std::fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap_or_default();
     let children = children.split_whitespace().filter_map(|child| child.parse().ok());
-    std::iter::once(pid).chain(children.flat_map(family)).collect()
+    std::iter::once(pid).chain(children.flat_map(process_tree)).collect()
 }
 
 /// Whether every thread of a process is stopped, or there is none left.
-fn stands_still(pid: u32) -> bool {
+fn is_stopped(pid: u32) -> bool {
     let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     threads.into_iter().all(|thread| {
         let stat = std::fs::read_to_string(thread.path().join("stat")).unwrap_or_default();

@@ -8,7 +8,7 @@ use targets::{NodeAddress, Target, TargetOptions};
 use crate::cluster::examples;
 
 /// A file in which nothing is wrong. Lines are counted from its first.
-const RIGHT: &str = r#"name = "my-store"
+const VALID: &str = r#"name = "my-store"
 max_nodes = 5
 [ports]
 client = 7000
@@ -32,24 +32,24 @@ address = "{{ node.client_ip }}:{{ ports.client }}"
 "#;
 
 /// What is said of a file for a cluster of three.
-fn said(text: &str) -> String {
+fn error_of(text: &str) -> String {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("my-store.toml");
     fs::write(&path, text).unwrap();
     let options = TargetOptions { nodes: 3, ..TargetOptions::default() };
-    let said = match load(&path) {
+    let message = match load(&path) {
         Err(error) => error.to_string(),
         Ok(target) => match target.validate(&options) {
             Err(error) => error.to_string(),
             Ok(()) => "nothing".to_owned(),
         },
     };
-    said.replace(&format!("{}/", dir.path().display()), "")
+    message.replace(&format!("{}/", dir.path().display()), "")
 }
 
 #[test]
 fn a_file_that_is_right_is_accepted() {
-    assert_eq!(said(RIGHT), "nothing");
+    assert_eq!(error_of(VALID), "nothing");
 }
 
 #[test]
@@ -153,22 +153,22 @@ fn each_mistake_is_told_with_its_line_and_what_would_be_right() {
         ),
         ("[ports]", "[ports", "my-store.toml:3: unclosed table, expected `]`"),
     ] {
-        assert!(RIGHT.contains(right), "{right}");
-        assert_eq!(said(&RIGHT.replacen(right, wrong, 1)), expected);
+        assert!(VALID.contains(right), "{right}");
+        assert_eq!(error_of(&VALID.replacen(right, wrong, 1)), expected);
     }
 }
 
 #[test]
 fn members_that_come_and_go_have_an_address_each_and_other_arguments_when_they_join() {
-    let etcd = RIGHT.replace("\"redis\"", "\"etcd\"");
-    let with = |peer: &str| said(&format!("{etcd}[membership]\npeer = \"{peer}\"\n"));
+    let etcd = VALID.replace("\"redis\"", "\"etcd\"");
+    let with = |peer: &str| error_of(&format!("{etcd}[membership]\npeer = \"{peer}\"\n"));
     assert_eq!(with("http://{{ node.ip }}:1"), "nothing");
     let shared = "my-store.toml:23: membership.peer: n1 and n2 have one address, `http://a:1`; use {{ node.ip }} in it";
     assert_eq!(with("http://a:1"), shared);
     let joining = "{% if node.joins %}{{ node.nonsense }}{% endif %}";
     let etcd = etcd.replace("--mode=", &format!("{joining}--mode="));
-    let refused = said(&format!("{etcd}[membership]\npeer = \"http://{{{{ node.ip }}}}:1\"\n"));
-    assert!(refused.starts_with("my-store.toml:12: node.args: `node.nonsense` is undefined"), "{refused}");
+    let rejected = error_of(&format!("{etcd}[membership]\npeer = \"http://{{{{ node.ip }}}}:1\"\n"));
+    assert!(rejected.starts_with("my-store.toml:12: node.args: `node.nonsense` is undefined"), "{rejected}");
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn a_log_that_cannot_be_read_is_no_way_to_be_ready() {
     let path = dir.path().join("my-store.toml");
     fs::write(
         &path,
-        RIGHT.replace("{ tcp = \"{{ node.client_ip }}:{{ ports.client }}\" }", "{ log = \"up\" }"),
+        VALID.replace("{ tcp = \"{{ node.client_ip }}:{{ ports.client }}\" }", "{ log = \"up\" }"),
     )
     .unwrap();
     let target = load(&path).unwrap();
@@ -186,10 +186,10 @@ fn a_log_that_cannot_be_read_is_no_way_to_be_ready() {
     let process = |node: &NodeAddress| {
         target.process(node, std::slice::from_ref(node), "data".as_ref(), &TargetOptions::default())
     };
-    let refused = process(&node).unwrap_err().reason;
+    let rejected = process(&node).unwrap_err().reason;
     assert!(
-        refused.contains("my-store.toml:13: node.ready.log: the logs of nodes in containers"),
-        "{refused}"
+        rejected.contains("my-store.toml:13: node.ready.log: the logs of nodes in containers"),
+        "{rejected}"
     );
     assert!(process(&NodeAddress { log: Some(dir.path().join("server.log")), ..node }).is_ok());
 }
@@ -199,20 +199,20 @@ fn the_documentation_is_right_about_files() {
     let docs = fs::read_to_string(examples().join("../../docs/targets.md")).unwrap();
     let blocks: Vec<&str> =
         docs.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
-    assert_eq!(said(blocks[0]), "nothing");
+    assert_eq!(error_of(blocks[0]), "nothing");
     // The others are parts of a file.
     let http = "protocol = \"http\"\nwrite = { path = \"/\" }";
-    let http = RIGHT.replace("protocol = \"redis\"", http);
-    assert_eq!(said(&format!("{http}{}{}", blocks[1], blocks[2])), "nothing");
+    let http = VALID.replace("protocol = \"redis\"", http);
+    assert_eq!(error_of(&format!("{http}{}{}", blocks[1], blocks[2])), "nothing");
     // Each field that a complaint lists is explained.
     let http = format!("{http}[client.read]\npath = \"/\"\n");
     let http = format!("{http}[membership]\npeer = \"\"\n");
     for table in ["", "[peers]\n", "[node]\n", "[client]\n", "[client.read]\n", "[membership]\n"] {
-        let complaint = said(&http.replacen(table, &format!("{table}nonsense = 1\n"), 1));
-        let fields = complaint.split("there are: ").nth(1).unwrap_or_else(|| panic!("{complaint}"));
+        let message = error_of(&http.replacen(table, &format!("{table}nonsense = 1\n"), 1));
+        let fields = message.split("there are: ").nth(1).unwrap_or_else(|| panic!("{message}"));
         for field in fields.split(", ") {
             let explained = docs.contains(&format!("`{field}")) || docs.contains(&format!("`[{field}"));
-            assert!(explained, "{field}: {complaint}");
+            assert!(explained, "{field}: {message}");
         }
     }
 }
@@ -223,9 +223,9 @@ fn a_file_that_is_not_there_and_a_value_that_is_no_choice() {
     assert!(missing.starts_with("no/such.toml: cannot be read: "), "{missing}");
     let redis = load(&examples().join("redis.toml")).unwrap();
     let options = vec![("appendfsync".to_owned(), "maybe".to_owned())];
-    let refused =
+    let rejected =
         redis.validate(&TargetOptions { options, nodes: 1, ..TargetOptions::default() }).unwrap_err();
-    assert_eq!(refused.to_string(), "--opt appendfsync=maybe: there are always, everysec, no");
+    assert_eq!(rejected.to_string(), "--opt appendfsync=maybe: there are always, everysec, no");
 }
 
 #[test]

@@ -11,7 +11,7 @@ use workloads::Outcome;
 
 use crate::cluster::{Cluster, examples, have, holds, postgres_can_run, register};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// The primary is the node that has a file of its name.
 const PRIMARY: &str = "[primary]\ncommand = ['test', '-e', '{{ node.name }}']\n";
 /// Each node serves its own number as the value of `r1`.
@@ -40,7 +40,7 @@ async fn reads_follow_the_primary_and_final_reads_stay_at_the_home_node() {
         fs::write(dir.join("n2"), "").unwrap();
         let mut cluster = Cluster::new(target(dir, &format!("{PRIMARY}{SERVER}{protocol}")), 2, &[]);
         cluster.start_all().await;
-        let mut client = cluster.client(0, PATIENCE).await;
+        let mut client = cluster.client(0, TIMEOUT).await;
         assert_eq!(register(&mut *client, "final-read", Value::Nil).await, holds(1));
         assert_eq!(register(&mut *client, "read", Value::Nil).await, holds(2));
         assert_eq!(client.last_node().unwrap().as_str(), "n2");
@@ -71,7 +71,7 @@ async fn a_postgres_standby_is_not_read() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::new(target(dir.path(), &format!("{text}reads = 'primary'\n")), 2, &[]);
     cluster.start_all().await;
-    let mut client = cluster.client(0, PATIENCE).await;
+    let mut client = cluster.client(0, TIMEOUT).await;
     assert_eq!(register(&mut *client, "write", 1).await, holds(1));
     assert_eq!(register(&mut *client, "read", Value::Nil).await, holds(1));
     cluster.kill(1);
@@ -92,6 +92,6 @@ async fn a_redis_replica_is_not_read() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::new(target(dir.path(), text), 2, &[]);
     cluster.start_all().await;
-    assert_eq!(register(&mut *cluster.client(1, PATIENCE).await, "write", 1).await, holds(1));
-    assert_eq!(register(&mut *cluster.client(0, PATIENCE).await, "read", Value::Nil).await, holds(1));
+    assert_eq!(register(&mut *cluster.client(1, TIMEOUT).await, "write", 1).await, holds(1));
+    assert_eq!(register(&mut *cluster.client(0, TIMEOUT).await, "read", Value::Nil).await, holds(1));
 }

@@ -15,7 +15,7 @@ const STORE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/serial_
 
 /// A workload with its settings, against the store with `bug`. `client` is added to `[client]`.
 /// Returns the verdict, and all evidence as text.
-fn judged(workload: &str, bug: &str, client: &str) -> (Verdict, String) {
+fn run_and_check(workload: &str, bug: &str, client: &str) -> (Verdict, String) {
     let mut words = workload.split(' ');
     let mut workload = (workloads::by_name(words.next().unwrap()).unwrap().build)();
     for (name, value) in words.filter_map(|setting| setting.split_once('=')) {
@@ -48,14 +48,14 @@ fn judged(workload: &str, bug: &str, client: &str) -> (Verdict, String) {
         event.node = event.process.number().map(|number| ["n1", "n2"][number as usize % 2].into());
     }
     let history = History::new(trace.events).unwrap();
-    let judgements: Vec<_> =
+    let results: Vec<_> =
         workload.checkers().iter().map(|checker| checker.check(&history, &Budget::default())).collect();
-    let evidence: Vec<_> = judgements.iter().map(|found| (&found.reason, &found.evidence)).collect();
+    let evidence: Vec<_> = results.iter().map(|found| (&found.reason, &found.evidence)).collect();
     let mut text = serde_json::to_string(&evidence).unwrap();
     if workload.name() == "register" {
         text.extend(register_symptoms(&history, true).iter().map(|symptom| format!("{:?}", symptom.name)));
     }
-    (judgements.iter().map(|found| found.verdict).max().unwrap(), text)
+    (results.iter().map(|found| found.verdict).max().unwrap(), text)
 }
 
 #[test]
@@ -79,9 +79,9 @@ fn every_workload_accepts_the_correct_store_and_names_the_anomaly_of_a_faulty_on
     let docs = include_str!("../../../docs/client-protocol.md");
     for (workload, bug, anomaly) in cases {
         assert!(docs.contains(&format!("| `{workload}` |")), "{workload} is not documented");
-        let (verdict, text) = judged(workload, "none", "");
+        let (verdict, text) = run_and_check(workload, "none", "");
         assert_eq!(verdict, Verdict::Valid, "{workload}: {text}");
-        let (verdict, text) = judged(workload, bug, "");
+        let (verdict, text) = run_and_check(workload, bug, "");
         assert!(verdict == Verdict::Invalid && text.contains(&format!("{anomaly:?}")), "{workload}: {text}");
     }
 }
@@ -103,7 +103,7 @@ fn a_store_is_judged_by_the_promise_that_is_stated() {
         ("lock fencing=false", "lacks-tokens", "", Verdict::Valid),
         ("lock slow-clocks=1", "none", "", Verdict::Valid),
     ] {
-        let (verdict, text) = judged(workload, bug, client);
+        let (verdict, text) = run_and_check(workload, bug, client);
         assert_eq!(verdict, expected, "{workload}, {bug}: {text}");
     }
 }

@@ -11,7 +11,7 @@ use workloads::{Client, Op, Outcome};
 
 use crate::cluster::{Cluster, examples, have, holds, register};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What the example of somebody else's project has for us.
 fn tiny_store() -> PathBuf {
@@ -25,7 +25,7 @@ async fn a_store_that_nobody_knows_with_a_client_of_its_own() {
     }
     let mut cluster = Cluster::new(load(&tiny_store().join("target.toml")).unwrap(), 1, &[]);
     cluster.start_all().await;
-    let mut client = cluster.client(0, PATIENCE).await;
+    let mut client = cluster.client(0, TIMEOUT).await;
     assert_eq!(register(&mut *client, "write", 1).await, holds(1));
     assert_eq!(register(&mut *client, "cas", Value::pair(1, 2)).await, holds(Value::pair(1, 2)));
     assert!(matches!(register(&mut *client, "cas", Value::pair(1, 3)).await, Outcome::Fail(_)));
@@ -33,8 +33,11 @@ async fn a_store_that_nobody_knows_with_a_client_of_its_own() {
     assert_eq!(client.invoke(&Op::new("read", Value::Nil)).await, Outcome::Ok(Value::list([Value::Int(4)])));
 
     cluster.kill(0);
-    let doubtful = register(&mut *client, "write", 5).await;
-    assert!(matches!(doubtful, Outcome::Info(_)), "it went into a connection that was dead: {doubtful:?}");
+    let indeterminate = register(&mut *client, "write", 5).await;
+    assert!(
+        matches!(indeterminate, Outcome::Info(_)),
+        "it went into a connection that was dead: {indeterminate:?}"
+    );
     let unsent = register(&mut *client, "write", 6).await;
     assert!(matches!(unsent, Outcome::Fail(_)), "there was no connection to go into: {unsent:?}");
     cluster.start(0);
@@ -60,7 +63,7 @@ fn node(dir: &tempfile::TempDir) -> NodeAddress {
 }
 
 async fn open(target: &FileTarget, dir: &tempfile::TempDir) -> Box<dyn Client> {
-    let options = TargetOptions { nodes: 1, op_timeout: PATIENCE, ..TargetOptions::default() };
+    let options = TargetOptions { nodes: 1, op_timeout: TIMEOUT, ..TargetOptions::default() };
     target.open(&[node(dir)], 0, Process::client(0).unwrap(), &options).await.unwrap()
 }
 
@@ -102,8 +105,8 @@ async fn a_server_that_says_it_is_primary_is_ready_when_clients_can_connect() {
     target.process(&node, std::slice::from_ref(&node), dir.path(), &options).unwrap();
     assert!(target.status(&node).await.unwrap().primary);
     drop(server);
-    let refused = target.status(&node).await.unwrap_err();
-    assert!(refused.contains("refused"), "{refused}");
+    let rejected = target.status(&node).await.unwrap_err();
+    assert!(rejected.contains("refused"), "{rejected}");
 }
 
 #[tokio::test]
@@ -171,7 +174,7 @@ async fn what_a_client_says_of_a_change_beside_its_success_changes_nothing() {
 
 #[tokio::test]
 async fn a_client_that_cannot_start_is_told_before_the_load_begins() {
-    let options = TargetOptions { nodes: 1, op_timeout: PATIENCE, ..TargetOptions::default() };
+    let options = TargetOptions { nodes: 1, op_timeout: TIMEOUT, ..TargetOptions::default() };
     for (script, expected) in [
         ("echo no such module >&2; exit 3", Err("the client ended (exit status: 3): no such module")),
         // It may need another attempt.
@@ -187,7 +190,7 @@ async fn a_client_that_cannot_start_is_told_before_the_load_begins() {
 }
 
 /// Waits for the end of the process whose number is in the file `pid`.
-async fn ends(dir: &tempfile::TempDir) {
+async fn wait_for_exit(dir: &tempfile::TempDir) {
     let pid = fs::read_to_string(dir.path().join("pid")).unwrap();
     for _ in 0..2000 {
         let stat = fs::read_to_string(format!("/proc/{}/stat", pid.trim())).unwrap_or_default();
@@ -207,32 +210,32 @@ async fn a_client_dies_with_everything_that_it_started() {
     let mut client = open(&target, &dir).await;
     assert_eq!(register(&mut *client, "write", 1).await, holds(1));
     drop(client);
-    ends(&dir).await;
+    wait_for_exit(&dir).await;
 
     // Also if it has ended before them.
     let (target, dir) = scripted(&format!("{ready} exit 0"));
     let mut client = open(&target, &dir).await;
     assert!(matches!(register(&mut *client, "write", 1).await, Outcome::Info(_)));
     drop(client);
-    ends(&dir).await;
+    wait_for_exit(&dir).await;
 }
 
 #[tokio::test]
 async fn a_client_does_not_outlive_us() {
-    const FOLDER: &str = "STORMGLASS_TEST_FOLDER";
+    const DIR_VARIABLE: &str = "STORMGLASS_TEST_FOLDER";
     let script = format!(
-        r#"read hello; echo $$ > "${FOLDER}/new"; mv "${FOLDER}/new" "${FOLDER}/pid"; exec sleep 600"#
+        r#"read hello; echo $$ > "${DIR_VARIABLE}/new"; mv "${DIR_VARIABLE}/new" "${DIR_VARIABLE}/pid"; exec sleep 600"#
     );
-    if std::env::var_os(FOLDER).is_some() {
+    if std::env::var_os(DIR_VARIABLE).is_some() {
         // We are the one who is killed.
         let (target, dir) = scripted(&script);
         register(&mut *open(&target, &dir).await, "write", 1).await;
         return;
     }
     let dir = tempfile::tempdir().unwrap();
-    let mut us = std::process::Command::new(std::env::current_exe().unwrap())
+    let mut parent = std::process::Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "programs::a_client_does_not_outlive_us"])
-        .env(FOLDER, dir.path())
+        .env(DIR_VARIABLE, dir.path())
         .stdout(std::process::Stdio::null())
         .spawn()
         .unwrap();
@@ -242,9 +245,9 @@ async fn a_client_does_not_outlive_us() {
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    us.kill().unwrap();
-    us.wait().unwrap();
-    ends(&dir).await;
+    parent.kill().unwrap();
+    parent.wait().unwrap();
+    wait_for_exit(&dir).await;
 }
 
 #[test]

@@ -9,7 +9,7 @@ use workloads::{Op, Outcome};
 
 use crate::cluster::{Cluster, have};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 async fn assembled(nodes: usize, options: &[(&str, &str)]) -> Cluster<Redis> {
     let mut cluster = Cluster::new(Redis::default(), nodes, options);
@@ -17,7 +17,7 @@ async fn assembled(nodes: usize, options: &[(&str, &str)]) -> Cluster<Redis> {
     assert_eq!(cluster.target.assemble(&cluster.nodes, &cluster.options).await, Ok(()));
     let began = Instant::now();
     while let Err(missing) = cluster.target.settled(&cluster.nodes, &cluster.options).await {
-        assert!(began.elapsed() < PATIENCE, "{missing}");
+        assert!(began.elapsed() < TIMEOUT, "{missing}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     let without_primary = cluster.target.settled(&cluster.nodes[1..], &cluster.options).await;
@@ -34,11 +34,11 @@ async fn sentinels_replace_a_primary_that_is_gone_and_clients_follow() {
     let before = cluster.target.status(&cluster.nodes[1]).await.unwrap();
     assert!(!before.primary && before.leader == Some(cluster.nodes[0].peer.to_string()), "{before:?}");
     let write = |value: i32| Op::new("write", Value::pair("r1", value));
-    assert!(matches!(cluster.client(2, PATIENCE).await.invoke(&write(1)).await, Outcome::Ok(_)));
+    assert!(matches!(cluster.client(2, TIMEOUT).await.invoke(&write(1)).await, Outcome::Ok(_)));
 
     cluster.kill(0);
     let began = Instant::now();
-    while !matches!(cluster.client(2, PATIENCE).await.invoke(&write(2)).await, Outcome::Ok(_)) {
+    while !matches!(cluster.client(2, TIMEOUT).await.invoke(&write(2)).await, Outcome::Ok(_)) {
         assert!(began.elapsed() < Duration::from_secs(60), "nobody takes over");
     }
     // The sentinels say so when the replicas follow.
@@ -59,7 +59,7 @@ async fn a_cluster_has_every_key_at_the_primary_of_its_slot() {
         return;
     }
     let cluster = assembled(6, &[("topology", "cluster"), ("appendfsync", "off")]).await;
-    let mut client = cluster.client(5, PATIENCE).await;
+    let mut client = cluster.client(5, TIMEOUT).await;
     let mut served = std::collections::BTreeSet::new();
     for key in 0..20 {
         let write = Op::new("write", Value::pair(format!("r{key}"), key));

@@ -11,17 +11,17 @@ use workloads::{Client, Op, Outcome};
 use crate::cluster::{Cluster, examples, have, holds, postgres_can_run, register};
 
 /// Long enough for any answer, short enough to wait for none.
-const PATIENCE: Duration = Duration::from_secs(10);
-const IMPATIENCE: Duration = Duration::from_millis(400);
+const TIMEOUT: Duration = Duration::from_secs(10);
+const SHORT_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// A store does what the workloads think that it does.
-async fn does_what_is_asked(client: &mut dyn Client) {
+async fn assert_registers_and_set(client: &mut dyn Client) {
     assert_eq!(register(client, "read", Value::Nil).await, holds(Value::Nil));
     assert_eq!(register(client, "write", 1).await, holds(1));
     assert_eq!(register(client, "read", Value::Nil).await, holds(1));
     assert_eq!(register(client, "cas", Value::pair(1, 2)).await, holds(Value::pair(1, 2)));
-    let refused = register(client, "cas", Value::pair(1, 3)).await;
-    assert!(matches!(refused, Outcome::Fail(_)), "{refused:?}");
+    let rejected = register(client, "cas", Value::pair(1, 3)).await;
+    assert!(matches!(rejected, Outcome::Fail(_)), "{rejected:?}");
     assert_eq!(register(client, "read", Value::Nil).await, holds(2));
     let absent = client.invoke(&Op::new("cas", Value::pair("r2", Value::pair(1, 3)))).await;
     assert!(matches!(absent, Outcome::Fail(_)), "{absent:?}");
@@ -37,8 +37,8 @@ async fn does_what_is_asked(client: &mut dyn Client) {
 }
 
 /// What becomes of operations while the server is stopped, while it is dead, and after its return.
-async fn tells_doubt_from_failure(cluster: &mut Cluster) {
-    let mut client = cluster.client(0, IMPATIENCE).await;
+async fn assert_fail_and_info_outcomes(cluster: &mut Cluster) {
+    let mut client = cluster.client(0, SHORT_TIMEOUT).await;
     // So that the connection is there, however slow the machine.
     for _ in 0..50 {
         if matches!(register(&mut *client, "read", Value::Nil).await, Outcome::Ok(_)) {
@@ -53,10 +53,10 @@ async fn tells_doubt_from_failure(cluster: &mut Cluster) {
     assert!(matches!(write, Outcome::Info(_)), "{write:?}");
     assert!(matches!(read, Outcome::Fail(_)), "{read:?}");
 
-    let mut client = cluster.client(0, PATIENCE).await;
+    let mut client = cluster.client(0, TIMEOUT).await;
     assert_eq!(register(&mut *client, "write", 9).await, holds(9));
     cluster.kill(0);
-    let mut other = cluster.client(0, PATIENCE).await;
+    let mut other = cluster.client(0, TIMEOUT).await;
     let unsent = register(&mut *other, "write", 10).await;
     assert!(matches!(unsent, Outcome::Fail(_)), "nobody was there to do it: {unsent:?}");
 
@@ -72,16 +72,16 @@ async fn redis() {
     }
     let mut cluster = Cluster::new(load(&examples().join("redis.toml")).unwrap(), 1, &[]);
     cluster.start_all().await;
-    does_what_is_asked(&mut *cluster.client(0, PATIENCE).await).await;
-    counts(&mut *cluster.client(0, PATIENCE).await).await;
-    transacts(&mut *cluster.client(0, PATIENCE).await).await;
-    queues(&mut *cluster.client(0, PATIENCE).await).await;
-    tells_doubt_from_failure(&mut cluster).await;
+    assert_registers_and_set(&mut *cluster.client(0, TIMEOUT).await).await;
+    assert_counters(&mut *cluster.client(0, TIMEOUT).await).await;
+    assert_transactions(&mut *cluster.client(0, TIMEOUT).await).await;
+    assert_queue(&mut *cluster.client(0, TIMEOUT).await).await;
+    assert_fail_and_info_outcomes(&mut cluster).await;
     assert_eq!(cluster.primary().await, Some(0));
 }
 
 /// A counter that nobody has touched holds nothing, and then the sum.
-async fn counts(client: &mut dyn Client) {
+async fn assert_counters(client: &mut dyn Client) {
     let counter = |f: &str, value: Value| Op::new(f, Value::pair("c1", value));
     let read = counter("read", Value::Nil);
     assert_eq!(client.invoke(&read).await, Outcome::Ok(read.value.clone()));
@@ -93,7 +93,7 @@ async fn counts(client: &mut dyn Client) {
 }
 
 /// A transaction sees what was there before it, and what it has done itself.
-async fn transacts(client: &mut dyn Client) {
+async fn assert_transactions(client: &mut dyn Client) {
     let step = |f: &str, key: &str, value: Value| Value::list([Value::from(f), Value::from(key), value]);
     let list = |items: &[i64]| Value::list(items.iter().map(|item| Value::Int(*item)));
     let (append, read) = (|n| step("append", "x", Value::Int(n)), || step("r", "x", Value::Nil));
@@ -104,7 +104,7 @@ async fn transacts(client: &mut dyn Client) {
     assert_eq!(all, Outcome::Ok(Value::list([step("r", "x", list(&[1, 2]))])));
 }
 
-async fn queues(client: &mut dyn Client) {
+async fn assert_queue(client: &mut dyn Client) {
     for element in [1, 2] {
         assert!(matches!(client.invoke(&Op::new("enqueue", element)).await, Outcome::Ok(_)));
     }
@@ -116,7 +116,7 @@ async fn queues(client: &mut dyn Client) {
 }
 
 /// Whoever watches from a revision on is told every change since, also if it asks again.
-async fn watches(client: &mut dyn Client) {
+async fn assert_watch(client: &mut dyn Client) {
     let mut written = Vec::new();
     for value in [5, 6, 7] {
         let Outcome::Ok(revision) = client.invoke(&Op::new("write", value)).await else { panic!("refused") };
@@ -127,19 +127,19 @@ async fn watches(client: &mut dyn Client) {
         Op::new("watch", Value::Map([(Value::from("from"), revision)].into()))
     };
     for first in [0, 1, 0] {
-        let mut told = Vec::new();
+        let mut received = Vec::new();
         let mut watch = from(&written[first]);
         for _ in 0..100 {
             let Outcome::Ok(events) = client.invoke(&watch).await else { panic!("refused") };
-            told.extend(events.as_list().expect("events").to_vec());
-            if let Some(next) = told.last().and_then(|event| event.as_pair()?.0.as_int()) {
+            received.extend(events.as_list().expect("events").to_vec());
+            if let Some(next) = received.last().and_then(|event| event.as_pair()?.0.as_int()) {
                 watch = Op::new("watch", Value::Map([(Value::from("from"), Value::Int(next + 1))].into()));
             }
-            if told.len() >= written.len() - first {
+            if received.len() >= written.len() - first {
                 break;
             }
         }
-        assert_eq!(told, written[first..]);
+        assert_eq!(received, written[first..]);
     }
 }
 
@@ -151,9 +151,9 @@ async fn zookeeper() {
     }
     let mut cluster = Cluster::new(load(&examples().join("zookeeper.toml")).unwrap(), 1, &[]);
     cluster.start_all().await;
-    does_what_is_asked(&mut *cluster.client(0, PATIENCE).await).await;
-    counts(&mut *cluster.client(0, PATIENCE).await).await;
-    tells_doubt_from_failure(&mut cluster).await;
+    assert_registers_and_set(&mut *cluster.client(0, TIMEOUT).await).await;
+    assert_counters(&mut *cluster.client(0, TIMEOUT).await).await;
+    assert_fail_and_info_outcomes(&mut cluster).await;
 }
 
 /// A primary and its replica, each with arguments and a way to be ready of its own, and somebody else
@@ -187,12 +187,12 @@ async fn a_replica_refuses_to_write_and_whoever_may_goes_to_the_primary() {
         let mut cluster = Cluster::new(load(&path).unwrap(), 2, &[]);
         cluster.start_all().await;
         assert_eq!(cluster.primary().await, Some(0));
-        let mut client = cluster.client(1, PATIENCE).await;
+        let mut client = cluster.client(1, TIMEOUT).await;
         let written = register(&mut *client, "write", 1).await;
         outcomes.push((written, client.last_node().unwrap().to_string()));
     }
-    let refused = "READONLY You can't write against a read only replica.";
-    assert_eq!(outcomes[0], (Outcome::Fail(Value::from(refused)), "n2".to_owned()));
+    let rejected = "READONLY You can't write against a read only replica.";
+    assert_eq!(outcomes[0], (Outcome::Fail(Value::from(rejected)), "n2".to_owned()));
     assert_eq!(outcomes[1], (holds(1), "n1".to_owned()));
 }
 
@@ -203,11 +203,11 @@ async fn etcd() {
     }
     let mut cluster = Cluster::new(load(&examples().join("etcd.toml")).unwrap(), 1, &[]);
     cluster.start_all().await;
-    does_what_is_asked(&mut *cluster.client(0, PATIENCE).await).await;
-    counts(&mut *cluster.client(0, PATIENCE).await).await;
-    transacts(&mut *cluster.client(0, PATIENCE).await).await;
-    watches(&mut *cluster.client(0, PATIENCE).await).await;
-    tells_doubt_from_failure(&mut cluster).await;
+    assert_registers_and_set(&mut *cluster.client(0, TIMEOUT).await).await;
+    assert_counters(&mut *cluster.client(0, TIMEOUT).await).await;
+    assert_transactions(&mut *cluster.client(0, TIMEOUT).await).await;
+    assert_watch(&mut *cluster.client(0, TIMEOUT).await).await;
+    assert_fail_and_info_outcomes(&mut cluster).await;
     let digests = cluster.target.digests(&cluster.nodes).await.expect("etcd tells what it holds");
     assert!(
         digests.values().all(|digest| digest.as_ref().is_ok_and(|text| text.contains("hash"))),
@@ -224,7 +224,7 @@ async fn a_member_of_etcd_leaves_loses_its_data_and_joins_again() {
     }
     let mut cluster = Cluster::new(load(&examples().join("etcd.toml")).unwrap(), 3, &[]);
     cluster.start_all().await;
-    let mut client = cluster.client(0, PATIENCE).await;
+    let mut client = cluster.client(0, TIMEOUT).await;
     assert_eq!(register(&mut *client, "write", 1).await, holds(1));
     let (nodes, lost) = (cluster.nodes.clone(), cluster.nodes[2].clone());
     let names = |names: &[&str]| Ok(names.iter().map(|name| Name::from(*name)).collect());
@@ -252,7 +252,7 @@ async fn a_member_of_etcd_leaves_loses_its_data_and_joins_again() {
     cluster.start(2);
     cluster.kill(0);
     cluster.ready(2).await;
-    let mut client = cluster.client(2, PATIENCE).await;
+    let mut client = cluster.client(2, TIMEOUT).await;
     let mut read = register(&mut *client, "read", Value::Nil).await;
     for _ in 0..100 {
         // There may be nobody to lead yet.
@@ -275,9 +275,9 @@ async fn etcd_through_http_as_the_file_describes_it() {
     }
     let mut cluster = Cluster::new(load(&examples().join("etcd-v2.toml")).unwrap(), 3, &[]);
     cluster.start_all().await;
-    does_what_is_asked(&mut *cluster.client(1, PATIENCE).await).await;
+    assert_registers_and_set(&mut *cluster.client(1, TIMEOUT).await).await;
     // Others see it too, and one of them is primary.
-    assert_eq!(register(&mut *cluster.client(2, PATIENCE).await, "read", Value::Nil).await, holds(2));
+    assert_eq!(register(&mut *cluster.client(2, TIMEOUT).await, "read", Value::Nil).await, holds(2));
     assert!(cluster.primary().await.is_some());
 }
 
@@ -291,7 +291,7 @@ async fn postgres() {
     }
     let mut cluster = Cluster::new(file, 1, &[]);
     cluster.start_all().await;
-    does_what_is_asked(&mut *cluster.client(0, PATIENCE).await).await;
-    counts(&mut *cluster.client(0, PATIENCE).await).await;
-    tells_doubt_from_failure(&mut cluster).await;
+    assert_registers_and_set(&mut *cluster.client(0, TIMEOUT).await).await;
+    assert_counters(&mut *cluster.client(0, TIMEOUT).await).await;
+    assert_fail_and_info_outcomes(&mut cluster).await;
 }

@@ -69,12 +69,12 @@ impl<G: Generator, F: FnMut(&Op) -> bool + Send> Generator for Filter<G, F> {
 #[derive(Clone, Debug)]
 pub struct Inspect<G, F> {
     generator: G,
-    look: F,
+    observe: F,
 }
 
 impl<G, F> Inspect<G, F> {
-    pub(super) fn new(generator: G, look: F) -> Self {
-        Inspect { generator, look }
+    pub(super) fn new(generator: G, observe: F) -> Self {
+        Inspect { generator, observe }
     }
 }
 
@@ -82,7 +82,7 @@ impl<G: Generator, F: FnMut(u64, Thread, &Op) + Send> Generator for Inspect<G, F
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         let next = self.generator.next(ctx);
         if let Next::Invoke(thread, op) = &next {
-            (self.look)(ctx.time, *thread, op);
+            (self.observe)(ctx.time, *thread, op);
         }
         next
     }

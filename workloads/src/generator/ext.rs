@@ -75,9 +75,9 @@ pub trait GeneratorExt: Generator + Sized {
         Filter::new(self, keep)
     }
 
-    /// Shows each operation, with its time and thread, to `look`.
-    fn inspect<F: FnMut(u64, Thread, &Op) + Send>(self, look: F) -> Inspect<Self, F> {
-        Inspect::new(self, look)
+    /// Shows each operation, with its time and thread, to `observe`.
+    fn inspect<F: FnMut(u64, Thread, &Op) + Send>(self, observe: F) -> Inspect<Self, F> {
+        Inspect::new(self, observe)
     }
 
     /// Only on the clients' threads.
@@ -90,9 +90,9 @@ pub trait GeneratorExt: Generator + Sized {
         On::nemesis(self)
     }
 
-    /// Only on the threads of which `these` is true; it must always say the same of a thread.
-    fn on_threads(self, these: impl Fn(Thread) -> bool + Send + 'static) -> On<Self> {
-        On::threads(self, these)
+    /// Only on the threads of which `predicate` is true; it must always say the same of a thread.
+    fn on_threads(self, predicate: impl Fn(Thread) -> bool + Send + 'static) -> On<Self> {
+        On::threads(self, predicate)
     }
 
     /// Of no particular type, so that it can stand in a list with others.

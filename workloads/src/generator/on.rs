@@ -5,18 +5,18 @@ use checkers::Event;
 use super::{Context, Generator, Next, Thread};
 
 /// Which threads.
-enum Among {
+enum ThreadFilter {
     Clients,
     Nemesis,
-    Those(Box<dyn Fn(Thread) -> bool + Send>),
+    Matching(Box<dyn Fn(Thread) -> bool + Send>),
 }
 
-impl Among {
+impl ThreadFilter {
     fn contains(&self, thread: Thread) -> bool {
         match self {
-            Among::Clients => thread != Thread::Nemesis,
-            Among::Nemesis => thread == Thread::Nemesis,
-            Among::Those(these) => these(thread),
+            ThreadFilter::Clients => thread != Thread::Nemesis,
+            ThreadFilter::Nemesis => thread == Thread::Nemesis,
+            ThreadFilter::Matching(predicate) => predicate(thread),
         }
     }
 
@@ -26,10 +26,10 @@ impl Among {
         let nemesis = || threads.iter().position(|thread| *thread == Thread::Nemesis);
         match (self, threads) {
             // The nemesis rests for seconds between faults, so it is usually idle longest.
-            (Among::Clients, [Thread::Nemesis, clients @ ..]) => return clients,
-            (Among::Clients, [clients @ .., Thread::Nemesis]) => return clients,
-            (Among::Clients, _) if nemesis().is_none() => return threads,
-            (Among::Nemesis, _) => {
+            (ThreadFilter::Clients, [Thread::Nemesis, clients @ ..]) => return clients,
+            (ThreadFilter::Clients, [clients @ .., Thread::Nemesis]) => return clients,
+            (ThreadFilter::Clients, _) if nemesis().is_none() => return threads,
+            (ThreadFilter::Nemesis, _) => {
                 return if nemesis().is_some() { &[Thread::Nemesis] } else { &[] };
             }
             _ => {}
@@ -45,27 +45,27 @@ impl Among {
 /// [`on_threads`](super::GeneratorExt::on_threads).
 pub struct On<G> {
     generator: G,
-    among: Among,
+    among: ThreadFilter,
     threads: Option<Vec<Thread>>,
     /// Kept to spare the allocation.
     free: Vec<Thread>,
 }
 
 impl<G: Generator> On<G> {
-    fn new(generator: G, among: Among) -> Self {
+    fn new(generator: G, among: ThreadFilter) -> Self {
         On { generator, among, threads: None, free: Vec::new() }
     }
 
     pub(super) fn clients(generator: G) -> Self {
-        Self::new(generator, Among::Clients)
+        Self::new(generator, ThreadFilter::Clients)
     }
 
     pub(super) fn nemesis(generator: G) -> Self {
-        Self::new(generator, Among::Nemesis)
+        Self::new(generator, ThreadFilter::Nemesis)
     }
 
-    pub(super) fn threads(generator: G, these: impl Fn(Thread) -> bool + Send + 'static) -> Self {
-        Self::new(generator, Among::Those(Box::new(these)))
+    pub(super) fn threads(generator: G, predicate: impl Fn(Thread) -> bool + Send + 'static) -> Self {
+        Self::new(generator, ThreadFilter::Matching(Box::new(predicate)))
     }
 }
 
@@ -143,10 +143,10 @@ mod tests {
         let (a, b, n) = (Thread::Client(1), Thread::Client(0), Thread::Nemesis);
         for free in [vec![n, a, b], vec![a, n, b], vec![a, b, n], vec![a, b]] {
             let mut copy = Vec::new();
-            assert_eq!(Among::Clients.select(&free, &mut copy), [a, b]);
+            assert_eq!(ThreadFilter::Clients.select(&free, &mut copy), [a, b]);
             let nemesis: &[Thread] = if free.contains(&n) { &[n] } else { &[] };
-            assert_eq!(Among::Nemesis.select(&free, &mut copy), nemesis);
-            let one = Among::Those(Box::new(move |thread| thread == b));
+            assert_eq!(ThreadFilter::Nemesis.select(&free, &mut copy), nemesis);
+            let one = ThreadFilter::Matching(Box::new(move |thread| thread == b));
             assert_eq!(one.select(&free, &mut copy), [b]);
         }
     }

@@ -58,7 +58,7 @@ impl<G: Generator> Generator for Paced<G> {
         let due = *self.due.get_or_insert(ctx.time);
         if ctx.time < due {
             // The end must not wait for an operation that will never be.
-            return match self.generator.next(&mut ctx.with_nobody_free()) {
+            return match self.generator.next(&mut ctx.without_free_threads()) {
                 Next::Done => Next::Done,
                 Next::Pending(at) => Next::Pending(earlier(at, Some(due))),
                 Next::Invoke(..) => unreachable!("a generator emitted although no thread is free"),

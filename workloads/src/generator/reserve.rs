@@ -48,14 +48,14 @@ pub struct Reserve<G> {
 }
 
 impl<G: Generator> Reserve<G> {
-    fn deal_out(&mut self, threads: &[Thread]) -> ByThread<usize> {
+    fn assign_threads(&mut self, threads: &[Thread]) -> ByThread<usize> {
         let rest = self.sizes.len();
         let mut group_of = ByThread::default();
-        let mut places =
+        let mut slots =
             self.sizes.iter().enumerate().flat_map(|(group, &size)| (0..size).map(move |_| group));
         for &thread in threads {
             let group = match thread {
-                Thread::Client(_) => places.next().unwrap_or(rest),
+                Thread::Client(_) => slots.next().unwrap_or(rest),
                 Thread::Nemesis => rest,
             };
             *group_of.entry(thread) = group;
@@ -74,7 +74,7 @@ impl<G: Generator> Generator for Reserve<G> {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         let group_of = match self.group_of.take() {
             Some(group_of) => group_of,
-            None => self.deal_out(ctx.threads),
+            None => self.assign_threads(ctx.threads),
         };
         self.order.clear();
         for group in &mut self.groups {

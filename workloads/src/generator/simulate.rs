@@ -9,7 +9,7 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::by_thread::ByThread;
-use super::{Generator, Next, Roster, Thread, nanoseconds};
+use super::{Generator, Next, Thread, Workers, nanoseconds};
 use crate::client::{Op, Outcome};
 
 /// A run in virtual time, with its bounds.
@@ -73,8 +73,8 @@ impl Simulation {
             simulation: *self,
             generator,
             respond,
-            roster: Roster::new(self.clients, self.nemesis),
-            chance: ChaCha8Rng::seed_from_u64(self.seed),
+            workers: Workers::new(self.clients, self.nemesis),
+            generator_rng: ChaCha8Rng::seed_from_u64(self.seed),
             responses,
             time: 0,
             due: BinaryHeap::new(),
@@ -206,8 +206,8 @@ struct Run<'g, G: ?Sized, R> {
     simulation: Simulation,
     generator: &'g mut G,
     respond: R,
-    roster: Roster,
-    chance: ChaCha8Rng,
+    workers: Workers,
+    generator_rng: ChaCha8Rng,
     responses: ChaCha8Rng,
     time: u64,
     /// When, in which order of invocation, and who completes.
@@ -230,7 +230,7 @@ where
                 break self.drain(End::OperationLimit);
             }
             self.asks += 1;
-            match self.roster.ask(self.generator, self.time, &mut self.chance) {
+            match self.workers.ask(self.generator, self.time, &mut self.generator_rng) {
                 Next::Invoke(thread, op) => self.invoke(thread, op),
                 Next::Done => break self.drain(End::Done),
                 Next::Pending(at) => {
@@ -249,8 +249,8 @@ where
     }
 
     fn invoke(&mut self, thread: Thread, op: Op) {
-        assert!(self.roster.begin(thread), "the generator chose {thread:?} for {op:?}, which is not free");
-        let process = self.roster.process_of(thread);
+        assert!(self.workers.begin(thread), "the generator chose {thread:?} for {op:?}, which is not free");
+        let process = self.workers.process_of(thread);
         let call = Call { time: self.time, thread, process, op: &op };
         let Response { latency, mut outcome, echo } = (self.respond)(&call, &mut self.responses);
         if echo {
@@ -282,11 +282,11 @@ where
             Outcome::Info(error) => (EventType::Info, op.value, Some(error)),
         };
         let event_type = if thread == Thread::Nemesis { EventType::Info } else { event_type };
-        let mut event = Event::new(self.time, self.roster.process_of(thread), event_type, op.f, value);
+        let mut event = Event::new(self.time, self.workers.process_of(thread), event_type, op.f, value);
         event.extra = error.map(|error| Box::new(Extra { error: Some(error), ..Extra::default() }));
         match event_type {
-            EventType::Info => self.roster.end_crashed(thread),
-            _ => self.roster.end(thread),
+            EventType::Info => self.workers.end_crashed(thread),
+            _ => self.workers.end(thread),
         }
         self.record(thread, event);
     }

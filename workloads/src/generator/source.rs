@@ -130,18 +130,18 @@ impl Generator for Sleep {
 }
 
 /// Says `message` with the time (ns since the run began) when its turn has come, emits nothing,
-/// and ends. `say` is the caller's, since a generator writes nowhere itself.
-pub fn log<F>(message: impl Into<String>, say: F) -> Log<F>
+/// and ends. `sink` is the caller's, since a generator writes nowhere itself.
+pub fn log<F>(message: impl Into<String>, sink: F) -> Log<F>
 where
     F: FnOnce(u64, &str) + Send,
 {
-    Log { message: message.into(), say: Some(say) }
+    Log { message: message.into(), sink: Some(sink) }
 }
 
 /// See [`log`].
 pub struct Log<F> {
     message: String,
-    say: Option<F>,
+    sink: Option<F>,
 }
 
 impl<F> Generator for Log<F>
@@ -149,8 +149,8 @@ where
     F: FnOnce(u64, &str) + Send,
 {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
-        if let Some(say) = self.say.take() {
-            say(ctx.time, &self.message);
+        if let Some(sink) = self.sink.take() {
+            sink(ctx.time, &self.message);
         }
         Next::Done
     }
@@ -210,11 +210,11 @@ mod tests {
 
     #[test]
     fn log_speaks_once_when_its_turn_has_come() {
-        let (say, said) = std::sync::mpsc::channel();
-        let message = log("healed", move |time, text| say.send(format!("{time} {text}")).unwrap());
+        let (sink, logged) = std::sync::mpsc::channel();
+        let message = log("healed", move |time, text| sink.send(format!("{time} {text}")).unwrap());
         let generator =
             concat(vec![sleep(Duration::from_nanos(7)).boxed(), message.boxed(), ops([op(1)]).boxed()]);
         assert_eq!(calls(1, generator), ["0.000007ms 0 w 1"]);
-        assert_eq!(said.iter().collect::<Vec<_>>(), ["7 healed"]);
+        assert_eq!(logged.iter().collect::<Vec<_>>(), ["7 healed"]);
     }
 }

@@ -18,7 +18,7 @@ struct Memory {
     checks_owner: bool,
 }
 
-const SOUND: Memory =
+const CORRECT: Memory =
     Memory { holder: None, token: 0, largest_written: 0, expires: true, checks_owner: true };
 
 impl Memory {
@@ -28,14 +28,14 @@ impl Memory {
             let token = token.map(|token| entry("token", token));
             Outcome::Ok(Value::Map([entry("lease_ms", lease as i64)].into_iter().chain(token).collect()))
         };
-        let refused = |why: &str| Outcome::Fail(Value::from(why));
-        let Some(process) = call.process.number() else { return refused("nobody") };
+        let rejected = |reason: &str| Outcome::Fail(Value::from(reason));
+        let Some(process) = call.process.number() else { return rejected("nobody") };
         self.holder = self.holder.filter(|(_, until)| !self.expires || call.time < *until);
         let owns = self.holder.is_some_and(|(holder, _)| holder == process || !self.checks_owner);
         let until = call.time + LEASE_MS * NS_PER_MS;
         match call.op.f.as_str() {
             CRASH => Outcome::Info(Value::Nil),
-            "acquire" if self.holder.is_some() => refused("held"),
+            "acquire" if self.holder.is_some() => rejected("held"),
             "acquire" => {
                 self.token += 1;
                 self.holder = Some((process, until));
@@ -52,18 +52,18 @@ impl Memory {
             "write" => {
                 let token = call.op.value["token"].as_int().unwrap();
                 if token < self.largest_written && call.op.value["fenced"] != false {
-                    return refused("the token is too old");
+                    return rejected("the token is too old");
                 }
                 self.largest_written = token;
                 Outcome::Ok(call.op.value.clone())
             }
-            _ => refused("the lock was lost"),
+            _ => rejected("the lock was lost"),
         }
     }
 }
 
 /// What the checkers say of a minute of ten clients, and how often each thing was done.
-fn minute(options: LockOptions, mut lock: Memory) -> (Vec<CheckResult>, [usize; 4]) {
+fn run_one_minute(options: LockOptions, mut lock: Memory) -> (Vec<CheckResult>, [usize; 4]) {
     let workload = Lock::new(options);
     let run = WorkloadOptions { concurrency: 10, nodes: 5, compare_and_set: true };
     let mut load = workload.generator(&run).time_limit(Duration::from_secs(60));
@@ -73,19 +73,18 @@ fn minute(options: LockOptions, mut lock: Memory) -> (Vec<CheckResult>, [usize; 
     });
     let history = trace.history().unwrap();
     let ok = |f: &str| trace.events.iter().filter(|e| e.event_type == EventType::Ok && e.f == *f).count();
-    let judgements =
-        workload.checkers().into_iter().map(|checker| checker.check(&history, &Budget::default()));
-    (judgements.collect(), ["acquire", "renew", "write", "release"].map(ok))
+    let results = workload.checkers().into_iter().map(|checker| checker.check(&history, &Budget::default()));
+    (results.collect(), ["acquire", "renew", "write", "release"].map(ok))
 }
 
-fn problems(judgement: &CheckResult) -> Vec<&str> {
+fn problems(result: &CheckResult) -> Vec<&str> {
     fn problem(evidence: &Evidence) -> &str {
         match evidence {
             Evidence::Finding(finding) => &finding.problem,
             other => panic!("{other:?}"),
         }
     }
-    let mut problems: Vec<&str> = judgement.evidence.iter().map(problem).collect();
+    let mut problems: Vec<&str> = result.evidence.iter().map(problem).collect();
     problems.sort_unstable();
     problems.dedup();
     problems
@@ -93,9 +92,9 @@ fn problems(judgement: &CheckResult) -> Vec<&str> {
 
 #[test]
 fn a_sound_lock_with_fencing_is_valid_whoever_stalls_or_crashes() {
-    let (judgements, [acquired, renewed, written, released]) = minute(LockOptions::default(), SOUND);
-    for judgement in judgements {
-        assert_eq!(judgement.verdict, Verdict::Valid, "{}", judgement.reason);
+    let (results, [acquired, renewed, written, released]) = run_one_minute(LockOptions::default(), CORRECT);
+    for result in results {
+        assert_eq!(result.verdict, Verdict::Valid, "{}", result.reason);
     }
     assert!(acquired > 200 && renewed > 50 && written > 300, "{acquired} {renewed} {written}");
     assert!(released < acquired, "some did not live to let go, or had lost it");
@@ -104,23 +103,23 @@ fn a_sound_lock_with_fencing_is_valid_whoever_stalls_or_crashes() {
 #[test]
 fn without_fencing_those_who_stood_still_write_with_old_tokens() {
     let unfenced = LockOptions { fencing: false, ..LockOptions::default() };
-    let (judgements, _) = minute(unfenced.clone(), SOUND);
-    assert_eq!(problems(&judgements[0]), ["stale-token-accepted"]);
-    let (judgements, _) = minute(LockOptions { stall_one_in: 0, ..unfenced }, SOUND);
-    assert_eq!(judgements[0].verdict, Verdict::Valid, "nobody came too late: {}", judgements[0].reason);
+    let (results, _) = run_one_minute(unfenced.clone(), CORRECT);
+    assert_eq!(problems(&results[0]), ["stale-token-accepted"]);
+    let (results, _) = run_one_minute(LockOptions { stall_one_in: 0, ..unfenced }, CORRECT);
+    assert_eq!(results[0].verdict, Verdict::Valid, "nobody came too late: {}", results[0].reason);
 }
 
 #[test]
 fn a_lock_that_anybody_can_let_go_is_held_twice() {
-    let naive = Memory { checks_owner: false, ..SOUND };
-    let (judgements, _) = minute(LockOptions::default(), naive);
-    assert_eq!(problems(&judgements[0]), ["two-holders"]);
+    let naive = Memory { checks_owner: false, ..CORRECT };
+    let (results, _) = run_one_minute(LockOptions::default(), naive);
+    assert_eq!(problems(&results[0]), ["two-holders"]);
 }
 
 #[test]
 fn a_lock_that_never_expires_dies_with_its_holder() {
-    let (judgements, _) = minute(LockOptions::default(), Memory { expires: false, ..SOUND });
-    assert_eq!((judgements[0].verdict, problems(&judgements[1])), (Verdict::Valid, vec!["deadlock"]));
+    let (results, _) = run_one_minute(LockOptions::default(), Memory { expires: false, ..CORRECT });
+    assert_eq!((results[0].verdict, problems(&results[1])), (Verdict::Valid, vec!["deadlock"]));
 }
 
 #[test]
@@ -144,8 +143,8 @@ fn settings_are_what_can_be_set() {
     let mut lock = Lock::default();
     for (setting, value) in lock.settings().iter().zip(["false", "0", "7"]) {
         assert_eq!(lock.set(setting.name, value), Ok(()));
-        let refused = lock.set(setting.name, "often").unwrap_err();
-        assert!(refused.contains("often") && refused.contains("write"), "{refused}");
+        let rejected = lock.set(setting.name, "often").unwrap_err();
+        assert!(rejected.contains("often") && rejected.contains("write"), "{rejected}");
     }
     let expected = LockOptions { fencing: false, stall_one_in: 0, crash_one_in: 7, ..LockOptions::default() };
     assert_eq!(lock.options, expected);

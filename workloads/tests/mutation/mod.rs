@@ -30,16 +30,16 @@ impl Case {
     fn all() -> impl Iterator<Item = Case> {
         let all = workloads::all().iter().map(|entry| Case::new(entry.name, &[]));
         all.inspect(|case| {
-            assert_eq!(case.objection(&case.steps, &Initial::default()), None, "{}", case.name)
+            assert_eq!(case.rejection_reason(&case.steps, &Initial::default()), None, "{}", case.name)
         })
     }
 
     /// Why the history is not valid.
-    fn objection(&self, steps: &[Step], initial: &Initial) -> Option<String> {
+    fn rejection_reason(&self, steps: &[Step], initial: &Initial) -> Option<String> {
         let history = history(steps);
         let mut all =
             self.checkers.iter().map(|checker| initial.check(checker.as_ref(), &history, &Budget::default()));
-        all.find(|judgement| judgement.verdict != Verdict::Valid).map(|judgement| judgement.reason)
+        all.find(|result| result.verdict != Verdict::Valid).map(|result| result.reason)
     }
 
     /// Applies `mutate` to one successful operation at a time, given its place and answer; `None` skips it.
@@ -52,7 +52,7 @@ impl Case {
             if mutate(&mut steps, at, answer).is_some() {
                 *count += 1;
                 assert!(
-                    self.objection(&steps, &Initial::default()).is_some(),
+                    self.rejection_reason(&steps, &Initial::default()).is_some(),
                     "{}: step {at}, {step:?}",
                     self.name
                 );
@@ -99,7 +99,7 @@ fn numbers(value: &Value) -> Vec<i64> {
 }
 
 /// Whether the answer shows the effect of an earlier operation, in a way that the workload's promise covers.
-fn shows_the_past(workload: &str, op: &Op, answer: &Value) -> bool {
+fn depends_on_earlier_op(workload: &str, op: &Op, answer: &Value) -> bool {
     match op.f.as_str() {
         "read" if workload == "convergence" => false,
         "read" | "final-read" | "dequeue" | "watch" | "cas" => !numbers(answer).is_empty(),
@@ -147,7 +147,7 @@ fn a_changed_key_is_never_valid() {
             let step = &mut steps[at];
             (step.op.value, step.outcome) =
                 (with_other_key(&step.op.value)?, Outcome::Ok(with_other_key(answer)?));
-            shows_the_past(case.name, &step.op, answer).then_some(())
+            depends_on_earlier_op(case.name, &step.op, answer).then_some(())
         });
     }
 }
@@ -162,7 +162,7 @@ fn an_operation_moved_before_its_cause_is_never_valid() {
         case.assert_detected(|steps, at, answer| {
             let step = steps.remove(at);
             let moved = Step { time: 0, process: Process::client(9_999)?, ..step };
-            shows_the_past(case.name, &moved.op, answer).then(|| steps.insert(0, moved))
+            depends_on_earlier_op(case.name, &moved.op, answer).then(|| steps.insert(0, moved))
         });
     }
 }
@@ -183,8 +183,8 @@ fn a_changed_initial_state_is_never_valid() {
                 true,
             ),
             "lock" | "locks" => {
-                assert_eq!(empty.objection(&empty.steps, &Initial::of(0)), None);
-                assert!(empty.objection(&empty.steps, &Initial::of(FOREIGN)).is_some());
+                assert_eq!(empty.rejection_reason(&empty.steps, &Initial::of(0)), None);
+                assert!(empty.rejection_reason(&empty.steps, &Initial::of(FOREIGN)).is_some());
                 continue;
             }
             name => {
@@ -197,9 +197,9 @@ fn a_changed_initial_state_is_never_valid() {
         };
         let state = |value: i64| if is_list { Initial::of(vec![value.into()]) } else { Initial::of(value) };
         let filled = Case::new(empty.name, &setup);
-        assert_eq!(filled.objection(&filled.steps, &state(-7)), None, "{}", filled.name);
+        assert_eq!(filled.rejection_reason(&filled.steps, &state(-7)), None, "{}", filled.name);
         for (case, wrong) in [(&empty, state(-7)), (&filled, state(-8)), (&filled, Initial::default())] {
-            assert!(case.objection(&case.steps, &wrong).is_some(), "{} from {wrong:?}", case.name);
+            assert!(case.rejection_reason(&case.steps, &wrong).is_some(), "{} from {wrong:?}", case.name);
         }
     }
 }

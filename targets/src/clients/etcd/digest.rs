@@ -14,47 +14,51 @@ use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{BASE64, Etcd, call, number};
-use crate::clients::definite::Trouble;
+use crate::clients::definite::ClientError;
 
 /// How long members may take to catch up with each other.
-const LIMIT: Duration = Duration::from_secs(10);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often they are asked meanwhile.
-const ASK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How many keys are read at once.
 const PAGE: usize = 5_000;
 /// How long one may take to answer.
-const ANSWER_LIMIT: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The hash of each member at one revision, which all of them have.
-pub(super) async fn of_all(how: &Etcd, addresses: &[String]) -> Vec<Result<String, String>> {
-    let deadline = Instant::now() + LIMIT;
-    let mut wanted = Place::default();
+pub(super) async fn collect(config: &Etcd, addresses: &[String]) -> Vec<Result<String, String>> {
+    let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+    let mut wanted = Progress::default();
     let mut digests: Vec<Result<String, String>> = Vec::new();
     for address in addresses {
-        if let Ok(place) = place(how, address).await {
-            wanted.revision = wanted.revision.max(place.revision);
-            wanted.index = wanted.index.max(place.index);
+        if let Ok(progress) = progress(config, address).await {
+            wanted.revision = wanted.revision.max(progress.revision);
+            wanted.index = wanted.index.max(progress.index);
         }
     }
     for address in addresses {
         let mut has_applied_all = false;
         let digest = loop {
-            let found = match place(how, address).await {
-                Ok(has) if has.revision >= wanted.revision => hash(how, address, wanted.revision).await,
-                // It had applied the same log before it was asked, and came to something else.
-                Ok(has) if has_applied_all => Ok(format!("nothing beyond revision {}", has.revision)),
-                // It tells its revision first: what it applied in between is only in its index.
-                Ok(has) if has.index >= wanted.index => {
-                    has_applied_all = true;
-                    Err(format!("it has just applied {} entries", has.index))
+            let found = match progress(config, address).await {
+                Ok(current) if current.revision >= wanted.revision => {
+                    hash(config, address, wanted.revision).await
                 }
-                Ok(has) => Err(format!("it has applied {} entries, others {}", has.index, wanted.index)),
+                // It had applied the same log before it was asked, and came to something else.
+                Ok(current) if has_applied_all => Ok(format!("nothing beyond revision {}", current.revision)),
+                // It tells its revision first: what it applied in between is only in its index.
+                Ok(current) if current.index >= wanted.index => {
+                    has_applied_all = true;
+                    Err(format!("it has just applied {} entries", current.index))
+                }
+                Ok(current) => {
+                    Err(format!("it has applied {} entries, others {}", current.index, wanted.index))
+                }
                 Err(reason) => Err(reason),
             };
             if found.is_ok() || Instant::now() >= deadline {
                 break found;
             }
-            sleep(ASK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         };
         digests.push(digest);
     }
@@ -63,21 +67,21 @@ pub(super) async fn of_all(how: &Etcd, addresses: &[String]) -> Vec<Result<Strin
 
 /// How far a member is.
 #[derive(Clone, Copy, Default)]
-struct Place {
+struct Progress {
     /// Of its data.
     revision: u64,
     /// Of the log that it has applied.
     index: u64,
 }
 
-async fn place(how: &Etcd, address: &str) -> Result<Place, String> {
-    let status = ask(how, address, "maintenance/status", json!({})).await?;
+async fn progress(config: &Etcd, address: &str) -> Result<Progress, String> {
+    let status = ask(config, address, "maintenance/status", json!({})).await?;
     let revision = number(&status["header"]["revision"]).ok_or("it tells no revision")?;
     let index = number(&status["raftAppliedIndex"]).ok_or("it does not tell what it has applied")?;
-    Ok(Place { revision, index })
+    Ok(Progress { revision, index })
 }
 
-async fn hash(how: &Etcd, address: &str, at: u64) -> Result<String, String> {
+async fn hash(config: &Etcd, address: &str, at: u64) -> Result<String, String> {
     let mut hasher = DefaultHasher::new();
     let mut count = 0;
     // The smallest key, and as the end of a range no end.
@@ -90,7 +94,7 @@ async fn hash(how: &Etcd, address: &str, at: u64) -> Result<String, String> {
             "serializable": true,
             "limit": PAGE.to_string(),
         });
-        let answer = ask(how, address, "kv/range", range).await?;
+        let answer = ask(config, address, "kv/range", range).await?;
         let pairs = answer["kvs"].as_array().map(Vec::as_slice).unwrap_or_default();
         // With the revisions that changed each.
         pairs.iter().for_each(|pair| pair.to_string().hash(&mut hasher));
@@ -102,8 +106,8 @@ async fn hash(how: &Etcd, address: &str, at: u64) -> Result<String, String> {
     Ok(format!("{count} keys with the hash {:016x} at revision {at}", hasher.finish()))
 }
 
-async fn ask(how: &Etcd, address: &str, path: &str, body: Json) -> Result<Json, String> {
-    let asked = async { call(&mut how.dial(address).await?, path, &body).await };
-    let answer = timeout(ANSWER_LIMIT, asked).await.map_err(|_| "no answer".to_owned())?;
-    answer.map_err(|trouble: Trouble| trouble.reason)
+async fn ask(config: &Etcd, address: &str, path: &str, body: Json) -> Result<Json, String> {
+    let asked = async { call(&mut config.dial(address).await?, path, &body).await };
+    let answer = timeout(RESPONSE_TIMEOUT, asked).await.map_err(|_| "no answer".to_owned())?;
+    answer.map_err(|error: ClientError| error.reason)
 }

@@ -12,21 +12,21 @@ use serde_json::{Value as Json, json};
 use tokio::time::timeout;
 
 use super::{BASE64, Etcd, call, number, unexpected};
-use crate::clients::definite::{Meaning, Trouble};
+use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::web::WebConnection;
-use crate::locks::{Grant, LockService, ResourceWrite, lost, too_old};
+use crate::locks::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 
 /// etcd counts leases in whole seconds, and may grant more than it is asked for.
 const LEASE_SECONDS: u64 = 1;
 /// The key that has the name of who leads.
 const LEADER: &str = "leader";
 /// How long a connection may take.
-const CONNECT_LIMIT: Duration = Duration::from_millis(500);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A lock of the cluster that a member belongs to, for one client.
 pub struct EtcdLock {
     address: String,
-    how: Etcd,
+    config: Etcd,
     /// Taken out while a request is under way, so that one that is given up takes it along.
     web: Option<WebConnection>,
     /// The key that is the lock, and the one that it protects.
@@ -38,41 +38,43 @@ pub struct EtcdLock {
 
 impl EtcdLock {
     /// The lock of this name, asked for at `address`, by a client that speaks so.
-    pub fn new(address: &str, name: &str, how: Etcd) -> Self {
+    pub fn new(address: &str, name: &str, config: Etcd) -> Self {
         EtcdLock {
             address: address.to_owned(),
             web: None,
-            lock: how.key(&format!("{name}lock")),
-            resource: how.key("resource"),
+            lock: config.key(&format!("{name}lock")),
+            resource: config.key("resource"),
             lease: None,
-            how,
+            config,
         }
     }
 
-    async fn call(&mut self, path: &str, body: Json) -> Result<Json, Trouble> {
+    async fn call(&mut self, path: &str, body: Json) -> Result<Json, ClientError> {
         let mut web = match self.web.take().filter(WebConnection::is_open) {
             Some(web) => web,
-            None => match timeout(CONNECT_LIMIT, self.how.dial(&self.address)).await {
+            None => match timeout(CONNECT_TIMEOUT, self.config.dial(&self.address)).await {
                 Ok(opened) => opened?,
-                Err(_) => return Err(Trouble::unsent(format!("no connection to {} in time", self.address))),
+                Err(_) => {
+                    return Err(ClientError::unsent(format!("no connection to {} in time", self.address)));
+                }
             },
         };
         let answer = call(&mut web, path, &body).await;
-        if !matches!(&answer, Err(trouble) if trouble.meaning == Meaning::Doubtful) {
+        if !matches!(&answer, Err(error) if error.meaning == ErrorClass::Doubtful) {
             self.web = Some(web);
         }
         answer
     }
 
     /// The pair of a key; null if it is not there.
-    async fn find(&mut self, key: &str) -> Result<Json, Trouble> {
+    async fn find(&mut self, key: &str) -> Result<Json, ClientError> {
         let mut found = self.call("kv/range", json!({"key": key})).await?;
         Ok(found["kvs"].get_mut(0).map(Json::take).unwrap_or_default())
     }
 
     /// Puts a key if it was last changed at this revision, 0 for one that is not there. Returns the
     /// revision of that, if it was.
-    async fn put_if(&mut self, key: &str, revision: &str, put: Json) -> Result<Option<u64>, Trouble> {
+    async fn put_if(&mut self, key: &str, revision: &str, put: Json) -> Result<Option<u64>, ClientError> {
         let same = json!({"key": key, "target": "MOD", "result": "EQUAL", "mod_revision": revision});
         let body = json!({"compare": [same], "success": [{"request_put": put}]});
         let done = self.call("kv/txn", body).await?;
@@ -89,7 +91,7 @@ fn time_left(lease: &Json) -> Option<Duration> {
 
 #[async_trait]
 impl LockService for EtcdLock {
-    async fn acquire(&mut self) -> Result<Option<Grant>, Trouble> {
+    async fn acquire(&mut self) -> Result<Option<Grant>, ClientError> {
         self.lease = None;
         let key = self.lock.clone();
         if !self.find(&key).await?.is_null() {
@@ -113,22 +115,22 @@ impl LockService for EtcdLock {
         }
     }
 
-    async fn renew(&mut self) -> Result<Duration, Trouble> {
-        let id = self.lease.clone().ok_or_else(lost)?;
+    async fn renew(&mut self) -> Result<Duration, ClientError> {
+        let id = self.lease.clone().ok_or_else(lock_lost)?;
         let kept = self.call("lease/keepalive", json!({"ID": id})).await?;
-        let lease = time_left(&kept).ok_or_else(lost)?;
+        let lease = time_left(&kept).ok_or_else(lock_lost)?;
         // A keep-alive does not go through Raft, so a deposed leader can confirm a revoked lease.
         let key = self.lock.clone();
-        if self.find(&key).await?["lease"] == id.as_str() { Ok(lease) } else { Err(lost()) }
+        if self.find(&key).await?["lease"] == id.as_str() { Ok(lease) } else { Err(lock_lost()) }
     }
 
-    async fn release(&mut self) -> Result<(), Trouble> {
-        let id = self.lease.take().ok_or_else(lost)?;
+    async fn release(&mut self) -> Result<(), ClientError> {
+        let id = self.lease.take().ok_or_else(lock_lost)?;
         self.call("lease/revoke", json!({"ID": id})).await.map(drop)
     }
 
-    async fn leader(&mut self, name: &str) -> Result<(i64, String), Trouble> {
-        let key = self.how.key(LEADER);
+    async fn leader(&mut self, name: &str) -> Result<(i64, String), ClientError> {
+        let key = self.config.key(LEADER);
         let mut found = self.find(&key).await?;
         if found.is_null() {
             // Nobody keeps this lease alive, so that there are many elections.
@@ -140,11 +142,11 @@ impl LockService for EtcdLock {
         let term = number(&found["mod_revision"]).and_then(|at| i64::try_from(at).ok());
         let leader = BASE64.decode(found["value"].as_str().unwrap_or_default()).unwrap_or_default();
         // It may be over again.
-        let term = term.ok_or_else(|| Trouble::refused("nobody leads"))?;
+        let term = term.ok_or_else(|| ClientError::refused("nobody leads"))?;
         Ok((term, String::from_utf8_lossy(&leader).into_owned()))
     }
 
-    async fn write(&mut self, write: ResourceWrite) -> Result<(), Trouble> {
+    async fn write(&mut self, write: ResourceWrite) -> Result<(), ClientError> {
         let key = self.resource.clone();
         let put = json!({"key": key, "value": BASE64.encode(format!("{} {}", write.token, write.value))});
         if !write.fenced {
@@ -155,12 +157,12 @@ impl LockService for EtcdLock {
         let text = String::from_utf8_lossy(&bytes);
         let seen = text.split(' ').next().and_then(|token| token.parse::<i64>().ok());
         if seen.is_some_and(|seen| seen > write.token) {
-            return Err(too_old());
+            return Err(stale_token());
         }
         let revision = found["mod_revision"].as_str().unwrap_or("0");
         match self.put_if(&key, revision, put).await? {
             Some(_) => Ok(()),
-            None => Err(Trouble::refused("somebody else has written at the same time")),
+            None => Err(ClientError::refused("somebody else has written at the same time")),
         }
     }
 }

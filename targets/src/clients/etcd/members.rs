@@ -12,14 +12,17 @@ use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{BASE64, call, unexpected};
-use crate::clients::definite::Trouble;
+use crate::clients::definite::ClientError;
 use crate::clients::web::WebConnection;
+
+#[doc(hidden)]
+pub use crate::compat::etcd_members::*;
 
 /// How long a cluster may take for one change. It refuses any until all members have been connected for
 /// five seconds, and some may have been started just now.
-const CHANGE_LIMIT: Duration = Duration::from_secs(20);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long one server may take to answer.
-const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait before all servers are asked again.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
 
@@ -38,7 +41,7 @@ pub struct Member {
 
 /// What a cluster shall come to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wish<'a> {
+pub enum MembershipGoal<'a> {
     /// It stays as it is.
     Nothing,
     /// The server with this URL for its peers is a member, as far as it can be: it has a vote if it has
@@ -59,28 +62,28 @@ enum Change<'a> {
 ///
 /// # Errors
 /// In words, when that did not happen in time. It may still.
-pub async fn agree(addresses: &[String], wish: Wish<'_>) -> Result<Vec<Member>, String> {
-    let mut last_refusal = "no server answers".to_owned();
-    let deadline = Instant::now() + CHANGE_LIMIT;
+pub async fn reconcile(addresses: &[String], goal: MembershipGoal<'_>) -> Result<Vec<Member>, String> {
+    let mut last_error = "no server answers".to_owned();
+    let deadline = Instant::now() + CHANGE_TIMEOUT;
     while Instant::now() < deadline {
         for address in addresses {
-            match timeout(ANSWER_LIMIT, fulfil(address, wish)).await {
+            match timeout(RESPONSE_TIMEOUT, reconcile_at(address, goal)).await {
                 Ok(Ok(members)) => return Ok(members),
-                Ok(Err(refusal)) => last_refusal = format!("{address}: {refusal}"),
-                Err(_) => last_refusal = format!("{address}: no answer"),
+                Ok(Err(error)) => last_error = format!("{address}: {error}"),
+                Err(_) => last_error = format!("{address}: no answer"),
             }
         }
         sleep(ROUND_PAUSE).await;
     }
-    Err(format!("not done within {} s: {last_refusal}", CHANGE_LIMIT.as_secs()))
+    Err(format!("not done within {} s: {last_error}", CHANGE_TIMEOUT.as_secs()))
 }
 
 /// Does at one server whatever is left to do.
-async fn fulfil(address: &str, wish: Wish<'_>) -> Result<Vec<Member>, Trouble> {
+async fn reconcile_at(address: &str, goal: MembershipGoal<'_>) -> Result<Vec<Member>, ClientError> {
     let mut web = WebConnection::open(address).await?;
     loop {
         let members = members(&mut web).await?;
-        let (path, body) = match wish.next(&members) {
+        let (path, body) = match goal.next(&members) {
             None => return Ok(members),
             Some(Change::Add(url)) => ("add", json!({"peerURLs": [url], "isLearner": true})),
             Some(Change::Promote(id)) => ("promote", json!({"ID": id})),
@@ -90,7 +93,7 @@ async fn fulfil(address: &str, wish: Wish<'_>) -> Result<Vec<Member>, Trouble> {
     }
 }
 
-async fn members(web: &mut WebConnection) -> Result<Vec<Member>, Trouble> {
+async fn members(web: &mut WebConnection) -> Result<Vec<Member>, ClientError> {
     // 3.4 lists what the asked server knows. It knows all that was committed once it has answered a
     // linearizable read.
     call(web, "kv/range", &json!({"key": BASE64.encode("members")})).await?;
@@ -112,14 +115,15 @@ impl Member {
     }
 }
 
-impl<'a> Wish<'a> {
+impl<'a> MembershipGoal<'a> {
     /// What is to be changed next; nothing if it is fulfilled.
     fn next(self, members: &'a [Member]) -> Option<Change<'a>> {
-        let at = |url: &str| members.iter().find(|member| member.peer_urls.iter().any(|own| own == url));
+        let at =
+            |url: &str| members.iter().find(|member| member.peer_urls.iter().any(|peer_url| peer_url == url));
         match self {
-            Wish::Nothing => None,
-            Wish::Stranger(url) => at(url).map(|member| Change::Remove(&member.id)),
-            Wish::Member(url) => match at(url) {
+            MembershipGoal::Nothing => None,
+            MembershipGoal::Stranger(url) => at(url).map(|member| Change::Remove(&member.id)),
+            MembershipGoal::Member(url) => match at(url) {
                 None => Some(Change::Add(url)),
                 Some(member) => (member.learner && member.started).then_some(Change::Promote(&member.id)),
             },
@@ -138,8 +142,9 @@ mod tests {
             member.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
             vec![Member::read(&member).unwrap()]
         };
-        let (there, gone) = (Wish::Member("http://a:1"), Wish::Stranger("http://a:1"));
-        for (members, to_be_there, to_be_gone) in [
+        let (present, absent) =
+            (MembershipGoal::Member("http://a:1"), MembershipGoal::Stranger("http://a:1"));
+        for (members, to_join, to_leave) in [
             (vec![], Some(Change::Add("http://a:1")), None),
             (member(json!({"isLearner": true})), None, Some(Change::Remove("7"))),
             (
@@ -149,8 +154,8 @@ mod tests {
             ),
             (member(json!({"name": "a"})), None, Some(Change::Remove("7"))),
         ] {
-            assert_eq!((there.next(&members), gone.next(&members)), (to_be_there, to_be_gone), "{members:?}");
-            assert_eq!(Wish::Member("http://b:1").next(&members), Some(Change::Add("http://b:1")));
+            assert_eq!((present.next(&members), absent.next(&members)), (to_join, to_leave), "{members:?}");
+            assert_eq!(MembershipGoal::Member("http://b:1").next(&members), Some(Change::Add("http://b:1")));
         }
     }
 }

@@ -9,15 +9,15 @@ use checkers::Value;
 use serde_json::{Value as Json, json};
 
 use super::{BASE64, Etcd, call, unexpected, value_of};
-use crate::clients::definite::Trouble;
-use crate::clients::store::{Step, answered, to_text};
+use crate::clients::definite::ClientError;
+use crate::clients::store::{Step, to_text, with_read_results};
 use crate::clients::web::WebConnection;
 
 /// How often it is tried when others come between. Each time one of them gets on, so somebody always does.
 const ATTEMPTS: usize = 20;
 
 /// A key as it was found.
-struct Found {
+struct VersionedValue {
     /// When it was last changed, as etcd writes it; 0 for one that is not there.
     revision: String,
     value: Value,
@@ -26,29 +26,33 @@ struct Found {
 /// Adds to a register.
 pub(super) async fn increment(
     web: &mut WebConnection,
-    how: &Etcd,
+    config: &Etcd,
     key: &str,
     by: i64,
-) -> Result<Value, Trouble> {
+) -> Result<Value, ClientError> {
     for _ in 0..ATTEMPTS {
-        let found = read(web, how, &[key], false).await?;
+        let found = read(web, config, &[key], false).await?;
         let sum = found[key].value.as_int().unwrap_or(0) + by;
-        if replace(web, how, &found, &[(key, Value::Int(sum))]).await? {
+        if replace(web, config, &found, &[(key, Value::Int(sum))]).await? {
             return Ok(Value::Nil);
         }
     }
-    Err(others_were_quicker())
+    Err(too_many_conflicts())
 }
 
 /// Reads lists and appends to them.
-pub(super) async fn transact(web: &mut WebConnection, how: &Etcd, steps: &[Value]) -> Result<Value, Trouble> {
+pub(super) async fn transact(
+    web: &mut WebConnection,
+    config: &Etcd,
+    steps: &[Value],
+) -> Result<Value, ClientError> {
     let all: Vec<Step<'_>> = steps.iter().filter_map(Step::of).collect();
     let mut keys: Vec<&str> = all.iter().map(Step::key).collect();
     keys.sort_unstable();
     keys.dedup();
     let changes = all.iter().any(|step| matches!(step, Step::Append { .. }));
     for _ in 0..ATTEMPTS {
-        let found = read(web, how, &keys, !changes && how.serializable_reads).await?;
+        let found = read(web, config, &keys, !changes && config.serializable_reads).await?;
         let mut lists: BTreeMap<&str, Vec<Value>> = found
             .iter()
             .map(|(key, found)| (*key, found.value.as_list().unwrap_or_default().to_vec()))
@@ -66,25 +70,25 @@ pub(super) async fn transact(web: &mut WebConnection, how: &Etcd, steps: &[Value
         let puts: Vec<(&str, Value)> =
             changed.into_iter().map(|key| (key, Value::from(lists[key].clone()))).collect();
         // What was read together was there together.
-        if puts.is_empty() || replace(web, how, &found, &puts).await? {
-            return Ok(answered(steps, reads));
+        if puts.is_empty() || replace(web, config, &found, &puts).await? {
+            return Ok(with_read_results(steps, reads));
         }
     }
-    Err(others_were_quicker())
+    Err(too_many_conflicts())
 }
 
-fn others_were_quicker() -> Trouble {
-    Trouble::refused("others have changed it every time")
+fn too_many_conflicts() -> ClientError {
+    ClientError::refused("others have changed it every time")
 }
 
 /// All of these keys at one moment.
 async fn read<'k>(
     web: &mut WebConnection,
-    how: &Etcd,
+    config: &Etcd,
     keys: &[&'k str],
     serializable: bool,
-) -> Result<BTreeMap<&'k str, Found>, Trouble> {
-    let range = |key: &&str| json!({"request_range": {"key": how.key(key), "serializable": serializable}});
+) -> Result<BTreeMap<&'k str, VersionedValue>, ClientError> {
+    let range = |key: &&str| json!({"request_range": {"key": config.key(key), "serializable": serializable}});
     let ranges: Vec<Json> = keys.iter().map(range).collect();
     // Nothing changes, so what was not answered did not happen.
     let done = call(web, "kv/txn", &json!({"success": ranges})).await?;
@@ -93,10 +97,10 @@ async fn read<'k>(
     let found = keys.iter().zip(answers).map(|(key, answer)| {
         let pair = &answer["response_range"]["kvs"][0];
         if pair.is_null() {
-            return Ok((*key, Found { revision: "0".to_owned(), value: Value::Nil }));
+            return Ok((*key, VersionedValue { revision: "0".to_owned(), value: Value::Nil }));
         }
         let revision = pair["mod_revision"].as_str().ok_or_else(|| unexpected(&answer.to_string()))?;
-        Ok((*key, Found { revision: revision.to_owned(), value: value_of(pair)? }))
+        Ok((*key, VersionedValue { revision: revision.to_owned(), value: value_of(pair)? }))
     });
     found.collect()
 }
@@ -104,12 +108,12 @@ async fn read<'k>(
 /// Puts these if none of what was found has changed since.
 async fn replace(
     web: &mut WebConnection,
-    how: &Etcd,
-    found: &BTreeMap<&str, Found>,
+    config: &Etcd,
+    found: &BTreeMap<&str, VersionedValue>,
     puts: &[(&str, Value)],
-) -> Result<bool, Trouble> {
-    let same = |(key, found): (&&str, &Found)| json!({"key": how.key(key), "target": "MOD", "result": "EQUAL", "mod_revision": found.revision});
-    let put = |(key, value): &(&str, Value)| json!({"request_put": {"key": how.key(key), "value": BASE64.encode(to_text(value))}});
+) -> Result<bool, ClientError> {
+    let same = |(key, found): (&&str, &VersionedValue)| json!({"key": config.key(key), "target": "MOD", "result": "EQUAL", "mod_revision": found.revision});
+    let put = |(key, value): &(&str, Value)| json!({"request_put": {"key": config.key(key), "value": BASE64.encode(to_text(value))}});
     let compare: Vec<Json> = found.iter().map(same).collect();
     let success: Vec<Json> = puts.iter().map(put).collect();
     let done = call(web, "kv/txn", &json!({"compare": compare, "success": success})).await?;

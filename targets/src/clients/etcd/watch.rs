@@ -9,25 +9,25 @@ use serde_json::{Value as Json, json};
 use tokio::time::{Instant, timeout_at};
 
 use super::{number, unexpected, value_of};
-use crate::clients::definite::Trouble;
-use crate::clients::web::{Ask, Lines, WebConnection};
+use crate::clients::definite::ClientError;
+use crate::clients::web::{HttpRequest, Lines, WebConnection};
 
 /// How long one watch listens.
-const LISTENS: Duration = Duration::from_millis(100);
+const WATCH_WINDOW: Duration = Duration::from_millis(100);
 
 /// A watch that goes on.
-pub(super) struct Watching {
+pub(super) struct WatchStream {
     lines: Lines,
     /// The revision behind the last one that was told.
     next: i64,
 }
 
-impl Watching {
+impl WatchStream {
     /// Watches a key from this revision on, by a connection that is needed for nothing else.
-    pub(super) async fn begin(web: WebConnection, key: &str, from: i64) -> Result<Self, Trouble> {
+    pub(super) async fn begin(web: WebConnection, key: &str, from: i64) -> Result<Self, ClientError> {
         let create = json!({"create_request": {"key": key, "start_revision": from.to_string()}});
-        let lines = web.listen(&Ask::post_json("/v3/watch", &create)).await?;
-        Ok(Watching { lines, next: from })
+        let lines = web.listen(&HttpRequest::post_json("/v3/watch", &create)).await?;
+        Ok(WatchStream { lines, next: from })
     }
 
     /// Where it goes on.
@@ -36,22 +36,22 @@ impl Watching {
     }
 
     /// What comes in a while, as `[[revision, value], …]`.
-    pub(super) async fn events(&mut self) -> Result<Value, Trouble> {
-        let end = Instant::now() + LISTENS;
+    pub(super) async fn events(&mut self) -> Result<Value, ClientError> {
+        let end = Instant::now() + WATCH_WINDOW;
         let mut events = Vec::new();
         while let Ok(line) = timeout_at(end, self.lines.next()).await {
             let line = line?;
-            let said: Json = serde_json::from_str(&line).map_err(|_| unexpected(&line))?;
-            let said = &said["result"];
-            let first = number(&said["compact_revision"]).and_then(|at| i64::try_from(at).ok());
+            let message: Json = serde_json::from_str(&line).map_err(|_| unexpected(&line))?;
+            let message = &message["result"];
+            let first = number(&message["compact_revision"]).and_then(|at| i64::try_from(at).ok());
             if let Some(first) = first.filter(|first| *first > 0) {
                 let reason = format!("the revisions before {first} are gone, and {} is wanted", self.next);
-                return Err(Trouble::refused(reason));
+                return Err(ClientError::refused(reason));
             }
-            if said.is_null() || said["canceled"] == true {
+            if message.is_null() || message["canceled"] == true {
                 return Err(unexpected(&line));
             }
-            for event in said["events"].as_array().into_iter().flatten() {
+            for event in message["events"].as_array().into_iter().flatten() {
                 let revision = number(&event["kv"]["mod_revision"]).and_then(|at| i64::try_from(at).ok());
                 let revision = revision.ok_or_else(|| unexpected(&line))?;
                 self.next = revision + 1;

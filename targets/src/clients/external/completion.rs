@@ -10,7 +10,7 @@ use checkers::Value;
 use workloads::{Op, Outcome};
 
 use crate::clients::store::{Request, Step};
-use crate::locks::as_told;
+use crate::locks::perceived_lease;
 
 /// What a valid answer looks like, for the error message.
 type Expected = &'static str;
@@ -27,7 +27,7 @@ pub(super) fn of_success(op: &Op, answer: Option<&Value>, startup: Duration) -> 
         "release" => Ok(op.value.clone()),
         "write" if op.value.get("token").is_some() => Ok(op.value.clone()),
         "acquire" | "renew" => of_lock(op, answer.unwrap_or(&Value::Nil), startup),
-        "leader" => require(answer, is_belief, r#"{"leader": name or null, "term": integer}"#),
+        "leader" => require(answer, is_leader_report, r#"{"leader": name or null, "term": integer}"#),
         _ => of_store(op, answer),
     };
     value.map_or_else(|expected| mistake(op, answer, expected), Outcome::Ok)
@@ -70,8 +70,8 @@ fn is_list_of(value: &Value, fits: impl Fn(&Value) -> bool) -> bool {
     value.as_list().is_some_and(|items| items.iter().all(fits))
 }
 
-fn is_belief(value: &Value) -> bool {
-    let has_term = |belief: &Value| belief["term"].as_int().is_some();
+fn is_leader_report(value: &Value) -> bool {
+    let has_term = |leader_report: &Value| leader_report["term"].as_int().is_some();
     has_term(value) || is_list_of(value, has_term)
 }
 
@@ -153,7 +153,7 @@ fn grant(op: &Op, answer: &Value, startup: Duration) -> Result<Value, Expected> 
         fields.insert(Value::from(name), Value::Int(i64::try_from(time.as_millis()).unwrap_or(i64::MAX)));
     };
     if let Some(lease) = lease.filter(|_| op.value.get("clock_slow_percent").is_some()) {
-        set("lease_ms", as_told(lease, op));
+        set("lease_ms", perceived_lease(lease, op));
     }
     // The lease cannot have started before the program received the request.
     if lease.is_some() && startup.as_millis() > 0 {

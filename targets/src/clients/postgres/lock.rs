@@ -11,10 +11,10 @@ use tokio::time::timeout;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 
-use super::{Postgres, PostgresConnection, is_made_by_another, trouble};
-use crate::clients::definite::{Meaning, Trouble};
+use super::{Postgres, PostgresConnection, client_error, is_concurrent_creation};
+use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::store::Connection;
-use crate::locks::{Grant, LockService, ResourceWrite, lost, too_old};
+use crate::locks::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 
 const TABLES: &str = "CREATE TABLE IF NOT EXISTS stormglass_lock \
                         (id int PRIMARY KEY, holder text, token bigint NOT NULL, until timestamptz NOT NULL); \
@@ -38,14 +38,14 @@ const LEASE: Duration = Duration::from_secs(1);
 /// How much of that a client leaves to a server whose clock goes too fast.
 const DRIFT: Duration = Duration::from_millis(50);
 /// How long a connection may take.
-const CONNECT_LIMIT: Duration = Duration::from_millis(500);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A lock, for one client.
 pub struct RowLock {
     address: String,
     /// How the names of its tables begin.
     tables: String,
-    how: Postgres,
+    config: Postgres,
     /// Taken out while a request is under way, so that one that is given up takes it along.
     connection: Option<PostgresConnection>,
     /// Of the grant that we believe to have.
@@ -54,38 +54,40 @@ pub struct RowLock {
 
 impl RowLock {
     /// The lock of this name, asked for at `address`, by a client that speaks so. Its tables have the name, too.
-    pub fn new(address: &str, name: &str, how: Postgres) -> Self {
+    pub fn new(address: &str, name: &str, config: Postgres) -> Self {
         let tables = format!("stormglass_{name}");
-        RowLock { address: address.to_owned(), tables, how, connection: None, token: None }
+        RowLock { address: address.to_owned(), tables, config, connection: None, token: None }
     }
 
     /// Executes a statement, and returns the token of the row that it changed, if it changed one.
-    async fn change(&mut self, statement: &str, numbers: &[i64]) -> Result<Option<i64>, Trouble> {
+    async fn change(&mut self, statement: &str, numbers: &[i64]) -> Result<Option<i64>, ClientError> {
         let connection = match self.connection.take().filter(PostgresConnection::is_open) {
             Some(connection) => connection,
-            None => match timeout(CONNECT_LIMIT, self.how.dial(&self.address)).await {
+            None => match timeout(CONNECT_TIMEOUT, self.config.dial(&self.address)).await {
                 Ok(connected) => connected?,
-                Err(_) => return Err(Trouble::unsent(format!("no connection to {} in time", self.address))),
+                Err(_) => {
+                    return Err(ClientError::unsent(format!("no connection to {} in time", self.address)));
+                }
             },
         };
-        let own = |text: &str| text.replace("stormglass_", &self.tables);
-        let statement = own(statement);
+        let with_table_prefix = |text: &str| text.replace("stormglass_", &self.tables);
+        let statement = with_table_prefix(statement);
         let numbers: Vec<_> = numbers.iter().map(|n| (n as &(dyn ToSql + Sync), Type::INT8)).collect();
         let mut rows = connection.client.query_typed(&statement, &numbers).await;
         // The first one to come makes the tables.
         if rows.as_ref().is_err_and(|error| error.code() == Some(&SqlState::UNDEFINED_TABLE)) {
-            if let Err(error) = connection.client.batch_execute(&own(TABLES)).await
-                && !is_made_by_another(&error)
+            if let Err(error) = connection.client.batch_execute(&with_table_prefix(TABLES)).await
+                && !is_concurrent_creation(&error)
             {
-                return Err(Trouble::unsent(trouble(error)));
+                return Err(ClientError::unsent(client_error(error)));
             }
             rows = connection.client.query_typed(&statement, &numbers).await;
         }
-        let changed = rows.map_err(trouble);
-        if !matches!(&changed, Err(trouble) if trouble.meaning == Meaning::Doubtful) {
+        let changed = rows.map_err(client_error);
+        if !matches!(&changed, Err(error) if error.meaning == ErrorClass::Doubtful) {
             self.connection = Some(connection);
         }
-        changed?.first().map(|row| row.try_get(0).map_err(trouble)).transpose()
+        changed?.first().map(|row| row.try_get(0).map_err(client_error)).transpose()
     }
 }
 
@@ -95,25 +97,25 @@ fn ms(time: Duration) -> i64 {
 
 #[async_trait]
 impl LockService for RowLock {
-    async fn acquire(&mut self) -> Result<Option<Grant>, Trouble> {
+    async fn acquire(&mut self) -> Result<Option<Grant>, ClientError> {
         self.token = None;
         self.token = self.change(ACQUIRE, &[ms(LEASE)]).await?;
         Ok(self.token.map(|token| Grant { token, lease: LEASE - DRIFT, kept: None }))
     }
 
-    async fn renew(&mut self) -> Result<Duration, Trouble> {
-        let token = self.token.ok_or_else(lost)?;
-        self.change(RENEW, &[ms(LEASE), token]).await?.ok_or_else(lost)?;
+    async fn renew(&mut self) -> Result<Duration, ClientError> {
+        let token = self.token.ok_or_else(lock_lost)?;
+        self.change(RENEW, &[ms(LEASE), token]).await?.ok_or_else(lock_lost)?;
         Ok(LEASE - DRIFT)
     }
 
-    async fn release(&mut self) -> Result<(), Trouble> {
-        let token = self.token.take().ok_or_else(lost)?;
-        self.change(RELEASE, &[token]).await?.ok_or_else(lost).map(drop)
+    async fn release(&mut self) -> Result<(), ClientError> {
+        let token = self.token.take().ok_or_else(lock_lost)?;
+        self.change(RELEASE, &[token]).await?.ok_or_else(lock_lost).map(drop)
     }
 
-    async fn write(&mut self, write: ResourceWrite) -> Result<(), Trouble> {
+    async fn write(&mut self, write: ResourceWrite) -> Result<(), ClientError> {
         let statement = if write.fenced { WRITE_FENCED } else { WRITE };
-        self.change(statement, &[write.token, write.value]).await?.ok_or_else(too_old).map(drop)
+        self.change(statement, &[write.token, write.value]).await?.ok_or_else(stale_token).map(drop)
     }
 }

@@ -10,9 +10,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tokio::time::{Instant, timeout};
 
-use super::wire::{ANY_VERSION, Code, Kind, Session};
-use crate::clients::definite::{Meaning, Trouble};
-use crate::locks::{Grant, LockService, ResourceWrite, lost, too_old};
+use super::wire::{ANY_VERSION, Code, CreateMode, Session};
+use crate::clients::definite::{ClientError, ErrorClass};
+use crate::locks::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 
 /// The znode that has the name of who leads.
 const LEADER: &str = "/leader";
@@ -21,7 +21,7 @@ const RESOURCE: &str = "/resource";
 /// For how long the leader keeps a session of which it hears nothing.
 const SESSION_MS: i32 = 3_000;
 /// How long a connection may take.
-const CONNECT_LIMIT: Duration = Duration::from_millis(500);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A lock, for one client.
 pub struct ZooKeeperLock {
@@ -31,17 +31,17 @@ pub struct ZooKeeperLock {
     /// Taken out while a request is under way, so that one that is given up takes it along.
     session: Option<Session>,
     /// Our place in the queue, which is the session's.
-    place: Option<Place>,
+    entry: Option<QueueEntry>,
     /// Since when we lead, if we do.
-    leads_since: Option<Instant>,
+    leader_since: Option<Instant>,
 }
 
 #[derive(Clone, Debug)]
-struct Place {
+struct QueueEntry {
     path: String,
     token: i64,
     /// Whether it was the first one when we last asked, so that the lock was ours.
-    had_it: bool,
+    held_lock: bool,
 }
 
 impl ZooKeeperLock {
@@ -51,36 +51,38 @@ impl ZooKeeperLock {
             queue: format!("/{name}lock"),
             address: address.to_owned(),
             session: None,
-            place: None,
-            leads_since: None,
+            entry: None,
+            leader_since: None,
         }
     }
 
     /// The session, if it goes on.
-    fn present(&mut self) -> Option<Session> {
-        self.session.take().filter(is_known)
+    fn live_session(&mut self) -> Option<Session> {
+        self.session.take().filter(is_alive)
     }
 
     /// The session, or a new one, in which we have no place.
-    async fn any(&mut self) -> Result<Session, Trouble> {
+    async fn ensure_session(&mut self) -> Result<Session, ClientError> {
         match self.session.take() {
-            Some(session) if is_known(&session) => return Ok(session),
+            Some(session) if is_alive(&session) => return Ok(session),
             // A place in which it only waited would be in our own way.
-            Some(session) if session.is_open() && self.place.as_ref().is_some_and(|place| !place.had_it) => {
-                let _ = timeout(CONNECT_LIMIT, session.close()).await;
+            Some(session)
+                if session.is_open() && self.entry.as_ref().is_some_and(|entry| !entry.held_lock) =>
+            {
+                let _ = timeout(CONNECT_TIMEOUT, session.close()).await;
             }
             _ => {}
         }
-        (self.place, self.leads_since) = (None, None);
-        match timeout(CONNECT_LIMIT, Session::open(&self.address, SESSION_MS)).await {
+        (self.entry, self.leader_since) = (None, None);
+        match timeout(CONNECT_TIMEOUT, Session::open(&self.address, SESSION_MS)).await {
             Ok(opened) => opened,
-            Err(_) => Err(Trouble::unsent(format!("no session at {} in time", self.address))),
+            Err(_) => Err(ClientError::unsent(format!("no session at {} in time", self.address))),
         }
     }
 
     /// Keeps the session unless an answer may still come that was meant for what we did in it.
-    fn keep<T>(&mut self, session: Session, done: Result<T, Trouble>) -> Result<T, Trouble> {
-        if !matches!(&done, Err(trouble) if trouble.meaning == Meaning::Doubtful) {
+    fn keep<T>(&mut self, session: Session, done: Result<T, ClientError>) -> Result<T, ClientError> {
+        if !matches!(&done, Err(error) if error.meaning == ErrorClass::Doubtful) {
             self.session = Some(session);
         }
         done
@@ -89,63 +91,66 @@ impl ZooKeeperLock {
 
 /// For how long a client that was heard of now is sure of its session. The leader hears of others' clients twice in a
 /// tick, and what it has not heard may be lost with the server that knew it. So the last thing that it knows for
-/// certain may be as old as [`longest_silence`] and half a tick, and its patience counts from there.
-fn certain(session: &Session) -> Duration {
+/// certain may be as old as [`max_idle_time`] and half a tick, and its patience counts from there.
+fn guaranteed_lease(session: &Session) -> Duration {
     session.lease * 2 / 5
 }
 
 /// Whether the leader has it for certain.
-fn is_known(session: &Session) -> bool {
-    session.is_open() && session.heard_of.elapsed() < longest_silence(session)
+fn is_alive(session: &Session) -> bool {
+    session.is_open() && session.last_contact.elapsed() < max_idle_time(session)
 }
 
 /// Whoever has been silent for longer begins a new session: nobody knows whether the leader still has the old one.
-fn longest_silence(session: &Session) -> Duration {
+fn max_idle_time(session: &Session) -> Duration {
     session.lease / 4
 }
 
 /// A place in the queue. The first one to come makes the queue.
-async fn stand_in_line(session: &mut Session, queue: &str) -> Result<Place, Trouble> {
-    let ours = format!("{queue}/c-");
-    let mut made = session.create(&ours, b"", Kind::NumberedOfSession).await;
-    if matches!(&made, Err(trouble) if Code::NoNode.is(trouble)) {
+async fn enqueue(session: &mut Session, queue: &str) -> Result<QueueEntry, ClientError> {
+    let entry_name = format!("{queue}/c-");
+    let mut created = session.create(&entry_name, b"", CreateMode::EphemeralSequential).await;
+    if matches!(&created, Err(error) if Code::NoNode.is(error)) {
         session.create_if_absent(queue).await?;
-        made = session.create(&ours, b"", Kind::NumberedOfSession).await;
+        created = session.create(&entry_name, b"", CreateMode::EphemeralSequential).await;
     }
-    let path = made?;
+    let path = created?;
     let token = session.get(&path).await?.created;
-    Ok(Place { path, token, had_it: false })
+    Ok(QueueEntry { path, token, held_lock: false })
 }
 
 /// Whether this place is the first one; `None` if it is not there any more.
-async fn is_first(session: &mut Session, place: &Place) -> Result<Option<bool>, Trouble> {
+async fn is_first(session: &mut Session, entry: &QueueEntry) -> Result<Option<bool>, ClientError> {
     // A server that is behind may show an old queue, in which nobody stands before us yet.
-    let (queue, ours) = place.path.rsplit_once('/').unwrap_or_default();
+    let (queue, entry_name) = entry.path.rsplit_once('/').unwrap_or_default();
     session.sync(queue).await?;
     let queue = session.children(queue).await?;
-    Ok(queue.iter().any(|name| name == ours).then(|| queue.iter().all(|name| name.as_str() >= ours)))
+    Ok(queue
+        .iter()
+        .any(|name| name == entry_name)
+        .then(|| queue.iter().all(|name| name.as_str() >= entry_name)))
 }
 
 /// Who leads; we, if it was nobody. Whoever leads for longer than a lease leaves, so that there are elections.
 async fn leader(
     session: &mut Session,
     name: &str,
-    leads_since: &mut Option<Instant>,
-) -> Result<(i64, String), Trouble> {
-    if leads_since.is_some_and(|since| since.elapsed() >= session.lease) {
-        *leads_since = None;
+    leader_since: &mut Option<Instant>,
+) -> Result<(i64, String), ClientError> {
+    if leader_since.is_some_and(|since| since.elapsed() >= session.lease) {
+        *leader_since = None;
         match session.delete(LEADER).await {
-            Err(trouble) if !Code::NoNode.is(&trouble) => return Err(trouble),
+            Err(error) if !Code::NoNode.is(&error) => return Err(error),
             _ => {}
         }
     }
     session.sync(LEADER).await?;
     let found = match session.get(LEADER).await {
-        Err(trouble) if Code::NoNode.is(&trouble) => {
-            match session.create(LEADER, name.as_bytes(), Kind::OfSession).await {
-                Ok(_) => *leads_since = Some(Instant::now()),
-                Err(trouble) if Code::NodeExists.is(&trouble) => {}
-                Err(trouble) => return Err(trouble),
+        Err(error) if Code::NoNode.is(&error) => {
+            match session.create(LEADER, name.as_bytes(), CreateMode::Ephemeral).await {
+                Ok(_) => *leader_since = Some(Instant::now()),
+                Err(error) if Code::NodeExists.is(&error) => {}
+                Err(error) => return Err(error),
             }
             session.get(LEADER).await
         }
@@ -156,15 +161,15 @@ async fn leader(
 
 /// Whether our place is still there. A server that is cut off answers by itself, and the leader, which hears nothing
 /// of us then, lets others have the lock; so it is asked through the leader.
-async fn is_there(session: &mut Session, place: &Place) -> Result<(), Trouble> {
-    session.sync(&place.path).await?;
-    session.get(&place.path).await.map(drop)
+async fn check_exists(session: &mut Session, entry: &QueueEntry) -> Result<(), ClientError> {
+    session.sync(&entry.path).await?;
+    session.get(&entry.path).await.map(drop)
 }
 
-async fn write(session: &mut Session, write: ResourceWrite) -> Result<(), Trouble> {
+async fn write(session: &mut Session, write: ResourceWrite) -> Result<(), ClientError> {
     let data = format!("{} {}", write.token, write.value);
     let found = match session.get(RESOURCE).await {
-        Err(trouble) if Code::NoNode.is(&trouble) => {
+        Err(error) if Code::NoNode.is(&error) => {
             session.create_if_absent(RESOURCE).await?;
             session.get(RESOURCE).await?
         }
@@ -176,7 +181,7 @@ async fn write(session: &mut Session, write: ResourceWrite) -> Result<(), Troubl
     let text = String::from_utf8_lossy(&found.data);
     let seen = text.split(' ').next().and_then(|token| token.parse::<i64>().ok());
     if seen.is_some_and(|seen| seen > write.token) {
-        return Err(too_old());
+        return Err(stale_token());
     }
     // If somebody else has written since, this fails: it may have been with a newer token.
     session.set(RESOURCE, data.as_bytes(), found.version).await
@@ -184,27 +189,27 @@ async fn write(session: &mut Session, write: ResourceWrite) -> Result<(), Troubl
 
 #[async_trait]
 impl LockService for ZooKeeperLock {
-    async fn acquire(&mut self) -> Result<Option<Grant>, Trouble> {
+    async fn acquire(&mut self) -> Result<Option<Grant>, ClientError> {
         // Whoever asks again for what it had is somebody else now, and that one's lease has to end by itself.
-        if self.place.as_ref().is_some_and(|place| place.had_it) {
-            (self.session, self.place) = (None, None);
+        if self.entry.as_ref().is_some_and(|entry| entry.held_lock) {
+            (self.session, self.entry) = (None, None);
         }
-        let mut session = self.any().await?;
-        let place = match self.place.take() {
-            Some(place) => place,
-            None => match stand_in_line(&mut session, &self.queue).await {
-                Ok(place) => place,
-                Err(trouble) => return self.keep(session, Err(trouble)),
+        let mut session = self.ensure_session().await?;
+        let entry = match self.entry.take() {
+            Some(entry) => entry,
+            None => match enqueue(&mut session, &self.queue).await {
+                Ok(entry) => entry,
+                Err(error) => return self.keep(session, Err(error)),
             },
         };
-        let lease = certain(&session);
+        let lease = guaranteed_lease(&session);
         // The leader looks for sessions that are over a few times in their time, and then ends them.
         let kept = Some(session.lease * 5 / 4);
-        let first = is_first(&mut session, &place).await;
+        let first = is_first(&mut session, &entry).await;
         match self.keep(session, first)? {
             Some(first) => {
-                let token = place.token;
-                self.place = Some(Place { had_it: first, ..place });
+                let token = entry.token;
+                self.entry = Some(QueueEntry { held_lock: first, ..entry });
                 Ok(first.then_some(Grant { token, lease, kept }))
             }
             // Whoever has expired begins anew.
@@ -215,36 +220,36 @@ impl LockService for ZooKeeperLock {
         }
     }
 
-    async fn renew(&mut self) -> Result<Duration, Trouble> {
-        let (Some(mut session), Some(place)) = (self.present(), self.place.clone()) else {
-            return Err(lost());
+    async fn renew(&mut self) -> Result<Duration, ClientError> {
+        let (Some(mut session), Some(entry)) = (self.live_session(), self.entry.clone()) else {
+            return Err(lock_lost());
         };
-        let lease = certain(&session);
-        let there = is_there(&mut session, &place).await.map(|()| lease);
-        self.keep(session, there).map_err(gone_is_lost)
+        let lease = guaranteed_lease(&session);
+        let renewed = check_exists(&mut session, &entry).await.map(|()| lease);
+        self.keep(session, renewed).map_err(no_node_to_lock_lost)
     }
 
-    async fn release(&mut self) -> Result<(), Trouble> {
-        let (Some(mut session), Some(place)) = (self.present(), self.place.take()) else {
-            return Err(lost());
+    async fn release(&mut self) -> Result<(), ClientError> {
+        let (Some(mut session), Some(entry)) = (self.live_session(), self.entry.take()) else {
+            return Err(lock_lost());
         };
-        let left = session.delete(&place.path).await;
-        self.keep(session, left).map_err(gone_is_lost)
+        let left = session.delete(&entry.path).await;
+        self.keep(session, left).map_err(no_node_to_lock_lost)
     }
 
-    async fn leader(&mut self, name: &str) -> Result<(i64, String), Trouble> {
-        let mut session = self.any().await?;
-        let found = leader(&mut session, name, &mut self.leads_since).await;
+    async fn leader(&mut self, name: &str) -> Result<(i64, String), ClientError> {
+        let mut session = self.ensure_session().await?;
+        let found = leader(&mut session, name, &mut self.leader_since).await;
         self.keep(session, found)
     }
 
-    async fn write(&mut self, wanted: ResourceWrite) -> Result<(), Trouble> {
-        let mut session = self.any().await?;
+    async fn write(&mut self, wanted: ResourceWrite) -> Result<(), ClientError> {
+        let mut session = self.ensure_session().await?;
         let written = write(&mut session, wanted).await;
         self.keep(session, written)
     }
 }
 
-fn gone_is_lost(trouble: Trouble) -> Trouble {
-    if Code::NoNode.is(&trouble) { lost() } else { trouble }
+fn no_node_to_lock_lost(error: ClientError) -> ClientError {
+    if Code::NoNode.is(&error) { lock_lost() } else { error }
 }

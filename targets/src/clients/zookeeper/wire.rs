@@ -8,19 +8,19 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use crate::clients::definite::{Meaning, Trouble};
+use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::stream::Stream;
 
 /// The version that fits every znode.
 pub(super) const ANY_VERSION: i32 = -1;
 /// The longest answer that is read.
-const MAX_ANSWER: usize = 64 << 20;
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
 /// Whoever asks has all rights: `world:anyone`.
-const ALL_RIGHTS: i32 = 31;
+const ALL_PERMISSIONS: i32 = 31;
 
 /// Requests, by their numbers.
 #[derive(Clone, Copy)]
-enum Ask {
+enum OpCode {
     Create = 1,
     Delete = 2,
     GetData = 4,
@@ -32,13 +32,13 @@ enum Ask {
 
 /// What becomes of a znode, as `create` has it in its flags.
 #[derive(Clone, Copy)]
-pub(super) enum Kind {
+pub(super) enum CreateMode {
     /// It stays.
-    Lasting = 0,
+    Persistent = 0,
     /// It goes with the session.
-    OfSession = 1,
+    Ephemeral = 1,
     /// It goes with the session, and has a number behind its name that only grows.
-    NumberedOfSession = 3,
+    EphemeralSequential = 3,
 }
 
 /// Errors that are told apart, by their numbers.
@@ -51,28 +51,28 @@ pub(super) enum Code {
 
 impl Code {
     /// Whether this is why a request was refused.
-    pub(super) fn is(self, trouble: &Trouble) -> bool {
-        trouble.meaning == Meaning::Refused && trouble.reason == refusal(self as i32).reason
+    pub(super) fn is(self, error: &ClientError) -> bool {
+        error.meaning == ErrorClass::Refused && error.reason == classify(self as i32).reason
     }
 }
 
 /// What an error says of the request. Whatever is decided when a request is prepared was not done.
-fn refusal(code: i32) -> Trouble {
+fn classify(code: i32) -> ClientError {
     let (meaning, text) = match code {
-        -101 => (Meaning::Refused, "there is no such node"),
-        -102 => (Meaning::Refused, "no right to do that"),
-        -103 => (Meaning::Refused, "the node has another version"),
-        -108 => (Meaning::Refused, "a node of a session has no children"),
-        -110 => (Meaning::Refused, "the node exists"),
-        -111 => (Meaning::Refused, "the node has children"),
-        -112 => (Meaning::Refused, "the session has expired"),
-        -115 => (Meaning::Refused, "who we are was not believed"),
-        -118 => (Meaning::Refused, "the session has moved"),
-        -4 => (Meaning::Doubtful, "the connection was lost"),
-        -7 => (Meaning::Doubtful, "it took too long"),
-        _ => return Trouble::unanswered(format!("unclassified: error {code} of ZooKeeper")),
+        -101 => (ErrorClass::Refused, "there is no such node"),
+        -102 => (ErrorClass::Refused, "no right to do that"),
+        -103 => (ErrorClass::Refused, "the node has another version"),
+        -108 => (ErrorClass::Refused, "a node of a session has no children"),
+        -110 => (ErrorClass::Refused, "the node exists"),
+        -111 => (ErrorClass::Refused, "the node has children"),
+        -112 => (ErrorClass::Refused, "the session has expired"),
+        -115 => (ErrorClass::Refused, "who we are was not believed"),
+        -118 => (ErrorClass::Refused, "the session has moved"),
+        -4 => (ErrorClass::Doubtful, "the connection was lost"),
+        -7 => (ErrorClass::Doubtful, "it took too long"),
+        _ => return ClientError::unanswered(format!("unclassified: error {code} of ZooKeeper")),
     };
-    Trouble { meaning, reason: format!("{text} ({code})") }
+    ClientError { meaning, reason: format!("{text} ({code})") }
 }
 
 /// A znode.
@@ -92,19 +92,19 @@ pub(super) struct Session {
     /// For how long the server keeps it.
     pub(super) lease: Duration,
     /// When the last request was sent that was answered.
-    pub(super) heard_of: Instant,
+    pub(super) last_contact: Instant,
 }
 
 impl Session {
     /// Begins a session of this time; the server may have another mind.
-    pub(super) async fn open(address: &str, timeout_ms: i32) -> Result<Self, Trouble> {
-        let stream = TcpStream::connect(address).await.map_err(Trouble::unsent)?;
-        stream.set_nodelay(true).map_err(Trouble::unsent)?;
+    pub(super) async fn open(address: &str, timeout_ms: i32) -> Result<Self, ClientError> {
+        let stream = TcpStream::connect(address).await.map_err(ClientError::unsent)?;
+        stream.set_nodelay(true).map_err(ClientError::unsent)?;
         let mut session = Session {
             stream: Stream::Plain(stream),
             last_request: 0,
             lease: Duration::default(),
-            heard_of: Instant::now(),
+            last_contact: Instant::now(),
         };
         let hello = Writer::default().int(0).long(0).int(timeout_ms).long(0).bytes(&[0; 16]).flag(false);
         let begun = async {
@@ -115,42 +115,47 @@ impl Session {
             answer.int()
         };
         // Whatever became of it, no operation was asked for.
-        let timeout: Result<i32, Trouble> = begun.await;
-        let timeout = timeout.map_err(Trouble::unsent)?;
+        let timeout: Result<i32, ClientError> = begun.await;
+        let timeout = timeout.map_err(ClientError::unsent)?;
         session.lease = Duration::from_millis(u64::try_from(timeout).unwrap_or(0));
         if session.lease.is_zero() {
-            return Err(Trouble::unsent("the server gives no session"));
+            return Err(ClientError::unsent("the server gives no session"));
         }
         Ok(session)
     }
 
     /// Whether the server has not hung up, as far as is known without asking.
     pub(super) fn is_open(&self) -> bool {
-        self.stream.is_quiet()
+        self.stream.is_idle()
     }
 
     /// Makes a znode, and returns its path.
-    pub(super) async fn create(&mut self, path: &str, data: &[u8], kind: Kind) -> Result<String, Trouble> {
-        let rights = |writer: Writer| writer.int(1).int(ALL_RIGHTS).text("world").text("anyone");
-        let body = rights(Writer::default().text(path).bytes(data)).int(kind as i32);
-        let answer = self.ask(Ask::Create, body).await?;
+    pub(super) async fn create(
+        &mut self,
+        path: &str,
+        data: &[u8],
+        kind: CreateMode,
+    ) -> Result<String, ClientError> {
+        let acl = |writer: Writer| writer.int(1).int(ALL_PERMISSIONS).text("world").text("anyone");
+        let body = acl(Writer::default().text(path).bytes(data)).int(kind as i32);
+        let answer = self.call(OpCode::Create, body).await?;
         Reader(&answer).text()
     }
 
     /// Makes a znode without data unless it is there.
-    pub(super) async fn create_if_absent(&mut self, path: &str) -> Result<(), Trouble> {
-        match self.create(path, b"", Kind::Lasting).await {
-            Err(trouble) if !Code::NodeExists.is(&trouble) => Err(trouble),
+    pub(super) async fn create_if_absent(&mut self, path: &str) -> Result<(), ClientError> {
+        match self.create(path, b"", CreateMode::Persistent).await {
+            Err(error) if !Code::NodeExists.is(&error) => Err(error),
             _ => Ok(()),
         }
     }
 
-    pub(super) async fn delete(&mut self, path: &str) -> Result<(), Trouble> {
-        self.ask(Ask::Delete, Writer::default().text(path).int(ANY_VERSION)).await.map(drop)
+    pub(super) async fn delete(&mut self, path: &str) -> Result<(), ClientError> {
+        self.call(OpCode::Delete, Writer::default().text(path).int(ANY_VERSION)).await.map(drop)
     }
 
-    pub(super) async fn get(&mut self, path: &str) -> Result<Node, Trouble> {
-        let answer = self.ask(Ask::GetData, Writer::default().text(path).flag(false)).await?;
+    pub(super) async fn get(&mut self, path: &str) -> Result<Node, ClientError> {
+        let answer = self.call(OpCode::GetData, Writer::default().text(path).flag(false)).await?;
         let mut answer = Reader(&answer);
         let data = answer.bytes()?.to_vec();
         // czxid, mzxid, ctime, mtime, version, …
@@ -162,59 +167,61 @@ impl Session {
     }
 
     /// Changes what a znode holds if it has this version.
-    pub(super) async fn set(&mut self, path: &str, data: &[u8], version: i32) -> Result<(), Trouble> {
+    pub(super) async fn set(&mut self, path: &str, data: &[u8], version: i32) -> Result<(), ClientError> {
         let body = Writer::default().text(path).bytes(data).int(version);
-        self.ask(Ask::SetData, body).await.map(drop)
+        self.call(OpCode::SetData, body).await.map(drop)
     }
 
     /// The names of a znode's children.
-    pub(super) async fn children(&mut self, path: &str) -> Result<Vec<String>, Trouble> {
-        let answer = self.ask(Ask::GetChildren, Writer::default().text(path).flag(false)).await?;
+    pub(super) async fn children(&mut self, path: &str) -> Result<Vec<String>, ClientError> {
+        let answer = self.call(OpCode::GetChildren, Writer::default().text(path).flag(false)).await?;
         let mut answer = Reader(&answer);
         (0..answer.int()?).map(|_| answer.text()).collect()
     }
 
     /// Waits until the server has whatever the leader had when it was asked.
-    pub(super) async fn sync(&mut self, path: &str) -> Result<(), Trouble> {
-        self.ask(Ask::Sync, Writer::default().text(path)).await.map(drop)
+    pub(super) async fn sync(&mut self, path: &str) -> Result<(), ClientError> {
+        self.call(OpCode::Sync, Writer::default().text(path)).await.map(drop)
     }
 
     /// Ends the session, and what goes with it.
-    pub(super) async fn close(mut self) -> Result<(), Trouble> {
-        self.ask(Ask::CloseSession, Writer::default()).await.map(drop)
+    pub(super) async fn close(mut self) -> Result<(), ClientError> {
+        self.call(OpCode::CloseSession, Writer::default()).await.map(drop)
     }
 
-    async fn ask(&mut self, what: Ask, body: Writer) -> Result<Vec<u8>, Trouble> {
+    async fn call(&mut self, op_code: OpCode, body: Writer) -> Result<Vec<u8>, ClientError> {
         self.last_request += 1;
         let number = self.last_request;
         let began = Instant::now();
-        let mut bytes = Writer::default().int(number).int(what as i32).0;
+        let mut bytes = Writer::default().int(number).int(op_code as i32).0;
         bytes.extend(body.0);
         self.send(&bytes).await?;
         let answer = self.receive().await?;
         let mut reader = Reader(&answer);
         let (of, _, code) = (reader.int()?, reader.long()?, reader.int()?);
         if of != number {
-            return Err(Trouble::unanswered(format!("an answer to the request {of} and not to {number}")));
+            return Err(ClientError::unanswered(format!(
+                "an answer to the request {of} and not to {number}"
+            )));
         }
-        self.heard_of = began;
+        self.last_contact = began;
         if code != 0 {
-            return Err(refusal(code));
+            return Err(classify(code));
         }
         Ok(reader.0.to_vec())
     }
 
-    async fn send(&mut self, bytes: &[u8]) -> Result<(), Trouble> {
+    async fn send(&mut self, bytes: &[u8]) -> Result<(), ClientError> {
         let frame = Writer::default().bytes(bytes).0;
-        self.stream.write_all(&frame).await.map_err(Trouble::unanswered)
+        self.stream.write_all(&frame).await.map_err(ClientError::unanswered)
     }
 
-    async fn receive(&mut self) -> Result<Vec<u8>, Trouble> {
-        let length = self.stream.read_i32().await.map_err(Trouble::unanswered)?;
-        let length = usize::try_from(length).ok().filter(|length| *length <= MAX_ANSWER);
-        let length = length.ok_or_else(|| Trouble::unanswered("an answer without a length"))?;
+    async fn receive(&mut self) -> Result<Vec<u8>, ClientError> {
+        let length = self.stream.read_i32().await.map_err(ClientError::unanswered)?;
+        let length = usize::try_from(length).ok().filter(|length| *length <= MAX_RESPONSE_BYTES);
+        let length = length.ok_or_else(|| ClientError::unanswered("an answer without a length"))?;
         let mut bytes = vec![0; length];
-        self.stream.read_exact(&mut bytes).await.map_err(Trouble::unanswered)?;
+        self.stream.read_exact(&mut bytes).await.map_err(ClientError::unanswered)?;
         Ok(bytes)
     }
 }
@@ -255,30 +262,30 @@ impl Writer {
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
-    fn take(&mut self, length: usize) -> Result<&'a [u8], Trouble> {
+    fn take(&mut self, length: usize) -> Result<&'a [u8], ClientError> {
         let (taken, rest) = self
             .0
             .split_at_checked(length)
-            .ok_or_else(|| Trouble::unanswered("an answer that is too short"))?;
+            .ok_or_else(|| ClientError::unanswered("an answer that is too short"))?;
         self.0 = rest;
         Ok(taken)
     }
 
-    fn int(&mut self) -> Result<i32, Trouble> {
+    fn int(&mut self) -> Result<i32, ClientError> {
         Ok(self.take(4)?.iter().fold(0, |n, byte| n << 8 | i32::from(*byte)))
     }
 
-    fn long(&mut self) -> Result<i64, Trouble> {
+    fn long(&mut self) -> Result<i64, ClientError> {
         Ok(self.take(8)?.iter().fold(0, |n, byte| n << 8 | i64::from(*byte)))
     }
 
     /// Data that is not there has the length -1.
-    fn bytes(&mut self) -> Result<&'a [u8], Trouble> {
+    fn bytes(&mut self) -> Result<&'a [u8], ClientError> {
         let length = self.int()?;
         self.take(usize::try_from(length).unwrap_or(0))
     }
 
-    fn text(&mut self) -> Result<String, Trouble> {
+    fn text(&mut self) -> Result<String, ClientError> {
         Ok(String::from_utf8_lossy(self.bytes()?).into_owned())
     }
 }
@@ -299,9 +306,9 @@ mod tests {
 
     #[test]
     fn an_error_that_nobody_classified_leaves_the_request_in_doubt() {
-        assert!(Code::NoNode.is(&refusal(-101)) && !Code::NoNode.is(&refusal(-110)));
-        let unknown = refusal(-99);
-        assert_eq!(unknown.meaning, Meaning::Doubtful);
+        assert!(Code::NoNode.is(&classify(-101)) && !Code::NoNode.is(&classify(-110)));
+        let unknown = classify(-99);
+        assert_eq!(unknown.meaning, ErrorClass::Doubtful);
         assert!(unknown.reason.starts_with("unclassified: "), "{}", unknown.reason);
     }
 }

@@ -15,17 +15,17 @@ use tokio::time::timeout;
 
 use super::fields::{Field, FileError, Text};
 use super::template::{Scope, Templates};
-use crate::clients::web::{Answer, Ask, WebConnection, split_url};
+use crate::clients::web::{HttpRequest, HttpResponse, WebConnection, split_url};
 use crate::subprocess::Subprocess;
 
 /// How long a node may take for one answer.
-const ANSWER_LIMIT: Duration = Duration::from_millis(800);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(800);
 /// How long a program may take that finds out whether a node is ready: some start a whole machine first.
-const COMMAND_LIMIT: Duration = Duration::from_secs(10);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// So many late answers in a row show a slow `[primary]` command, not a server that is still starting.
 const LATE_ANSWERS: u32 = 3;
 /// More seconds than this nobody waits for a server.
-const MOST_SECONDS: i64 = 3600;
+const MAX_READY_SECONDS: i64 = 3600;
 /// How much of a log is looked through at once.
 const LOG_CHUNK: u64 = 1 << 20;
 
@@ -57,7 +57,7 @@ impl Ready {
             (None, None, Some(line), None) if contains.is_none() => Ready::Log(line),
             (None, None, None, Some(command)) if contains.is_none() => Ready::Command(command),
             _ => {
-                return Err(field.place.error(
+                return Err(field.location.error(
                     "write one of tcp = \"address\", http = \"URL\" (with contains = \"…\" if you like), \
                      log = \"part of a line\", command = [\"program\", \"argument\"]",
                 ));
@@ -71,7 +71,8 @@ impl Ready {
     /// Anything but a number of seconds.
     pub fn within(field: &Field) -> Result<Option<Duration>, FileError> {
         let within = field.table()?.field("within");
-        let seconds = within.map(|field| field.number(1..=MOST_SECONDS, "number of seconds")).transpose()?;
+        let seconds =
+            within.map(|field| field.number(1..=MAX_READY_SECONDS, "number of seconds")).transpose()?;
         Ok(seconds.map(|seconds| Duration::from_secs(seconds.unsigned_abs())))
     }
 
@@ -81,7 +82,7 @@ impl Ready {
     /// Then, and with the other ways.
     pub fn check_log(&self, can_be_read: bool) -> Result<(), FileError> {
         match self {
-            Ready::Log(line) if !can_be_read => Err(line.place.error(
+            Ready::Log(line) if !can_be_read => Err(line.location.error(
                 "the logs of nodes in containers and on other hosts cannot be read while they start; \
                  write one of tcp, http, command instead",
             )),
@@ -93,15 +94,15 @@ impl Ready {
     ///
     /// # Errors
     /// A template that is wrong.
-    pub fn render(&self, templates: &Templates, scope: &Scope) -> Result<AskReady, FileError> {
+    pub fn render(&self, templates: &Templates, scope: &Scope) -> Result<ReadyProbe, FileError> {
         Ok(match self {
-            Ready::Tcp(address) => AskReady::Tcp(templates.render(address, scope)?),
-            Ready::Http { url, contains } => AskReady::Http {
+            Ready::Tcp(address) => ReadyProbe::Tcp(templates.render(address, scope)?),
+            Ready::Http { url, contains } => ReadyProbe::Http {
                 url: url_of(url, templates, scope)?,
                 contains: contains.as_ref().map(|text| templates.render(text, scope)).transpose()?,
             },
-            Ready::Log(line) => AskReady::Log(templates.render(line, scope)?),
-            Ready::Command(command) => AskReady::Command(templates.render_all(command, scope)?),
+            Ready::Log(line) => ReadyProbe::Log(templates.render(line, scope)?),
+            Ready::Command(command) => ReadyProbe::Command(templates.render_all(command, scope)?),
         })
     }
 }
@@ -110,31 +111,31 @@ impl Ready {
 type Url = (String, String);
 
 fn url_of(url: &Text, templates: &Templates, scope: &Scope) -> Result<Url, FileError> {
-    split_url(&templates.render(url, scope)?).map_err(|reason| url.place.error(reason))
+    split_url(&templates.render(url, scope)?).map_err(|reason| url.location.error(reason))
 }
 
 /// [`Ready`] for one node.
 #[derive(Clone, Debug)]
-pub enum AskReady {
+pub enum ReadyProbe {
     Tcp(String),
     Http { url: Url, contains: Option<String> },
     Log(String),
     Command(Vec<String>),
 }
 
-impl AskReady {
+impl ReadyProbe {
     /// Asks once.
     ///
     /// # Errors
     /// Why it is not ready, in words.
     pub async fn ask(&self, log: Option<&mut LogWatch>, dir: &Path) -> Result<(), String> {
         match self {
-            AskReady::Tcp(address) => limited(TcpStream::connect(address))
+            ReadyProbe::Tcp(address) => with_timeout(TcpStream::connect(address))
                 .await
                 .map(drop)
                 .map_err(|error| format!("{address}: {error}")),
-            AskReady::Http { url, contains } => {
-                let answer = limited(get(url)).await?;
+            ReadyProbe::Http { url, contains } => {
+                let answer = with_timeout(get(url)).await?;
                 let contained = contains.as_deref().is_none_or(|text| answer.body.contains(text));
                 if answer.is_success() && contained {
                     return Ok(());
@@ -142,16 +143,16 @@ impl AskReady {
                 let body: String = answer.body.chars().take(200).collect();
                 Err(format!("http://{}{} answered {} {body:?}", url.0, url.1, answer.status))
             }
-            AskReady::Log(line) => log.ok_or("its log cannot be read from here")?.find(line),
-            AskReady::Command(command) => match within(COMMAND_LIMIT, run(command, dir))
+            ReadyProbe::Log(line) => log.ok_or("its log cannot be read from here")?.find(line),
+            ReadyProbe::Command(command) => match within(COMMAND_TIMEOUT, run(command, dir))
                 .await
                 .map_err(|reason| format!("the `ready` command: {reason}"))?
             {
                 (true, _) => Ok(()),
                 // Its arguments may be secrets.
-                (false, said) => {
+                (false, output) => {
                     // Warnings and stack traces come first, the cause last.
-                    let cause = said.trim().lines().next_back().unwrap_or_default();
+                    let cause = output.trim().lines().next_back().unwrap_or_default();
                     Err(format!("`{}` failed: {cause}", command[0]))
                 }
             },
@@ -162,15 +163,15 @@ impl AskReady {
 /// Who is the primary, where the client's protocol does not tell.
 #[derive(Debug)]
 pub struct Primary {
-    ask: AskPrimary,
+    ask: PrimaryQuery,
     /// An expression over `status`, `text` and `json` that is true of the primary.
     when: Option<Text>,
-    trial: Mutex<Trial>,
+    health: Mutex<CommandHealth>,
 }
 
 /// What is known about a `[primary]` command until it has answered in time.
 #[derive(Debug, Default)]
-struct Trial {
+struct CommandHealth {
     passed: bool,
     late_answers: u32,
     last_late_answer: Option<Instant>,
@@ -178,7 +179,7 @@ struct Trial {
 }
 
 #[derive(Debug)]
-enum AskPrimary {
+enum PrimaryQuery {
     Http(Text),
     Command(Vec<Text>),
 }
@@ -191,15 +192,15 @@ impl Primary {
     pub fn read(field: &Field) -> Result<Self, FileError> {
         let table = field.table_of(&["http", "command", "when"])?;
         let ask = match (table.text("http")?, table.texts("command")?) {
-            (Some(url), None) => AskPrimary::Http(url),
-            (None, Some(command)) => AskPrimary::Command(command),
+            (Some(url), None) => PrimaryQuery::Http(url),
+            (None, Some(command)) => PrimaryQuery::Command(command),
             _ => {
                 return Err(field
-                    .place
+                    .location
                     .error("write either http = \"URL\" or command = [\"program\", \"argument\"]"));
             }
         };
-        Ok(Primary { ask, when: table.text("when")?, trial: Mutex::default() })
+        Ok(Primary { ask, when: table.text("when")?, health: Mutex::default() })
     }
 
     /// The templates for one node are right.
@@ -208,8 +209,8 @@ impl Primary {
     /// The first that is not.
     pub fn check(&self, templates: &Templates, scope: &Scope) -> Result<(), FileError> {
         match &self.ask {
-            AskPrimary::Http(url) => url_of(url, templates, scope).map(drop)?,
-            AskPrimary::Command(command) => templates.render_all(command, scope).map(drop)?,
+            PrimaryQuery::Http(url) => url_of(url, templates, scope).map(drop)?,
+            PrimaryQuery::Command(command) => templates.render_all(command, scope).map(drop)?,
         }
         self.when.as_ref().map_or(Ok(()), |when| templates.check_expression(when))
     }
@@ -219,73 +220,73 @@ impl Primary {
     /// # Errors
     /// In words, when it does not answer.
     pub async fn ask(&self, templates: &Templates, scope: &Scope, dir: &Path) -> Result<bool, String> {
-        let wrong = |error: FileError| error.to_string();
+        let to_message = |error: FileError| error.to_string();
         let (status, success, text) = match &self.ask {
-            AskPrimary::Http(url) => {
-                let answer = limited(get(&url_of(url, templates, scope).map_err(wrong)?)).await;
+            PrimaryQuery::Http(url) => {
+                let answer = with_timeout(get(&url_of(url, templates, scope).map_err(to_message)?)).await;
                 let answer = answer.map_err(|reason| format!("the [primary] request: {reason}"))?;
                 (answer.status, answer.is_success(), answer.body)
             }
-            AskPrimary::Command(command) => {
-                let command = templates.render_all(command, scope).map_err(wrong)?;
-                let (success, said) = self.run_in_time(&command, dir).await?;
-                (u16::from(!success), success, said)
+            PrimaryQuery::Command(command) => {
+                let command = templates.render_all(command, scope).map_err(to_message)?;
+                let (success, output) = self.run_in_time(&command, dir).await?;
+                (u16::from(!success), success, output)
             }
         };
         match &self.when {
             None => Ok(success),
             Some(when) => {
-                let answer = scope.with(answer_names(status, &text));
-                Ok(templates.evaluate(when, &answer).map_err(wrong)?.is_true())
+                let answer = scope.with(response_variables(status, &text));
+                Ok(templates.evaluate(when, &answer).map_err(to_message)?.is_true())
             }
         }
     }
 
     /// Why the command is of no use, once that is certain.
     pub(super) fn defect(&self) -> Option<String> {
-        self.trial().defect.clone()
+        self.health().defect.clone()
     }
 
     /// Until the command has worked once it may run past its limit, which distinguishes it from a silent server.
     async fn run_in_time(&self, command: &[String], dir: &Path) -> Result<(bool, String), String> {
         // Its arguments may be secrets.
         let subject = format!("the [primary] command `{}`", command.first().map_or("", String::as_str));
-        let limit = if self.trial().passed { ANSWER_LIMIT } else { COMMAND_LIMIT };
+        let limit = if self.health().passed { RESPONSE_TIMEOUT } else { COMMAND_TIMEOUT };
         let began = Instant::now();
         let Ok(answer) = timeout(limit, run(command, dir)).await else {
             return Err(format!("{subject} did not end within {} ms", limit.as_millis()));
         };
-        let mut trial = self.trial();
+        let mut health = self.health();
         let answer = answer.map_err(|reason| format!("the [primary] command: {reason}"));
-        if trial.passed {
+        if health.passed {
             return answer;
         }
-        let (success, said) = answer.inspect_err(|reason| trial.defect = Some(reason.clone()))?;
-        if began.elapsed() <= ANSWER_LIMIT {
-            *trial = Trial { passed: success, ..Trial::default() };
-            return Ok((success, said));
+        let (success, output) = answer.inspect_err(|reason| health.defect = Some(reason.clone()))?;
+        if began.elapsed() <= RESPONSE_TIMEOUT {
+            *health = CommandHealth { passed: success, ..CommandHealth::default() };
+            return Ok((success, output));
         }
         let reason = format!(
             "{subject} took {} ms, and the limit is {} ms; use a faster program, or ask with http = \"URL\"",
             began.elapsed().as_millis(),
-            ANSWER_LIMIT.as_millis()
+            RESPONSE_TIMEOUT.as_millis()
         );
         // Overlapping calls may all have waited for the same election.
-        if success && trial.last_late_answer.is_none_or(|last| last <= began) {
-            trial.late_answers += 1;
-            trial.last_late_answer = Some(Instant::now());
-            trial.defect = (trial.late_answers >= LATE_ANSWERS).then(|| reason.clone());
+        if success && health.last_late_answer.is_none_or(|last| last <= began) {
+            health.late_answers += 1;
+            health.last_late_answer = Some(Instant::now());
+            health.defect = (health.late_answers >= LATE_ANSWERS).then(|| reason.clone());
         }
         Err(reason)
     }
 
-    fn trial(&self) -> MutexGuard<'_, Trial> {
-        self.trial.lock().unwrap_or_else(PoisonError::into_inner)
+    fn health(&self) -> MutexGuard<'_, CommandHealth> {
+        self.health.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// What an answer is called in expressions: `status`, `text`, and `json` if it is that.
-pub fn answer_names(status: u16, text: &str) -> Vec<(&'static str, Value)> {
+pub fn response_variables(status: u16, text: &str) -> Vec<(&'static str, Value)> {
     let json: Option<serde_json::Value> = serde_json::from_str(text).ok();
     let json = json.map(|json| ("json", Value::from(Serde(json))));
     let names = [("status", Value::from(status)), ("text", Value::from(text.trim()))];
@@ -296,8 +297,8 @@ pub fn answer_names(status: u16, text: &str) -> Vec<(&'static str, Value)> {
 ///
 /// # Errors
 /// In words, when it does not come, or is one.
-pub async fn limited<T, E: ToString>(answer: impl Future<Output = Result<T, E>>) -> Result<T, String> {
-    within(ANSWER_LIMIT, answer).await
+pub async fn with_timeout<T, E: ToString>(answer: impl Future<Output = Result<T, E>>) -> Result<T, String> {
+    within(RESPONSE_TIMEOUT, answer).await
 }
 
 async fn within<T, E: ToString>(
@@ -310,9 +311,9 @@ async fn within<T, E: ToString>(
     }
 }
 
-async fn get((address, path): &Url) -> Result<Answer, String> {
-    let answer = async { WebConnection::open(address).await?.ask(&Ask::get(path)).await };
-    answer.await.map_err(|trouble| format!("http://{address}{path}: {trouble}"))
+async fn get((address, path): &Url) -> Result<HttpResponse, String> {
+    let answer = async { WebConnection::open(address).await?.ask(&HttpRequest::get(path)).await };
+    answer.await.map_err(|error| format!("http://{address}{path}: {error}"))
 }
 
 /// Whether a program ended well, and what it said.
@@ -325,14 +326,14 @@ async fn run(command: &[String], dir: &Path) -> Result<(bool, String), String> {
         Subprocess::start(&mut command).map_err(|error| format!("cannot start `{name}`: {error}"))?;
     let (stdout, stderr) = (process.child.stdout.take(), process.child.stderr.take());
     // What it leaves behind holds its streams open, and ends with it.
-    let (status, output, errors) = tokio::join!(process.wait(), all_of(stdout), all_of(stderr));
+    let (status, output, errors) = tokio::join!(process.wait(), read_all(stdout), read_all(stderr));
     let status = status.map_err(|error| format!("`{name}`: {error}"))?;
-    let said = if output.is_empty() { errors } else { output };
-    Ok((status.success(), String::from_utf8_lossy(&said).into_owned()))
+    let output = if output.is_empty() { errors } else { output };
+    Ok((status.success(), String::from_utf8_lossy(&output).into_owned()))
 }
 
 /// What comes out of a stream until it ends.
-async fn all_of(stream: Option<impl AsyncRead + Unpin>) -> Vec<u8> {
+async fn read_all(stream: Option<impl AsyncRead + Unpin>) -> Vec<u8> {
     let mut all = Vec::new();
     if let Some(mut stream) = stream {
         // What came before an error was said all the same.
@@ -373,12 +374,12 @@ impl LogWatch {
         if !self.found && self.ended_at == Some(end_of(&self.path)) {
             return Ok(());
         }
-        let unread = |error: std::io::Error| format!("{}: {error}", self.path.display());
+        let read_error = |error: std::io::Error| format!("{}: {error}", self.path.display());
         while !self.found {
-            let mut file = File::open(&self.path).map_err(unread)?;
-            file.seek(SeekFrom::Start(self.from)).map_err(unread)?;
+            let mut file = File::open(&self.path).map_err(read_error)?;
+            file.seek(SeekFrom::Start(self.from)).map_err(read_error)?;
             let mut bytes = Vec::new();
-            file.take(LOG_CHUNK).read_to_end(&mut bytes).map_err(unread)?;
+            file.take(LOG_CHUNK).read_to_end(&mut bytes).map_err(read_error)?;
             // The rest of a line may be yet to come; one without an end is not waited for.
             let end = bytes.iter().rposition(|&byte| byte == b'\n').map_or(0, |end| end + 1);
             let whole = if end == 0 && bytes.len() as u64 == LOG_CHUNK { bytes.len() } else { end };

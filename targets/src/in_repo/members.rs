@@ -10,8 +10,11 @@ use tokio::time::{sleep, timeout};
 use super::{ask, peer_address};
 use crate::target::{NodeAddress, ProcessSpec};
 
+#[doc(hidden)]
+pub use crate::compat::in_repo_members::*;
+
 /// How long a cluster may take for one change: an election or two, and the data for a newcomer.
-const CHANGE_LIMIT: Duration = Duration::from_secs(10);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait before all are asked again.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -26,12 +29,12 @@ pub trait ChangesMembers: Core {
     /// "Who are you?"
     fn status() -> Self::Request;
     /// What an answer to one of these says.
-    fn said(response: Self::Response) -> Said;
+    fn said(response: Self::Response) -> MembershipReply;
 }
 
 /// What a server answers to a request about members.
 #[derive(Debug)]
-pub enum Said {
+pub enum MembershipReply {
     /// These are the members, and that is final.
     Members(Members),
     /// This is who it is.
@@ -45,7 +48,7 @@ pub enum Said {
 /// # Errors
 /// In words, when nobody can answer for that state in time.
 pub async fn members<C: ChangesMembers>(cluster: &[NodeAddress]) -> Result<BTreeSet<Name>, String> {
-    let members = after::<C>(cluster, C::members).await?;
+    let members = request_until_done::<C>(cluster, C::members).await?;
     Ok(members.keys().map(|id| Name::from(id.name())).collect())
 }
 
@@ -56,12 +59,12 @@ pub async fn members<C: ChangesMembers>(cluster: &[NodeAddress]) -> Result<BTree
 pub async fn add<C: ChangesMembers>(cluster: &[NodeAddress], node: &NodeAddress) -> Result<(), String> {
     // Its name says where it is; who it is since it last lost its data, only itself knows.
     let id = match ask::<C>(node, C::status()).await.map(C::said) {
-        Ok(Said::Identity(id)) => id,
+        Ok(MembershipReply::Identity(id)) => id,
         Ok(other) => return Err(format!("{} must run to be added: it answered {other:?}", node.name)),
-        Err(why) => return Err(format!("{} must run to be added: {why}", node.name)),
+        Err(reason) => return Err(format!("{} must run to be added: {reason}", node.name)),
     };
     remove_all::<C>(cluster, node, |member| *member != id).await?;
-    after::<C>(cluster, || C::add(id, peer_address(node))).await.map(drop)
+    request_until_done::<C>(cluster, || C::add(id, peer_address(node))).await.map(drop)
 }
 
 /// Makes a node a member no more, whoever it was.
@@ -79,33 +82,33 @@ pub fn joining(mut process: ProcessSpec) -> ProcessSpec {
     process
 }
 
-/// Removes those members of the node's name that `is_meant`.
+/// Removes those members of the node's name that `should_remove`.
 async fn remove_all<C: ChangesMembers>(
     cluster: &[NodeAddress],
     node: &NodeAddress,
-    is_meant: impl Fn(&NodeId) -> bool,
+    should_remove: impl Fn(&NodeId) -> bool,
 ) -> Result<(), String> {
-    let members = after::<C>(cluster, C::members).await?;
-    for id in members.into_keys().filter(|id| id.name() == node.name.as_str() && is_meant(id)) {
-        after::<C>(cluster, || C::remove(id)).await?;
+    let members = request_until_done::<C>(cluster, C::members).await?;
+    for id in members.into_keys().filter(|id| id.name() == node.name.as_str() && should_remove(id)) {
+        request_until_done::<C>(cluster, || C::remove(id)).await?;
     }
     Ok(())
 }
 
 /// Asks one node after the other until somebody has done it, and gives the members as of then.
-async fn after<C: ChangesMembers>(
+async fn request_until_done<C: ChangesMembers>(
     cluster: &[NodeAddress],
     request: impl Fn() -> C::Request,
 ) -> Result<Members, String> {
-    let mut last_refusal = "no node answers".to_owned();
+    let mut last_error = "no node answers".to_owned();
     let asking = async {
         loop {
             for node in cluster {
                 match ask::<C>(node, request()).await.map(C::said) {
-                    Ok(Said::Members(members)) => return members,
-                    Ok(Said::No(why)) => last_refusal = format!("{}: {why}", node.name),
-                    Ok(Said::Identity(id)) => {
-                        last_refusal = format!("{}: answered that it is {id}", node.name)
+                    Ok(MembershipReply::Members(members)) => return members,
+                    Ok(MembershipReply::No(reason)) => last_error = format!("{}: {reason}", node.name),
+                    Ok(MembershipReply::Identity(id)) => {
+                        last_error = format!("{}: answered that it is {id}", node.name)
                     }
                     // Those that are down say nothing about the cluster.
                     Err(_) => {}
@@ -114,8 +117,8 @@ async fn after<C: ChangesMembers>(
             sleep(PAUSE).await;
         }
     };
-    let done = timeout(CHANGE_LIMIT, asking).await;
-    done.map_err(|_| format!("not done within {} s: {last_refusal}", CHANGE_LIMIT.as_secs()))
+    let done = timeout(CHANGE_TIMEOUT, asking).await;
+    done.map_err(|_| format!("not done within {} s: {last_error}", CHANGE_TIMEOUT.as_secs()))
 }
 
 #[cfg(test)]
@@ -204,7 +207,7 @@ mod tests {
         let spec = membership.joining_process(lost, &cluster, &data(lost), &options).await.unwrap();
         running.push(Running::start(&spec));
         let answers = async { while target.status(lost).await.is_err() {} };
-        timeout(CHANGE_LIMIT, answers).await.expect("it starts in time");
+        timeout(CHANGE_TIMEOUT, answers).await.expect("it starts in time");
         for _ in 0..2 {
             assert_eq!(membership.add(&cluster, lost).await, Ok(()));
             assert_eq!(membership.members(&cluster).await, names(&["n1", "n2", "n3"]));
@@ -224,7 +227,7 @@ mod tests {
                 }
             }
         };
-        assert_eq!(timeout(CHANGE_LIMIT, reads).await, Ok(Value::list([Value::Int(1)])));
+        assert_eq!(timeout(CHANGE_TIMEOUT, reads).await, Ok(Value::list([Value::Int(1)])));
     }
 
     #[tokio::test]
@@ -240,7 +243,7 @@ mod tests {
     #[tokio::test]
     async fn who_does_not_run_cannot_be_added() {
         let cluster = nodes(2);
-        let refused = add::<::raft_kv::server::RaftServer>(&cluster, &cluster[1]).await.unwrap_err();
-        assert!(refused.contains("n2") && refused.contains("must run"), "{refused}");
+        let error = add::<::raft_kv::server::RaftServer>(&cluster, &cluster[1]).await.unwrap_err();
+        assert!(error.contains("n2") && error.contains("must run"), "{error}");
     }
 }

@@ -11,6 +11,9 @@ use tokio::time::timeout;
 
 use crate::target::{Bug, Failpoint, NodeAddress, OptionError, ProcessSpec, Program, TargetOptions};
 
+#[doc(hidden)]
+pub use crate::compat::in_repo::*;
+
 /// Port of every server for its peers, on the node's peer address.
 const PEER_PORT: u16 = 7000;
 /// Port of every server for clients, on the node's client address.
@@ -18,7 +21,7 @@ const CLIENT_PORT: u16 = 7001;
 /// How long a connection may take.
 pub const CONNECT_LIMIT: Duration = Duration::from_millis(300);
 /// How long a server may take to say how it is.
-const STATUS_LIMIT: Duration = Duration::from_millis(300);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long one attempt of a request may take before another server is tried.
 pub const ATTEMPT_LIMIT: Duration = Duration::from_millis(600);
 
@@ -122,11 +125,11 @@ pub async fn ask<C: Core>(node: &NodeAddress, request: C::Request) -> Result<C::
 ///
 /// # Errors
 /// In words, when it refuses or does not answer.
-pub async fn order<C: Core>(node: &NodeAddress, order: C::Request) -> Result<(), String>
+pub async fn send_control<C: Core>(node: &NodeAddress, request: C::Request) -> Result<(), String>
 where
     C::Response: PartialEq,
 {
-    let answer = ask::<C>(node, order).await?;
+    let answer = ask::<C>(node, request).await?;
     if answer == C::obeyed() { Ok(()) } else { Err(format!("answered {answer:?}")) }
 }
 
@@ -135,7 +138,7 @@ where
 /// # Errors
 /// In words, when it does not answer.
 pub async fn ask_status<C: Core>(node: &NodeAddress, request: C::Request) -> Result<C::Response, String> {
-    ask_within::<C>(node, request, STATUS_LIMIT).await
+    ask_within::<C>(node, request, STATUS_TIMEOUT).await
 }
 
 async fn ask_within<C: Core>(

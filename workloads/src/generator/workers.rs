@@ -6,12 +6,15 @@ use rand_chacha::ChaCha8Rng;
 use super::by_thread::ByThread;
 use super::{Context, Generator, Next, Thread};
 
+#[doc(hidden)]
+pub use crate::compat::workers::*;
+
 /// Keeps what a [`Context`] shows of threads, for whoever runs a generator.
 ///
 /// A client thread `t` of `concurrency` runs the processes `t`, `t + concurrency`, and so on: the
 /// next one after each crash.
 #[derive(Clone, Debug)]
-pub struct Roster {
+pub struct Workers {
     threads: Vec<Thread>,
     processes: ByThread<u64>,
     concurrency: u32,
@@ -20,7 +23,7 @@ pub struct Roster {
     first: usize,
 }
 
-impl Roster {
+impl Workers {
     /// All threads idle, the nemesis (if there is one) after the clients.
     pub fn new(concurrency: u32, nemesis: bool) -> Self {
         let threads: Vec<_> =
@@ -29,7 +32,7 @@ impl Roster {
         for thread in 0..concurrency {
             *processes.entry(Thread::Client(thread)) = u64::from(thread);
         }
-        Roster { free: threads.clone(), threads, processes, concurrency, first: 0 }
+        Workers { free: threads.clone(), threads, processes, concurrency, first: 0 }
     }
 
     /// All threads.
@@ -62,7 +65,7 @@ impl Roster {
     }
 
     /// Asks a generator what comes next. An operation that it returns is yet to be taken note of
-    /// with [`Roster::begin`].
+    /// with [`Workers::begin`].
     pub fn ask(&self, generator: &mut (impl Generator + ?Sized), time: u64, rng: &mut ChaCha8Rng) -> Next {
         generator.next(&mut Context {
             time,
@@ -116,40 +119,40 @@ mod tests {
     #[test]
     fn a_thread_is_taken_once_and_goes_to_the_end_of_the_line() {
         let (a, b, c, n) = (Thread::Client(0), Thread::Client(1), Thread::Client(2), Thread::Nemesis);
-        let mut roster = Roster::new(3, true);
-        assert_eq!(roster.free(), [a, b, c, n]);
-        assert!(roster.begin(b) && roster.begin(a));
-        assert!(!roster.begin(a), "it is busy");
-        assert_eq!(roster.free(), [c, n]);
-        roster.end(a);
-        roster.end_crashed(b);
-        assert_eq!(roster.free(), [c, n, a, b]);
-        assert!(roster.all_idle());
-        assert_eq!(roster.process_of(a), Process::client(0).unwrap());
-        assert_eq!(roster.process_of(b), Process::client(4).unwrap());
+        let mut workers = Workers::new(3, true);
+        assert_eq!(workers.free(), [a, b, c, n]);
+        assert!(workers.begin(b) && workers.begin(a));
+        assert!(!workers.begin(a), "it is busy");
+        assert_eq!(workers.free(), [c, n]);
+        workers.end(a);
+        workers.end_crashed(b);
+        assert_eq!(workers.free(), [c, n, a, b]);
+        assert!(workers.all_idle());
+        assert_eq!(workers.process_of(a), Process::client(0).unwrap());
+        assert_eq!(workers.process_of(b), Process::client(4).unwrap());
     }
 
     #[test]
     fn the_nemesis_stays_what_it_is() {
-        let mut roster = Roster::new(1, true);
-        assert!(roster.begin(Thread::Nemesis));
-        roster.end_crashed(Thread::Nemesis);
-        assert_eq!(roster.process_of(Thread::Nemesis), Process::NEMESIS);
+        let mut workers = Workers::new(1, true);
+        assert!(workers.begin(Thread::Nemesis));
+        workers.end_crashed(Thread::Nemesis);
+        assert_eq!(workers.process_of(Thread::Nemesis), Process::NEMESIS);
     }
 
     #[test]
     fn the_list_of_idle_threads_stays_short_for_ever() {
-        let mut roster = Roster::new(5, false);
+        let mut workers = Workers::new(5, false);
         let mut rng = ChaCha8Rng::seed_from_u64(0);
         for time in 0..10_000 {
-            let Next::Invoke(thread, _) = roster.ask(&mut repeat(Op::new("a", 1)), time, &mut rng) else {
+            let Next::Invoke(thread, _) = workers.ask(&mut repeat(Op::new("a", 1)), time, &mut rng) else {
                 panic!("all threads are free")
             };
             assert_eq!(thread, Thread::Client((time % 5) as u32));
-            assert!(roster.begin(thread));
-            roster.end(thread);
-            assert!(roster.free.len() <= 12);
+            assert!(workers.begin(thread));
+            workers.end(thread);
+            assert!(workers.free.len() <= 12);
         }
-        assert_eq!(roster.ask(&mut nothing(), 0, &mut rng), Next::Done);
+        assert_eq!(workers.ask(&mut nothing(), 0, &mut rng), Next::Done);
     }
 }
