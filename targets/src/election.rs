@@ -1,4 +1,4 @@
-//! Clients of the workload `election`: they ask a node whom it takes for the leader, and of which term.
+//! The client for the `election` workload on systems whose nodes report their leader and term.
 
 use std::sync::Arc;
 
@@ -8,23 +8,23 @@ use workloads::{Client, Op, Outcome};
 
 use crate::target::{NodeAddress, NodeStatus, Target};
 
-/// A client that asks one node.
+/// A client that polls the status of one node.
 pub struct ElectionClient {
     target: Arc<dyn Target>,
     node: NodeAddress,
 }
 
 impl ElectionClient {
-    /// A client that is at home on this node.
+    /// Creates a client that polls `node`.
     pub fn new(target: Arc<dyn Target>, node: NodeAddress) -> Self {
         ElectionClient { target, node }
     }
 }
 
-/// What a status says of the leader; `None` if the system does not count its elections.
+/// Converts a status to the result of `leader`. Returns `None` if the system has no terms.
 fn leader_report(node: &NodeAddress, status: NodeStatus) -> Option<Value> {
     let term = i64::try_from(status.term?).ok()?;
-    // Whoever tells a leader means that one, also when it was primary itself a moment ago.
+    // A reported leader takes precedence, because the node's own role may be out of date.
     let leader = status.leader.or_else(|| status.primary.then(|| node.name.to_string()));
     let entries = [
         ("leader", leader.map(Value::from).unwrap_or_default()),
@@ -38,12 +38,12 @@ fn leader_report(node: &NodeAddress, status: NodeStatus) -> Option<Value> {
 impl Client for ElectionClient {
     async fn invoke(&mut self, op: &Op) -> Outcome {
         if op.f != *"leader" {
-            return Outcome::Fail(Value::from(format!("an election has no operation `{}`", op.f)));
+            return Outcome::Fail(Value::from(format!("the election client does not support `{}`", op.f)));
         }
-        // Nothing is changed by asking.
+        // A status query changes nothing, so every error is definite.
         match self.target.status(&self.node).await {
             Ok(status) => leader_report(&self.node, status)
-                .map_or_else(|| Outcome::Fail(Value::from("the system tells no term")), Outcome::Ok),
+                .map_or_else(|| Outcome::Fail(Value::from("the system does not report a term")), Outcome::Ok),
             Err(reason) => Outcome::Fail(Value::from(reason)),
         }
     }

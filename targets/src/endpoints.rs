@@ -1,7 +1,7 @@
-//! Servers that are there already, and are not ours: a Redis or an etcd that a user names.
+//! Existing Redis or etcd servers, given with `--endpoint`.
 //!
-//! All keys of a run have a prefix of its own, under which there must be nothing before, and is nothing
-//! afterwards. Secrets may be given as `env:NAME` or `file:PATH`, and are in no record of the run.
+//! Each run uses its own key prefix. The prefix must be unused at the start, and its keys are deleted at
+//! the end. Secrets can be given as `env:NAME` or `file:PATH` and are never stored with the run.
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
@@ -24,45 +24,42 @@ use crate::target::{
 };
 use crate::user_file::{self, CONFIG_MIB};
 
-/// How long a server may take to say how it is.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long it may take to look for keys.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long it may take to remove them.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// What the servers speak.
+/// The protocol of existing servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Redis, one server or several that belong together.
+    /// One Redis server, or several from the same deployment.
     Redis,
-    /// Members of a cluster of etcd.
+    /// Members of one etcd cluster.
     Etcd,
 }
 
-/// Servers at known addresses, as a target.
+/// A target made of existing servers, which the harness neither starts nor stops.
 pub struct Endpoints {
     kind: Kind,
     addresses: Vec<String>,
-    /// Of all keys, unless another one is chosen.
+    /// The key prefix to use without `--opt prefix`.
     default_prefix: String,
 }
 
 const OPTIONS: &[TargetOption] = &[
-    TargetOption { name: "user", summary: "who logs in", secret: false },
+    TargetOption { name: "user", summary: "user name", secret: false },
     TargetOption {
         name: "password",
-        summary: "the password, or env:NAME or file:PATH for where it is",
+        summary: "password, or env:NAME or file:PATH to read it from there",
         secret: true,
     },
-    TargetOption::new("tls", "true for TLS; false is the default"),
-    TargetOption::new("tls-ca", "the authorities to trust, a PEM file; those of the system by default"),
-    TargetOption::new("tls-cert", "a certificate of ours, a PEM file"),
-    TargetOption::new("tls-key", "its key, a PEM file"),
-    TargetOption::new("prefix", "what all keys begin with; nothing may be there that does. Drawn by default"),
+    TargetOption::new("tls", "whether to use TLS: true or false (default)"),
+    TargetOption::new("tls-ca", "PEM file of trusted CA certificates (default: the system's)"),
+    TargetOption::new("tls-cert", "PEM file with the client certificate"),
+    TargetOption::new("tls-key", "PEM file with the client's private key"),
+    TargetOption::new("prefix", "prefix for all keys; it must be unused (default: random)"),
     TargetOption::new(
         "reads",
-        "Redis: primary (the default) or home. etcd: linearizable (the default) or serializable",
+        "read mode: primary (default) or home for Redis; linearizable (default) or serializable for etcd",
     ),
 ];
 
@@ -74,11 +71,11 @@ fn reject<T>(reason: String) -> Result<T, OptionError> {
     Err(OptionError { reason })
 }
 
-/// A secret, from where it is.
+/// Resolves `env:NAME` and `file:PATH`. Any other text is the secret itself.
 fn secret(text: &str) -> Result<String, OptionError> {
     if let Some(name) = text.strip_prefix("env:") {
         return std::env::var(name)
-            .or_else(|_| reject(format!("--opt password=env:{name}: there is no {name}")));
+            .or_else(|_| reject(format!("--opt password=env:{name}: the variable {name} is not set")));
     }
     let Some(path) = text.strip_prefix("file:") else { return Ok(text.to_owned()) };
     let read = user_file::read_text(path.as_ref(), CONFIG_MIB);
@@ -87,23 +84,23 @@ fn secret(text: &str) -> Result<String, OptionError> {
 }
 
 impl Endpoints {
-    /// These servers.
+    /// Creates a target for the servers at `addresses`.
     ///
     /// # Errors
-    /// What is no host and port.
+    /// Fails if an address is not `host:port`.
     pub fn new(kind: Kind, addresses: &[String], seed: u64) -> Result<Self, OptionError> {
         for address in addresses {
             let port = address.rsplit_once(':').filter(|(host, _)| !host.is_empty());
             if port.is_none_or(|(_, port)| port.parse::<u16>().is_err()) || address.contains(['/', '@']) {
-                // Before an `@` there may be a secret.
+                // The part before an `@` may contain a password.
                 let shown = address.rsplit('@').next().unwrap_or_default();
                 return reject(format!(
-                    "--endpoint {shown}: write a host and a port, such as 10.0.0.7:6379; --opt user and password \
-                     say who we are"
+                    "--endpoint {shown}: expected HOST:PORT, such as 10.0.0.7:6379; pass credentials \
+                     with --opt user and --opt password"
                 ));
             }
         }
-        // Not the seed alone: what a run left behind that was cut off is not ours, nor what others do just now.
+        // The seed alone could collide with a concurrent run, or with keys left by an aborted one.
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
         let now = RandomState::new().hash_one(now);
         Ok(Endpoints {
@@ -118,12 +115,12 @@ impl Endpoints {
         match given(options, "tls") {
             None | Some("false") => return Ok(None),
             Some("true") => {}
-            Some(other) => return reject(format!("--opt tls={other}: write true or false")),
+            Some(other) => return reject(format!("--opt tls={other}: expected true or false")),
         }
         let identity = match (path("tls-cert"), path("tls-key")) {
             (Some(certificate), Some(key)) => Some((certificate, key)),
             (None, None) => None,
-            _ => return reject("--opt tls-cert and tls-key belong together".to_owned()),
+            _ => return reject("--opt tls-cert and tls-key must be given together".to_owned()),
         };
         TlsConfig::new(path("tls-ca"), identity)
             .map(Some)
@@ -141,11 +138,12 @@ impl Endpoints {
         };
         let reads = given(options, "reads").unwrap_or(kinds[0]);
         if !kinds.contains(&reads) {
-            return reject(format!("--opt reads={reads}: there are {}", kinds.join(", ")));
+            return reject(format!("--opt reads={reads}: expected one of: {}", kinds.join(", ")));
         }
         if prefix.is_empty() {
             return reject(
-                "--opt prefix: all keys of the server would be taken for ours; leave it out".to_owned(),
+                "--opt prefix: an empty prefix would match every key on the server; omit the option"
+                    .to_owned(),
             );
         }
         Ok(match self.kind {
@@ -161,7 +159,7 @@ impl Endpoints {
     fn address(&self, node: &NodeAddress) -> Result<&str, String> {
         let number = node.name.as_str().strip_prefix('n').and_then(|digits| digits.parse::<usize>().ok());
         let address = number.and_then(|number| self.addresses.get(number.checked_sub(1)?));
-        address.map(String::as_str).ok_or_else(|| format!("{} is no endpoint", node.name))
+        address.map(String::as_str).ok_or_else(|| format!("{} is not an endpoint", node.name))
     }
 }
 
@@ -175,7 +173,7 @@ impl Target for Endpoints {
     }
 
     fn summary(&self) -> &str {
-        "servers that are there already"
+        "existing servers"
     }
 
     fn workloads(&self) -> &[&'static str] {
@@ -205,7 +203,7 @@ impl Target for Endpoints {
         false
     }
 
-    /// Nobody can aim at what is not ours.
+    /// Faults cannot be injected into existing servers, so the primary is irrelevant.
     fn elects_primary(&self) -> bool {
         false
     }
@@ -217,11 +215,11 @@ impl Target for Endpoints {
         _data_dir: &Path,
         _options: &TargetOptions,
     ) -> Result<ProcessSpec, OptionError> {
-        reject(format!("the server of {} is not ours to start", node.name))
+        reject(format!("cannot start {}: servers given by --endpoint are managed externally", node.name))
     }
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
-        // How to speak to it is known only to clients, who are tried before the load.
+        // The credentials are not available here. `try_client` tests the connection instead.
         self.address(node).map(|_| NodeStatus { primary: false, term: None, leader: None, applied: None })
     }
 
@@ -256,20 +254,23 @@ impl Target for Endpoints {
         let mut primaries = 0;
         for address in &self.addresses {
             let asked = timeout(STATUS_TIMEOUT, protocol.status(address)).await;
-            let status = asked.map_err(|_| format!("{address} does not answer"))?;
+            let status = asked.map_err(|_| format!("{address} does not respond"))?;
             let status = status.map_err(|error| format!("{address}: {error}"))?;
             primaries += usize::from(status.primary);
         }
         if self.kind == Kind::Redis && primaries == 0 {
             let all = self.addresses.join(", ");
-            return Err(format!("{all}: only replicas, which accept no writes; name the primary too"));
+            return Err(format!(
+                "{all}: all endpoints are read-only replicas; add the primary with --endpoint"
+            ));
         }
         for address in &self.addresses {
             let scanned = timeout(SCAN_TIMEOUT, protocol.is_untouched(address)).await;
-            let found = scanned.map_err(|_| format!("{address} took too long to say which keys it has"))?;
+            let found = scanned.map_err(|_| format!("{address}: timed out listing keys"))?;
             if !found.map_err(|error| format!("{address}: {error}"))? {
                 return Err(format!(
-                    "{address} has keys that begin with `{}`, and they would be lost; take another --opt prefix",
+                    "{address} already has keys with the prefix `{}`, which the run would delete; \
+                     choose another --opt prefix",
                     given(options, "prefix").unwrap_or(&self.default_prefix)
                 ));
             }
@@ -282,18 +283,18 @@ impl Target for Endpoints {
         let mut problems = Vec::new();
         let mut done = false;
         for address in &self.addresses {
-            // Nobody waits long for one that is gone.
+            // Check first, to avoid the long removal timeout on a server that is down.
             if !matches!(timeout(STATUS_TIMEOUT, protocol.status(address)).await, Ok(Ok(_))) {
-                problems.push(format!("{address} does not answer"));
+                problems.push(format!("{address} does not respond"));
                 continue;
             }
             match timeout(REMOVAL_TIMEOUT, protocol.remove_all(address)).await {
                 Ok(Ok(removed)) => done |= removed,
                 Ok(Err(error)) => problems.push(format!("{address}: {error}")),
-                Err(_) => problems.push(format!("{address}: it took too long")),
+                Err(_) => problems.push(format!("{address}: timed out deleting keys")),
             }
         }
-        // What a member of etcd removes is gone everywhere.
+        // In etcd, a deletion through any member applies to the whole cluster.
         if done && (problems.is_empty() || self.kind == Kind::Etcd) {
             return Ok(());
         }
@@ -301,7 +302,7 @@ impl Target for Endpoints {
             problems.push("none of the endpoints is a primary any more".to_owned());
         }
         let prefix = given(options, "prefix").unwrap_or(&self.default_prefix);
-        Err(format!("keys that begin with `{prefix}` may still be there: {}", problems.join("; ")))
+        Err(format!("keys with the prefix `{prefix}` may remain: {}", problems.join("; ")))
     }
 }
 
@@ -315,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused() {
+    fn rejects_invalid_addresses() {
         for address in ["db1", ":6379", "redis://db1:6379", "me:secret@db1:6379", "db1:redis"] {
             let error = Endpoints::new(Kind::Redis, &[address.to_owned()], 1).err().unwrap().reason;
             let shown = address.trim_start_matches("me:secret@");
@@ -325,20 +326,20 @@ mod tests {
     }
 
     #[test]
-    fn options_that_make_no_sense_are_refused_before_anything_is_sent() {
+    fn rejects_invalid_options_before_connecting() {
         let target = Endpoints::new(Kind::Etcd, &["db1:2379".to_owned()], 1).unwrap();
         assert_eq!(target.validate(&options(&[("password", "secret")])), Ok(()));
         for (name, value, expected) in [
             ("tls", "yes", "true or false"),
-            ("password", "env:STORMGLASS_NO_SUCH_NAME", "there is no STORMGLASS_NO_SUCH_NAME"),
+            ("password", "env:STORMGLASS_NO_SUCH_NAME", "STORMGLASS_NO_SUCH_NAME is not set"),
             ("password", "file:/no/such/file", "No such file"),
             ("reads", "home", "serializable"),
-            ("prefix", "", "leave it out"),
+            ("prefix", "", "omit the option"),
         ] {
             let error = target.validate(&options(&[(name, value)])).unwrap_err().reason;
             assert!(error.contains(expected), "{name}={value}: {error}");
         }
         let error = target.validate(&options(&[("tls", "true"), ("tls-cert", "a.pem")])).unwrap_err();
-        assert!(error.reason.contains("belong together"), "{error}");
+        assert!(error.reason.contains("given together"), "{error}");
     }
 }

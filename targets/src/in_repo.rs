@@ -1,4 +1,4 @@
-//! What the servers that are part of this binary have in common: how they are started, and asked.
+//! Shared code for starting and querying the servers that are compiled into the binary.
 
 pub mod members;
 
@@ -14,18 +14,15 @@ use crate::target::{Bug, Failpoint, NodeAddress, OptionError, ProcessSpec, Progr
 #[doc(hidden)]
 pub use crate::compat::in_repo::*;
 
-/// Port of every server for its peers, on the node's peer address.
 const PEER_PORT: u16 = 7000;
-/// Port of every server for clients, on the node's client address.
 const CLIENT_PORT: u16 = 7001;
-/// How long a connection may take.
+/// The timeout for connecting to a server.
 pub const CONNECT_LIMIT: Duration = Duration::from_millis(300);
-/// How long a server may take to say how it is.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
-/// How long one attempt of a request may take before another server is tried.
+/// The timeout for one attempt, after which a client tries another server.
 pub const ATTEMPT_LIMIT: Duration = Duration::from_millis(600);
 
-/// The process of `stormglass node NAME`, with the options that the target was given.
+/// Returns the process `stormglass node NAME` with the target's options as flags.
 pub fn process(
     name: &str,
     node: &NodeAddress,
@@ -34,7 +31,7 @@ pub fn process(
     options: &TargetOptions,
 ) -> ProcessSpec {
     let mut args: Vec<String> = vec!["node".into(), name.into(), "--failpoints".into()];
-    // In one word, so that no value is taken for a flag.
+    // Use `--name=value`, so that a value is never parsed as a flag.
     let mut option = |name: &str, value: String| args.push(format!("--{name}={value}"));
     option("id", node.name.to_string());
     option("listen-peer", peer_address(node));
@@ -53,17 +50,17 @@ pub fn process(
     ProcessSpec::new(Program::Own, args)
 }
 
-/// A server's command line, as `stormglass node` has it.
+/// The command line of `stormglass node NAME`.
 #[derive(clap::Parser)]
 struct ServerCommand<A: clap::Args> {
     #[command(flatten)]
     args: A,
 }
 
-/// What a process was told, read as its server reads it.
+/// Parses the arguments of `spec` with the server's own parser.
 ///
 /// # Errors
-/// The server would refuse it.
+/// Fails if the server would reject the arguments.
 pub fn arguments<A: clap::Args>(spec: &ProcessSpec) -> Result<A, OptionError> {
     ServerCommand::try_parse_from(spec.args.iter().skip(1)).map(|command| command.args).map_err(|error| {
         let text = error.to_string();
@@ -72,10 +69,10 @@ pub fn arguments<A: clap::Args>(spec: &ProcessSpec) -> Result<A, OptionError> {
     })
 }
 
-/// Asks the server's own parser about options, so that the two can never disagree.
+/// Validates options with the server's own parser, so that the target and the server always agree.
 ///
 /// # Errors
-/// A value that makes no sense, with those that would.
+/// Fails if a value is invalid.
 pub fn validate<A: clap::Args>(name: &str, options: &TargetOptions) -> Result<(), OptionError> {
     let localhost = std::net::Ipv4Addr::LOCALHOST.into();
     let node = NodeAddress { name: "n1".into(), peer: localhost, client: localhost, log: None };
@@ -83,7 +80,7 @@ pub fn validate<A: clap::Args>(name: &str, options: &TargetOptions) -> Result<()
     arguments::<A>(&spec).map(drop)
 }
 
-/// A server's catalogue of seeded bugs.
+/// Returns a server's catalogue of seeded bugs.
 pub fn bugs<B: serving::bugs::Bug>() -> Vec<Bug> {
     let bug = |info: &serving::bugs::BugInfo<B>| Bug {
         name: info.name,
@@ -97,46 +94,46 @@ pub fn bugs<B: serving::bugs::Bug>() -> Vec<Bug> {
     B::CATALOGUE.iter().map(bug).collect()
 }
 
-/// The failpoints that servers have unless they have their own.
+/// Returns the failpoints of a server that defines none of its own.
 pub fn failpoints() -> Vec<Failpoint> {
     let all = serving::failpoints::Failpoint::ALL.iter();
     all.map(|(name, failpoint)| Failpoint { name, summary: failpoint.summary() }).collect()
 }
 
-/// Where clients reach a node's server.
+/// Returns the address at which clients reach a node's server.
 pub fn client_address(node: &NodeAddress) -> String {
     format!("{}:{CLIENT_PORT}", node.client)
 }
 
-/// Where its peers reach it.
+/// Returns the address at which peers reach a node's server.
 pub fn peer_address(node: &NodeAddress) -> String {
     format!("{}:{PEER_PORT}", node.peer)
 }
 
-/// Asks one server once.
+/// Sends one request to a server on a new connection.
 ///
 /// # Errors
-/// In words, when it does not answer.
+/// Fails if the server does not respond.
 pub async fn ask<C: Core>(node: &NodeAddress, request: C::Request) -> Result<C::Response, String> {
     ask_within::<C>(node, request, ATTEMPT_LIMIT).await
 }
 
-/// Has the process of a server do something.
+/// Sends a control request to a server process, for example to arm a failpoint.
 ///
 /// # Errors
-/// In words, when it refuses or does not answer.
+/// Fails if the server rejects the request or does not respond.
 pub async fn send_control<C: Core>(node: &NodeAddress, request: C::Request) -> Result<(), String>
 where
     C::Response: PartialEq,
 {
     let answer = ask::<C>(node, request).await?;
-    if answer == C::obeyed() { Ok(()) } else { Err(format!("answered {answer:?}")) }
+    if answer == C::obeyed() { Ok(()) } else { Err(format!("unexpected response: {answer:?}")) }
 }
 
-/// Asks a server how it is, which it says at once.
+/// Sends a status request. The timeout is short, because servers answer it immediately.
 ///
 /// # Errors
-/// In words, when it does not answer.
+/// Fails if the server does not respond.
 pub async fn ask_status<C: Core>(node: &NodeAddress, request: C::Request) -> Result<C::Response, String> {
     ask_within::<C>(node, request, STATUS_TIMEOUT).await
 }
@@ -152,14 +149,14 @@ async fn ask_within<C: Core>(
     };
     match timeout(limit, asked).await {
         Ok(answered) => answered.map_err(|error| error.to_string()),
-        Err(_) => Err("no answer".to_owned()),
+        Err(_) => Err("no response".to_owned()),
     }
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn every_bug_names_a_workload_of_its_target_and_the_options_of_a_run() {
+    fn every_bug_has_a_supported_workload_and_matching_run_options() {
         for target in crate::all() {
             for bug in target.bugs() {
                 let (name, workload, faults) = (bug.name, bug.workload, bug.faults);

@@ -1,18 +1,18 @@
-//! Systems under test: how to run each, and how to talk to it.
+//! Systems under test: how to start their servers and how to connect to them.
 //!
-//! Start at [`Target`]; [`all`] is the register of them, and [`file::load`] makes one of a file.
+//! Start at [`Target`]. [`all`] returns the built-in targets, and [`file::load`] reads one from a file.
 //!
-//! | module | what lives there |
+//! | Module | Contents |
 //! |---|---|
-//! | [`target`] | what a system is to the harness |
-//! | [`raft_kv`], [`quorum_kv`], [`primary_backup`] | our own stores; [`in_repo`] has what they share |
-//! | [`redis`] | real Redis: alone, with replicas, under Sentinel, as a cluster |
-//! | [`redis_lock`] | locks on independent Redis servers; [`locks`] has what all locks share |
-//! | [`mod@file`] | any other program, as a file describes it; etcd, PostgreSQL and ZooKeeper have theirs here |
-//! | [`endpoints`] | servers that are there already, and not ours |
-//! | [`election`] | clients that ask who leads |
-//! | [`clients`] | how to speak to Redis, etcd, PostgreSQL, and through programs of the user's |
-//! | [`user_file`] | reads files that users name, within size limits |
+//! | [`target`], [`membership`] | the interface between a system and the harness |
+//! | [`raft_kv`], [`quorum_kv`], [`primary_backup`] | the in-repo stores, with shared code in [`in_repo`] |
+//! | [`redis`] | Redis: standalone, with replicas, with Sentinel, or as a cluster |
+//! | [`redis_lock`], [`locks`] | locks on independent Redis servers, and the client for all locks |
+//! | [`mod@file`] | targets defined in TOML, including etcd, PostgreSQL and ZooKeeper |
+//! | [`endpoints`] | existing servers |
+//! | [`election`] | a client that polls a node for its leader |
+//! | [`clients`] | client protocols, and client programs that users supply |
+//! | [`user_file`] | reading user-supplied files with size limits |
 
 pub mod clients;
 mod compat;
@@ -42,7 +42,7 @@ pub use target::{
 #[doc(hidden)]
 pub use crate::compat::root::*;
 
-/// Every target there is, in the order of the alphabet.
+/// Returns all built-in targets, sorted by name.
 pub fn all() -> Vec<Arc<dyn Target>> {
     let mut all: Vec<Arc<dyn Target>> = vec![
         Arc::new(primary_backup::PrimaryBackup),

@@ -1,8 +1,8 @@
-//! Locks as the workload `lock` sees them, whatever system keeps them.
+//! The system-independent client for the lock workloads.
 //!
-//! A system says how a lock is had and let go, and how the resource behind it is written
-//! ([`LockService`]). A [`LockClient`] does the rest for all of them: it waits for its turn, bounds time,
-//! and tells what became of each operation. [`register`] makes a lock of any store with compare-and-set.
+//! Each system implements [`LockService`] to acquire and release a lock and to write to the protected
+//! resource. [`LockClient`] adds retries and timeouts, and maps errors to outcomes. [`register`] builds
+//! a lock on any store with compare-and-set.
 
 pub mod register;
 
@@ -19,121 +19,123 @@ use crate::clients::definite::{ClientError, ErrorClass};
 #[doc(hidden)]
 pub use crate::compat::locks::*;
 
-/// The shortest time after which a client that was refused asks again. Short beside the time that
-/// holders work, so that somebody is there when a lock is let go too early.
+/// The minimum delay between attempts to acquire. It is short compared with the time that a lock is
+/// held, so that a contender notices a premature release.
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(5);
-/// By how much it may be longer, so that clients do not ask in step.
+/// The range of the extra delay, which keeps clients from retrying in lockstep.
 const RETRY_JITTER_MS: u64 = 10;
 
-/// How long an acquire waits at the most. Short beside a lease: when a phase of a run ends, holders stand
-/// still until everybody who waits has given up, and that must not be what a lock is judged by.
+/// How long an acquire keeps retrying. It must be short compared with a lease: at the end of a phase,
+/// holders are idle until all waiting clients give up, and that pause must not affect the verdict.
 const MAX_ACQUIRE_WAIT: Duration = Duration::from_millis(300);
 
-/// The lock was given to somebody.
+/// A successful acquisition of a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Grant {
-    /// Larger than those of all earlier grants.
+    /// The fencing token, which is larger than that of every earlier grant.
     pub token: i64,
-    /// How long it is held for certain, counted from when it was asked for.
+    /// How long the lock is guaranteed to be held, measured from the request.
     pub lease: Duration,
-    /// How long the system may go on to keep it for a client that says nothing, if that is much longer.
+    /// How long the system may keep the lock for an inactive client, if that is much longer than
+    /// `lease`.
     pub kept: Option<Duration>,
 }
 
 /// A write to the resource that the lock protects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ResourceWrite {
-    /// Of the grant under which it is written.
+    /// The writer's fencing token.
     pub token: i64,
-    /// What is written.
+    /// The value to write.
     pub value: i64,
-    /// Whether the resource shall refuse a token older than one that it has seen.
+    /// Whether the resource must reject a token older than the newest it has seen.
     pub fenced: bool,
 }
 
-/// A lock and the resource behind it, for one client.
+/// One client's access to a lock and to the resource that it protects.
 ///
-/// Any call may be dropped at any await; the next one must not take an answer that was meant for it.
+/// Any call may be cancelled. The next call must not receive the response to the cancelled one.
 #[async_trait]
 pub trait LockService: Send {
-    /// Asks for the lock once. `None`: somebody holds it.
+    /// Tries once to acquire the lock. Returns `None` if it is held.
     ///
     /// # Errors
-    /// When nobody could say. Whatever became of it, this client will not act as the holder.
+    /// Fails if the service is unavailable. The client must not act as the holder after an error.
     async fn acquire(&mut self) -> Result<Option<Grant>, ClientError>;
 
-    /// Keeps the lock for another lease, which is counted from the beginning of this call.
+    /// Extends the lease and returns its new duration, measured from the start of this call.
     ///
     /// # Errors
-    /// [`lock_lost`], if it is not held any more; when nobody could say.
+    /// Returns [`lock_lost`] if the lock is no longer held, or another error if the service is
+    /// unavailable.
     async fn renew(&mut self) -> Result<Duration, ClientError>;
 
-    /// Lets go.
+    /// Releases the lock.
     ///
     /// # Errors
-    /// [`lock_lost`], if it was not held any more; when nobody could say.
+    /// Returns [`lock_lost`] if the lock was no longer held, or another error if the service is
+    /// unavailable.
     async fn release(&mut self) -> Result<(), ClientError>;
 
-    /// Who leads, and under which token: whoever this is, or we under this name if it was nobody. A leader that
-    /// says nothing is forgotten after a lease.
+    /// Returns the term and the name of the leader, electing this client if there is none. An inactive
+    /// leader expires after one lease.
     ///
     /// # Errors
-    /// When nobody could say.
+    /// Fails if the service is unavailable or does not support elections.
     async fn leader(&mut self, _name: &str) -> Result<(i64, String), ClientError> {
-        Err(ClientError::refused("this system has no elections"))
+        Err(ClientError::refused("this system does not support elections"))
     }
 
     /// Writes to the resource.
     ///
     /// # Errors
-    /// [`stale_token`], if the token is; when it is not known whether it was written.
+    /// Returns [`stale_token`] if fencing rejects the write. Other errors may be indeterminate.
     async fn write(&mut self, write: ResourceWrite) -> Result<(), ClientError>;
 }
 
-/// Why a client that believes to hold a lock cannot renew it or let it go.
+/// Returns the error for renewing or releasing a lock that is no longer held.
 pub fn lock_lost() -> ClientError {
     ClientError::refused("the lock was lost")
 }
 
-/// Why a fenced resource refuses a write.
+/// Returns the error for a write that fencing rejects.
 pub fn stale_token() -> ClientError {
-    ClientError::refused("the token is older than one that the resource has seen")
+    ClientError::refused("the resource has seen a newer fencing token")
 }
 
-/// A client process of the workload `lock`.
+/// The client of one process in the `lock` workload.
 pub struct LockClient {
     service: Box<dyn LockService>,
     time_limit: Duration,
-    /// How often it was refused.
     failed_attempts: u64,
-    /// Who we are in elections.
+    /// The client's name in elections.
     name: String,
 }
 
 impl LockClient {
-    /// `op_timeout` is when the runner gives up a call; we do a little earlier, so that an acquire that
-    /// waited in vain is a `fail` and not an `info`.
+    /// Creates a client. `op_timeout` is the runner's timeout. The client gives up slightly earlier, so
+    /// that an unsuccessful acquire is recorded as `fail` rather than `info`.
     pub fn new(service: Box<dyn LockService>, op_timeout: Duration) -> Self {
         LockClient { service, time_limit: op_timeout.mul_f64(0.75), failed_attempts: 0, name: String::new() }
     }
 
-    /// The same under a name, by which others know it when it leads.
+    /// Sets the client's name in elections.
     #[must_use]
     pub fn named(self, name: String) -> Self {
         LockClient { name, ..self }
     }
 
-    /// Asks until the lock is given, or it has waited long enough. The last answer is waited for: what
-    /// nobody heard may have been a yes.
+    /// Retries until the lock is granted or the wait expires. The last attempt is awaited rather than
+    /// cancelled, because it may succeed.
     async fn acquire(&mut self, op: &Op, deadline: Instant) -> Outcome {
         let began = Instant::now();
-        // What nobody answered in time says nothing of the lock; so there is time for the last answer.
+        // Leave time for the last response, since a timeout says nothing about the state of the lock.
         let longest = MAX_ACQUIRE_WAIT.min(self.time_limit / 2);
         loop {
             let asked = Instant::now();
             let reason = match timeout_at(deadline, self.service.acquire()).await {
                 Ok(Ok(Some(Grant { token, lease, kept }))) => {
-                    // Rounded down, as the lease: the client holds the lock for certain so long.
+                    // Round down, as for the lease, so that the recorded hold is never too long.
                     let waited = whole_ms(asked - began);
                     let kept = kept.map(|kept| ("kept_ms", whole_ms(kept)));
                     let rest = [
@@ -143,12 +145,12 @@ impl LockClient {
                     ];
                     return Outcome::Ok(map(&kept.into_iter().chain(rest).collect::<Vec<_>>()));
                 }
-                Ok(Ok(None)) => "held by somebody".to_owned(),
+                Ok(Ok(None)) => "held by another client".to_owned(),
                 Ok(Err(error)) => error.reason,
-                Err(_) => return Outcome::Fail(Value::from("no answer in time")),
+                Err(_) => return Outcome::Fail(Value::from("the request timed out")),
             };
             self.failed_attempts += 1;
-            // An odd factor, so that the waits of one client are all different.
+            // The factor is coprime with the range, so a client cycles through all delays.
             let wait = MIN_RETRY_DELAY + Duration::from_millis(self.failed_attempts * 7 % RETRY_JITTER_MS);
             if began.elapsed() + wait >= longest {
                 return Outcome::Fail(Value::from(reason));
@@ -157,7 +159,7 @@ impl LockClient {
         }
     }
 
-    /// Whatever a holder does; answers what is told of it.
+    /// Performs any operation other than `acquire` and returns the value to record.
     async fn as_holder(&mut self, op: &Op) -> Result<Value, ClientError> {
         match op.f.as_str() {
             "renew" => Ok(map(&[("lease_ms", whole_ms(perceived_lease(self.service.renew().await?, op)))])),
@@ -170,7 +172,7 @@ impl LockClient {
             _ => {
                 let (token, value) = (op.value["token"].as_int(), op.value["value"].as_int());
                 let Some((token, value)) = token.zip(value).filter(|_| op.f == *"write") else {
-                    let reason = format!("a lock has no operation `{}` with {}", op.f, op.value);
+                    let reason = format!("the lock client does not support `{}` with {}", op.f, op.value);
                     return Err(ClientError::refused(reason));
                 };
                 let write = ResourceWrite { token, value, fenced: op.value["fenced"] != false };
@@ -180,7 +182,7 @@ impl LockClient {
     }
 }
 
-/// How long a lease is for a client by its own clock, of which the operation may say that it is slow.
+/// Returns how long the client believes that a lease lasts. `op` may specify a slow clock.
 pub(crate) fn perceived_lease(lease: Duration, op: &Op) -> Duration {
     match op.value["clock_slow_percent"].as_int() {
         Some(percent @ 1..=99) => lease.mul_f64(100.0 / (100 - percent) as f64),
@@ -192,7 +194,7 @@ fn whole_ms(time: Duration) -> i64 {
     i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// A map of these, which are in the order of their names.
+/// Builds a map from entries that are already sorted by name.
 fn map(entries: &[(&str, i64)]) -> Value {
     Value::Map(entries.iter().map(|(name, value)| (Value::from(*name), Value::Int(*value))).collect())
 }
@@ -210,24 +212,24 @@ impl Client for LockClient {
                 Outcome::Info(Value::from(error.reason))
             }
             Ok(Err(error)) => Outcome::Fail(Value::from(error.reason)),
-            Err(_) => Outcome::Info(Value::from("no answer in time")),
+            Err(_) => Outcome::Info(Value::from("the request timed out")),
         }
     }
 }
 
-/// A client of a system that is a store and has locks: each operation goes to whom it is for.
+/// A client that sends lock operations to a [`LockClient`] and all others to a store client.
 pub struct StoreAndLock {
     store: Box<dyn Client>,
-    /// By their names, once they were asked for. The one without a name has something behind it.
+    /// The locks used so far, by name. Only the lock with the empty name protects a resource.
     locks: BTreeMap<String, LockClient>,
     make: MakeLock,
 }
 
-/// Makes the lock of a name.
+/// Creates the client for a named lock, or returns `None` if the system has no locks.
 pub type MakeLock = Box<dyn Fn(&str) -> Option<LockClient> + Send>;
 
 impl StoreAndLock {
-    /// Registers and sets are asked of `store`; locks are made when they are wanted.
+    /// Wraps `store`. Each lock is created with `make` on first use.
     pub fn new(store: Box<dyn Client>, make: MakeLock) -> Self {
         StoreAndLock { store, locks: BTreeMap::new(), make }
     }
@@ -250,7 +252,7 @@ impl Client for StoreAndLock {
         let named = op.value.as_pair().and_then(|(name, inner)| Some((name.as_str()?, inner)));
         let (name, inner) = named.unwrap_or(("", &op.value));
         let Some(lock) = self.lock(name) else {
-            return Outcome::Fail(Value::from("this system has no locks"));
+            return Outcome::Fail(Value::from("this system does not support locks"));
         };
         match lock.invoke(&Op { f: op.f.clone(), value: inner.clone() }).await {
             Outcome::Ok(answer) if named.is_some() => Outcome::Ok(Value::pair(name, answer)),
@@ -268,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lease_is_longer_than_it_is_for_a_client_whose_clock_is_slow() {
+    fn slow_clock_lengthens_the_perceived_lease() {
         let lease = Duration::from_millis(900);
         let perceived = |value: Value| whole_ms(perceived_lease(lease, &Op::new("acquire", value)));
         let slow =

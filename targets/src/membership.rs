@@ -1,4 +1,4 @@
-//! Who belongs to a cluster, for systems that can change it while they serve.
+//! Membership changes in a running cluster.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -8,40 +8,40 @@ use checkers::Name;
 
 use crate::target::{NodeAddress, OptionError, ProcessSpec, TargetOptions};
 
-/// Members that come and go.
+/// Adds and removes cluster members.
 ///
-/// A node that has lost its data must not come back as if it were the one that had them: what that
-/// one had promised is forgotten, and a majority may rest on it. So it is removed, started with
-/// [`Membership::joining_process`], and added. Once it is a member it is started again like any
-/// other, with [`Target::process`](crate::Target::process).
+/// A node that has lost its data must not rejoin under its old identity: it has forgotten its votes and
+/// acknowledgements, and a majority may depend on them. The harness therefore removes it, starts it with
+/// [`Membership::joining_process`] and adds it again. Later restarts use
+/// [`Target::process`](crate::Target::process).
 #[async_trait]
 pub trait Membership: Send + Sync {
-    /// Who has a vote, as the system's own committed state says.
+    /// Returns the voting members in the system's committed configuration.
     ///
     /// # Errors
-    /// In words, when nobody can answer for that state in time.
+    /// Fails if no node returns the configuration in time.
     async fn members(&self, cluster: &[NodeAddress]) -> Result<BTreeSet<Name>, String>;
 
-    /// Makes `node` a member; returns when the cluster's own view has it. May be repeated, also
-    /// after an error.
+    /// Adds `node` and waits until the cluster reports the change. It is safe to repeat, even after an
+    /// error.
     ///
     /// # Errors
-    /// In words, when that did not happen in time. It may still.
+    /// Fails on timeout. The change may still take effect later.
     async fn add(&self, cluster: &[NodeAddress], node: &NodeAddress) -> Result<(), String>;
 
-    /// Makes `node` a member no more, and whoever it was before; returns when the cluster's own
-    /// view has that. May be repeated, also after an error. The node need not run.
+    /// Removes `node`, including its earlier identities, and waits until the cluster reports the change.
+    /// The node may be down. It is safe to repeat, even after an error.
     ///
     /// # Errors
-    /// In words, when that did not happen in time. It may still.
+    /// Fails on timeout. The change may still take effect later.
     async fn remove(&self, cluster: &[NodeAddress], node: &NodeAddress) -> Result<(), String>;
 
-    /// The server process of a node with an empty data directory that shall join a running cluster.
-    /// `cluster` are all nodes, members or not.
+    /// Returns the server process for a node that joins a running cluster with an empty data directory.
+    /// `cluster` lists all nodes, including non-members.
     ///
     /// # Errors
-    /// As [`Target::process`](crate::Target::process); also when the system must know who is a member,
-    /// and nobody tells.
+    /// Fails like [`Target::process`](crate::Target::process), or if the current members are needed and
+    /// cannot be determined.
     async fn joining_process(
         &self,
         node: &NodeAddress,
@@ -50,18 +50,18 @@ pub trait Membership: Send + Sync {
         options: &TargetOptions,
     ) -> Result<ProcessSpec, OptionError>;
 
-    /// In which order a node joins.
+    /// Returns whether a joining node is started or added first.
     fn joining_order(&self) -> JoiningOrder {
         JoiningOrder::StartThenAdd
     }
 }
 
-/// In which order a node joins a running cluster.
+/// The order of the steps by which a node joins a running cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JoiningOrder {
-    /// Its server starts, and is added when it answers.
+    /// The server starts first and is added once it responds.
     StartThenAdd,
-    /// It is added, perhaps as a learner, and only then can its server start. When that answers,
-    /// [`Membership::add`] is asked once more, and gives it a vote.
+    /// The node is added first, possibly as a learner, and then its server starts. Once it responds, a
+    /// second call to [`Membership::add`] promotes it to a voter.
     AddThenStart,
 }

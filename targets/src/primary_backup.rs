@@ -1,4 +1,4 @@
-//! The in-repo store with a primary and backups: the server is this binary, the client finds the primary.
+//! The adapter for the in-repo primary-backup store. Its clients search for the primary.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -28,32 +28,32 @@ pub struct PrimaryBackup;
 const OPTIONS: &[TargetOption] = &[
     TargetOption::new(
         "replication",
-        "who must have a change before it is answered: sync (a majority, the default), semi-sync \
-                  (one backup) or async (nobody: a failover loses acknowledged writes)",
+        "replicas that must have a write before it is acknowledged: sync (a majority; default), \
+         semi-sync (one backup) or async (none; a failover loses acknowledged writes)",
     ),
     TargetOption::new(
         "failover",
-        "how a new primary comes to office: majority (of votes, the default) or timeout (the next in \
-                  rank asks nobody)",
+        "how a new primary is chosen: majority (by vote; default) or timeout (the next in rank takes \
+         over without a vote)",
     ),
-    TargetOption::new("witness", "the member that votes and stores no data, such as n3"),
+    TargetOption::new("witness", "member that votes but stores no data, such as n3"),
     TargetOption::new(
         "fencing",
-        "true (the default): backups refuse a primary that has a successor; false: split brain",
+        "whether backups reject a deposed primary: true (default) or false (allows split brain)",
     ),
     TargetOption::new(
         "reads",
-        "who answers reads: primary (linearizable, the default) or any (at once, and stale)",
+        "nodes that serve reads: primary (linearizable; default) or any (may be stale)",
     ),
     TargetOption::new(
         "failover-timeout",
-        "how long a primary is silent before it is taken for dead, such as 300ms (the default)",
+        "time without contact after which the primary is considered dead (default: 300ms)",
     ),
-    TargetOption::new("request-timeout", "how long a request may take, such as 1s (the default)"),
+    TargetOption::new("request-timeout", "server-side timeout for a request (default: 1s)"),
     TargetOption::new(
         "backlog",
-        "how many changes are kept for backups that lag, such as 10000 (the default); others get a \
-                  whole copy",
+        "number of changes kept for lagging backups; a backup further behind gets a full copy (default: \
+         10000)",
     ),
 ];
 
@@ -64,7 +64,7 @@ impl Target for PrimaryBackup {
     }
 
     fn summary(&self) -> &'static str {
-        "a store with one primary and backups, part of this binary; linearizable unless told otherwise"
+        "built-in store with one primary and backups; linearizable by default"
     }
 
     fn workloads(&self) -> &'static [&'static str] {
@@ -84,7 +84,7 @@ impl Target for PrimaryBackup {
         let witness = options.options.iter().find(|(name, _)| name == "witness").map(|(_, node)| node);
         match witness {
             Some(node) if !(1..=options.nodes).any(|n| *node == format!("n{n}")) => {
-                let reason = format!("--opt witness={node}: there are only n1 to n{}", options.nodes);
+                let reason = format!("--opt witness={node}: expected a node from n1 to n{}", options.nodes);
                 Err(OptionError { reason })
             }
             _ => Ok(()),
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn the_server_itself_judges_values_of_options() {
+    fn validates_option_values() {
         for (name, value) in [("replication", "semi-sync"), ("fencing", "false"), ("witness", "n3")] {
             assert_eq!(PrimaryBackup.validate(&options(name, value)), Ok(()));
         }
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn every_option_that_is_told_of_exists() {
+    fn server_accepts_every_listed_option() {
         let values = ["async", "timeout", "n1", "true", "any", "1s", "1s", "5"];
         for (option, value) in OPTIONS.iter().zip(values) {
             assert_eq!(PrimaryBackup.validate(&options(option.name, value)), Ok(()));

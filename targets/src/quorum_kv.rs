@@ -1,4 +1,4 @@
-//! The in-repo quorum store: the server is this binary, the client speaks to the node where it is at home.
+//! The adapter for the in-repo quorum store. Each client uses only its home node.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -33,17 +33,17 @@ pub struct QuorumKv;
 const OPTIONS: &[TargetOption] = &[
     TargetOption::new(
         "preset",
-        "strong (linearizable, the default), quorum (right as long as clocks agree), eventual, \
-                  write-optimised, read-optimised or sloppy: sets all of the following",
+        "defaults for all other options: strong (linearizable; default), quorum (correct while clocks \
+         agree), eventual, write-optimised, read-optimised or sloppy",
     ),
-    TargetOption::new("copies", "how many nodes have each key (N), such as 3"),
-    TargetOption::new("reads", "how many of them must answer a read (R)"),
-    TargetOption::new("writes", "how many of them must have a write (W)"),
-    TargetOption::new("stamps", "what decides between two writes: logical, wall-clock or causal"),
-    TargetOption::new("read-repair", "what a read does about older replicas: blocking, background or off"),
-    TargetOption::new("sloppy", "true: nodes that stand in for others count like them; false: they do not"),
+    TargetOption::new("copies", "number of replicas per key (N), such as 3"),
+    TargetOption::new("reads", "number of replicas that must answer a read (R)"),
+    TargetOption::new("writes", "number of replicas that must acknowledge a write (W)"),
+    TargetOption::new("stamps", "how conflicting writes are ordered: logical, wall-clock or causal"),
+    TargetOption::new("read-repair", "how reads repair stale replicas: blocking, background or off"),
+    TargetOption::new("sloppy", "whether fallback nodes count towards a quorum: true or false"),
     TargetOption::new("request-timeout", "how long a node waits for its replicas, such as 1s"),
-    TargetOption::new("tombstone-grace", "how long it is remembered that a key was deleted, such as 3600s"),
+    TargetOption::new("tombstone-grace", "how long tombstones of deleted keys are kept, such as 3600s"),
 ];
 
 #[async_trait]
@@ -53,7 +53,7 @@ impl Target for QuorumKv {
     }
 
     fn summary(&self) -> &'static str {
-        "a leaderless store with quorums, part of this binary; linearizable with the preset `strong`"
+        "built-in leaderless quorum store; linearizable with the preset `strong`"
     }
 
     fn workloads(&self) -> &'static [&'static str] {
@@ -76,12 +76,12 @@ impl Target for QuorumKv {
         false
     }
 
-    /// Each element has a key of its own, and a read asks for one after the other.
+    /// Each set element is a separate key, and a read does not fetch the keys atomically.
     fn settings(&self, workload: &str) -> &'static [(&'static str, &'static str)] {
         if workload == "set" { &[("promise", "per-element")] } else { &[] }
     }
 
-    /// Only where it is told to be wrong: quorums cannot do it.
+    /// Quorums alone cannot implement compare-and-set, so only a seeded bug offers it.
     fn compares_and_sets(&self, options: &TargetOptions) -> bool {
         options.bugs.iter().any(|bug| bug == "quorum.cas-by-read-then-write")
     }
@@ -220,7 +220,7 @@ impl Connection for QuorumConnection {
         };
         match self.0.request(request).await {
             Ok(Response::Written) => Ok(Value::Nil),
-            // Of several values, none of which knows of the others, a register can only show one.
+            // A register can return only one of several concurrent values.
             Ok(Response::Found { values, .. }) => {
                 Ok(values.last().map(|text| from_text(text)).unwrap_or_default())
             }
@@ -264,7 +264,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_preset_is_an_option_and_nothing_else_is() {
+    fn accepts_only_known_presets() {
         let options = |value: &str| TargetOptions {
             options: vec![("preset".to_owned(), value.to_owned())],
             ..TargetOptions::default()

@@ -1,4 +1,4 @@
-//! The in-repo Raft key-value store: the server is this binary, the client follows leaders.
+//! The adapter for the in-repo Raft key-value store. Its clients follow leader hints.
 
 mod client;
 mod members;
@@ -23,7 +23,7 @@ use crate::target::{
 
 use client::RaftClient;
 
-/// How long to wait when nobody leads.
+/// The pause before a retry while there is no leader.
 const NO_LEADER_PAUSE: Duration = Duration::from_millis(50);
 
 /// The target `raft-kv`.
@@ -32,10 +32,10 @@ pub struct RaftKv;
 const OPTIONS: &[TargetOption] = &[
     TargetOption::new(
         "read-mode",
-        "who answers reads: read-index (linearizable, the default), leader-local or any-node (stale)",
+        "how reads are served: read-index (linearizable; default), leader-local or any-node (may be stale)",
     ),
-    TargetOption::new("election-timeout", "election timeout, such as 300ms (the default)"),
-    TargetOption::new("snapshot-threshold", "entries between snapshots, such as 10000 (the default)"),
+    TargetOption::new("election-timeout", "election timeout (default: 300ms)"),
+    TargetOption::new("snapshot-threshold", "number of log entries between snapshots (default: 10000)"),
 ];
 
 #[async_trait]
@@ -45,7 +45,7 @@ impl Target for RaftKv {
     }
 
     fn summary(&self) -> &'static str {
-        "a Raft key-value store, part of this binary; linearizable unless told otherwise"
+        "built-in Raft key-value store; linearizable by default"
     }
 
     fn workloads(&self) -> &'static [&'static str] {
@@ -97,13 +97,13 @@ impl Target for RaftKv {
             return Err("the cluster has no nodes".to_owned());
         }
         let any_node = options.options.iter().any(|(name, value)| name == "read-mode" && value == "any-node");
-        // Shorter than the runner's limit, so that an operation that certainly did not happen is
-        // `fail` and not `info`.
+        // Give up before the runner does, so that a definite failure is recorded as `fail` rather than
+        // `info`.
         let time_limit = options.op_timeout.mul_f64(0.75);
         let store = Box::new(RaftClient::new(cluster, home, any_node, time_limit));
         let (cluster, op_timeout) = (cluster.to_vec(), options.op_timeout);
         let make = move |name: &str| {
-            // Whatever is done with a lock takes up to two requests.
+            // A lock operation takes up to two requests.
             let store = Box::new(RaftClient::new(&cluster, home, any_node, time_limit / 2));
             let lock = RegisterLock::new(store, name, process.to_string());
             Some(LockClient::new(Box::new(lock), op_timeout))
@@ -147,14 +147,14 @@ mod tests {
     }
 
     #[test]
-    fn the_server_itself_judges_values_of_options() {
+    fn validates_option_values() {
         assert_eq!(
             RaftKv.validate(&options(&[("read-mode", "any-node"), ("election-timeout", "150ms")])),
             Ok(())
         );
         let error = RaftKv.validate(&options(&[("read-mode", "psychic")])).unwrap_err().reason;
         assert!(error.contains("psychic") && error.contains("leader-local"), "{error}");
-        // A value must not pass for a flag of the server.
+        // A value must not be parsed as a server flag.
         assert!(RaftKv.validate(&options(&[("snapshot-threshold", "--bug")])).is_err());
     }
 }

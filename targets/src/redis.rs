@@ -1,7 +1,7 @@
-//! Real Redis: one server, a primary with replicas, the same under Sentinel, or a cluster.
+//! The Redis target: a single server, a primary with replicas, a Sentinel deployment, or a cluster.
 //!
-//! Servers are Debian's `redis-server`, unless `--opt binary` names another. `--workload set` shows what is
-//! acknowledged and lost: replication is asynchronous.
+//! It runs the installed `redis-server` unless `--opt binary` names another. Replication is
+//! asynchronous, so `--workload set` can reveal lost acknowledged writes.
 
 mod assembly;
 mod config;
@@ -26,43 +26,40 @@ use crate::target::{
 };
 use config::{Reads, Settings, Topology};
 
-/// Where servers listen.
 const PORT: u16 = 6379;
-/// Where sentinels listen.
 const SENTINEL_PORT: u16 = 26379;
-/// How long a server may take to say how it is.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
-/// Lets a sentinel run beside the server; the shell becomes the server.
+/// Starts a sentinel in the background, then replaces the shell with the server.
 const WITH_SENTINEL: &str = "\"$0\" sentinel.conf --sentinel & exec \"$0\" redis.conf";
 
 /// The target `redis`.
 #[derive(Default)]
 pub struct Redis {
-    /// What was started: who is asked later is not told again.
+    /// The topology of the started servers, kept because `status` receives no options.
     topology: Mutex<Option<Topology>>,
 }
 
 const OPTIONS: &[TargetOption] = &[
     TargetOption::new(
         "topology",
-        "single; replicas (of the first node); sentinel, which replaces a primary that is gone; cluster. With \
-         one node single by default, else sentinel",
+        "single, replicas (of the first node), sentinel (automatic failover) or cluster (default: \
+         single for one node, otherwise sentinel)",
     ),
     TargetOption::new(
         "appendfsync",
-        "when the append-only file is fsynced: always (the default), everysec, no; snapshots for one each second \
-         instead, off for nothing at all",
+        "when the append-only file is fsynced: always (default), everysec or no; snapshots saves a \
+         snapshot every second instead, and off disables persistence",
     ),
-    TargetOption::new(
-        "reads",
-        "whom reads are asked of: primary (the default), or home, which may be a replica that is behind",
-    ),
+    TargetOption::new("reads", "node that serves reads: primary (default) or home (may be a stale replica)"),
     TargetOption::new(
         "min-replicas",
-        "how many replicas a primary must hear of to accept writes: 0 by default",
+        "number of connected replicas that a primary needs to accept writes (default: 0)",
     ),
-    TargetOption::new("down-after", "how long a primary is silent before it is given up: 1s by default"),
-    TargetOption::new("binary", "which redis-server to run"),
+    TargetOption::new(
+        "down-after",
+        "time without contact after which a primary is considered down (default: 1s)",
+    ),
+    TargetOption::new("binary", "redis-server program to run"),
 ];
 
 fn client_address(node: &NodeAddress) -> String {
@@ -76,14 +73,14 @@ impl Target for Redis {
     }
 
     fn summary(&self) -> &'static str {
-        "real Redis: one server, with replicas, under Sentinel, or a cluster"
+        "Redis: standalone, with replicas, with Sentinel, or as a cluster"
     }
 
     fn workloads(&self) -> &'static [&'static str] {
         &["set", "register", "counter", "queue", "append", "election"]
     }
 
-    /// It refuses an append-only file with a hole until an operator runs `redis-check-aof`.
+    /// Redis rejects an append-only file with a hole until an operator runs `redis-check-aof`.
     fn restarts_after_fsync_error(&self) -> bool {
         false
     }
@@ -107,7 +104,7 @@ impl Target for Redis {
     fn missing(&self, options: &TargetOptions) -> Option<String> {
         let binary = Settings::read(options).ok()?.binary;
         let installed = is_installed(&binary);
-        (!installed).then(|| format!("there is no `{binary}`; install the package `redis-server`"))
+        (!installed).then(|| format!("cannot find `{binary}`; install the package `redis-server`"))
     }
 
     fn process(
@@ -139,7 +136,7 @@ impl Target for Redis {
             let view = assembly::sentinel_view(node).await?;
             Ok(NodeStatus { term: Some(view.epoch), leader: Some(view.primary), ..status })
         };
-        let status = timeout(STATUS_TIMEOUT, asked).await.map_err(|_| "no answer".to_owned())?;
+        let status = timeout(STATUS_TIMEOUT, asked).await.map_err(|_| "no response".to_owned())?;
         status.map_err(|error: crate::clients::ClientError| error.reason)
     }
 
@@ -160,7 +157,7 @@ impl Target for Redis {
         options: &TargetOptions,
     ) -> Result<Box<dyn Client>, String> {
         let settings = Settings::read(options).map_err(|error| error.reason)?;
-        // Replicas of a cluster send clients to the primary by themselves.
+        // In a cluster, replicas redirect clients to the primary.
         let (primaries_only, route) = match (settings.topology, settings.reads) {
             (Topology::Single, _) => (false, Route::Home),
             (Topology::Cluster, _) => (false, Route::Primary),

@@ -1,4 +1,4 @@
-//! Locks on Redis servers that know nothing of each other; what is under test is how clients use them.
+//! Locks on independent Redis servers. The system under test is the client-side locking algorithm.
 
 mod bugs;
 mod resource;
@@ -28,39 +28,32 @@ use resource::Resource;
 use service::{RedisLockService, Rules};
 
 const PORT: u16 = 6379;
-/// How long a server may take to say how it is.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
-/// A server that waits longer before it serves again would be taken for one that does not come up.
+/// With a longer delay, the harness would conclude that the server failed to start.
 const MAX_RESTART_DELAY: Duration = Duration::from_secs(10);
-/// Starts a server, and lets one that has run before wait: it has forgotten what it gave, and must not
-/// give it again before that is over. The shell becomes the server.
+/// Replaces the shell with the server, after a delay if this is a restart. A restarted server has
+/// forgotten its grants, so it must not serve until they have expired.
 const START: &str = "if [ -e started ]; then sleep \"$1\"; fi; : > started; shift; exec redis-server \"$@\"";
 
 /// The target `redis-lock`.
 #[derive(Default)]
 pub struct RedisLock {
-    /// What the lock protects, from the first client on.
+    /// The protected resource, started when the first client opens.
     resource: OnceCell<Resource>,
 }
 
 const OPTIONS: &[TargetOption] = &[
     TargetOption::new(
         "algorithm",
-        "redlock (a majority of all nodes, the default); with --nodes 1: owned, or naive, which \
-                  lets go without looking whose lock it is",
+        "redlock (a majority of nodes; default) or, with --nodes 1, owned or naive (releases without \
+         checking the owner)",
     ),
-    TargetOption::new(
-        "ttl",
-        "how long a server keeps a lock for a client that says nothing: 1s (the default)",
-    ),
-    TargetOption::new(
-        "drift",
-        "how much of that a holder leaves to clocks that go wrong; a tenth by default",
-    ),
+    TargetOption::new("ttl", "time after which a server expires a lock that is not renewed (default: 1s)"),
+    TargetOption::new("drift", "part of the ttl that a holder reserves for clock drift (default: a tenth)"),
     TargetOption::new(
         "restart-delay",
-        "how long a restarted server waits before it serves again; a little more than the ttl \
-                  by default, 0 for not at all",
+        "time that a restarted server waits before serving; 0 disables the wait (default: 1.2 times the \
+         ttl)",
     ),
 ];
 
@@ -74,7 +67,7 @@ enum Algorithm {
 const ALGORITHMS: [(&str, Algorithm); 3] =
     [("naive", Algorithm::Naive), ("owned", Algorithm::Owned), ("redlock", Algorithm::Redlock)];
 
-/// The options, understood.
+/// The parsed options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Settings {
     algorithm: Algorithm,
@@ -96,7 +89,7 @@ impl Settings {
         let algorithm = given("algorithm").map_or("redlock", String::as_str);
         let Some((_, algorithm)) = ALGORITHMS.into_iter().find(|(name, _)| *name == algorithm) else {
             let known = ALGORITHMS.map(|(name, _)| name).join(", ");
-            return reject(format!("--opt algorithm={algorithm}: there are {known}"));
+            return reject(format!("--opt algorithm={algorithm}: expected one of: {known}"));
         };
         let ttl = time("ttl", Duration::from_secs(1))?;
         let drift = time("drift", ttl / 10)?;
@@ -104,15 +97,15 @@ impl Settings {
         if algorithm != Algorithm::Redlock && options.nodes > 1 {
             let nodes = options.nodes;
             return reject(format!(
-                "this lock is on one server, not on {nodes}; say --nodes 1, or --opt algorithm=redlock"
+                "this algorithm needs one node, not {nodes}; use --nodes 1 or --opt algorithm=redlock"
             ));
         }
         if drift >= ttl {
-            return reject("--opt drift: nothing of the ttl would be left; say less".to_owned());
+            return reject("--opt drift must be less than the ttl".to_owned());
         }
         if restart_delay > MAX_RESTART_DELAY {
             let most = MAX_RESTART_DELAY.as_secs();
-            return reject(format!("--opt restart-delay: more than {most} s; a ttl below 8 s needs no more"));
+            return reject(format!("--opt restart-delay exceeds {most} s; lower it, or use a ttl below 8 s"));
         }
         let named = |name: &String| LockBug::named(name).map_err(|reason| OptionError { reason });
         let bugs = options.bugs.iter().map(named).collect::<Result<_, _>>()?;
@@ -132,7 +125,7 @@ impl Target for RedisLock {
     }
 
     fn summary(&self) -> &'static str {
-        "a lock on independent Redis servers, by Redlock or on one of them, and a resource with fencing"
+        "Redlock or a single-server lock on independent Redis servers, with a fenced resource"
     }
 
     fn workloads(&self) -> &'static [&'static str] {
@@ -153,7 +146,7 @@ impl Target for RedisLock {
 
     fn missing(&self, _options: &TargetOptions) -> Option<String> {
         let installed = is_installed("redis-server");
-        (!installed).then(|| "there is no `redis-server`; install the package of this name".to_owned())
+        (!installed).then(|| "cannot find `redis-server`; install the package `redis-server`".to_owned())
     }
 
     fn has_independent_servers(&self) -> bool {
@@ -186,8 +179,8 @@ impl Target for RedisLock {
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
         let redis = Redis::default();
         let status = timeout(STATUS_TIMEOUT, redis.status(&client_address(node))).await;
-        match status.map_err(|_| "no answer".to_owned())? {
-            // Each is its own primary, which tells nothing.
+        match status.map_err(|_| "no response".to_owned())? {
+            // Every independent server reports itself as primary, so the role is meaningless.
             Ok(_) => Ok(NodeStatus { primary: false, term: None, leader: None, applied: None }),
             Err(error) => Err(error.reason),
         }
@@ -222,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_said_follows_from_the_ttl() {
+    fn defaults_derive_from_the_ttl() {
         let default = settings(5, &[]).unwrap();
         assert_eq!((default.algorithm, default.rules.checks_owner), (Algorithm::Redlock, true));
         let short = settings(5, &[("ttl", "500ms"), ("restart-delay", "0")]).unwrap();
@@ -232,12 +225,12 @@ mod tests {
     }
 
     #[test]
-    fn options_that_make_no_sense_are_refused_with_what_would() {
+    fn rejects_invalid_options_with_a_remedy() {
         for (nodes, option, value, expected) in [
             (5, "algorithm", "paxos", "redlock"),
             (5, "algorithm", "owned", "--nodes 1"),
             (1, "ttl", "soon", "300ms"),
-            (1, "drift", "2s", "say less"),
+            (1, "drift", "2s", "less than the ttl"),
             (3, "restart-delay", "1000s", "10 s"),
         ] {
             let error = settings(nodes, &[(option, value)]).unwrap_err().reason;

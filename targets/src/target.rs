@@ -1,4 +1,4 @@
-//! What a system under test is to the harness: how to run it, how to ask it, how to talk to it.
+//! The interface between a system under test and the harness.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -18,97 +18,98 @@ use crate::membership::Membership;
 #[doc(hidden)]
 pub use crate::compat::target::*;
 
-/// Where a node is.
+/// The name and addresses of a node.
 #[derive(Clone, Debug)]
 pub struct NodeAddress {
-    /// `n1`, `n2`, …
+    /// The node name, such as `n1`.
     pub name: Name,
-    /// Its address for other nodes: the network that the nemesis breaks.
+    /// The address that other nodes use. Network faults apply to this network.
     pub peer: IpAddr,
-    /// Its address for clients and control.
+    /// The address for clients and control requests.
     pub client: IpAddr,
-    /// Where the output of its server is appended, if that can be read from here.
+    /// The file that receives the server's output, if the harness can read it directly.
     pub log: Option<PathBuf>,
 }
 
-/// Which program to start.
+/// The program that a node runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Program {
-    /// This very binary, in its server mode.
+    /// The Stormglass binary in server mode.
     Own,
-    /// A program on the machine where the server runs.
+    /// A program installed on the machine that runs the server.
     Path(PathBuf),
-    /// A file of this machine, which is brought to wherever the server runs.
+    /// A local file that is uploaded to the machine that runs the server.
     Brought(PathBuf),
 }
 
-/// A server process, as data. It runs in its node's folder, with its data below `data/`.
+/// The description of a server process. It runs in the node's directory and keeps its data under
+/// `data/`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessSpec {
-    /// What to run.
+    /// The program to run.
     pub program: Program,
-    /// Its arguments.
+    /// The arguments, without the program name.
     pub args: Vec<String>,
-    /// Additions to its environment.
+    /// Additional environment variables.
     pub env: Vec<(String, String)>,
-    /// What must lie in the node's folder before it starts.
+    /// The files to create in the node's directory before the start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<NodeFile>,
-    /// How it is asked to end.
+    /// The signal for a graceful shutdown.
     #[serde(default, skip_serializing_if = "StopSignal::is_default")]
     pub stop: StopSignal,
 }
 
 impl ProcessSpec {
-    /// A program with these arguments, that wants nothing else.
+    /// Creates a process with no extra environment or files, and the default stop signal.
     pub fn new(program: Program, args: Vec<String>) -> Self {
         ProcessSpec { program, args, env: Vec::new(), files: Vec::new(), stop: StopSignal::default() }
     }
 }
 
-/// A file that a server wants to find.
+/// A file to create before a server starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeFile {
-    /// Where, below the node's folder: neither absolute nor with `..`.
+    /// The path relative to the node's directory. It must not contain `..`.
     pub path: String,
-    /// What is in it.
+    /// The source of the file's contents.
     pub content: FileContent,
-    /// Written only if it is not there, or is empty. For what the server itself rewrites, and must find
-    /// again as it left it.
+    /// Whether to write the file only if it is missing or empty. Set this for files that the server
+    /// rewrites and needs after a restart.
     pub once: bool,
 }
 
-/// What is in a [`NodeFile`].
+/// The contents of a [`NodeFile`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FileContent {
-    /// This.
+    /// Literal text.
     Text(String),
-    /// What is in this file, which is brought to wherever the server runs; with its permissions.
+    /// A copy of a local file, including its permissions. It is uploaded if the server is remote.
     Copy(PathBuf),
-    /// What the server itself appends. All of that is in `server.log`, where logs are looked for.
+    /// A symlink to `server.log`, so that a log which the server writes itself is collected too.
     Log,
 }
 
-/// How long servers may take to start that say nothing of it.
+/// The default timeout for a server to become ready.
 pub const READY_WITHIN: Duration = Duration::from_secs(15);
-/// The folder in a node's folder that is ours.
+/// The subdirectory of a node's directory that is reserved for Stormglass.
 pub const RESERVED: &str = ".stormglass";
-/// What a server prints is appended to this file in its node's folder.
+/// The file in a node's directory that receives the server's output.
 const SERVER_LOG: &str = "server.log";
 
 impl NodeFile {
-    /// Writes it below `dir`, with the folders on its way, unless it is to be left as it is.
+    /// Creates the file and its parent directories under `dir`, subject to [`once`](Self::once).
     ///
     /// # Errors
-    /// When the disk will not have it, or its path leads out of the folder.
+    /// Fails on an I/O error, or if the path leaves `dir`.
     pub fn write(&self, dir: &Path) -> std::io::Result<()> {
         if !Path::new(&self.path).components().all(|step| matches!(step, Component::Normal(_))) {
-            return Err(std::io::Error::other("its path leads out of the node's folder"));
+            return Err(std::io::Error::other("the path is outside the node's directory"));
         }
         let path = dir.join(&self.path);
-        // A power failure may have left nothing but its name.
+        // A power failure may have left an empty file.
         if self.once && path.metadata().is_ok_and(|file| file.len() > 0) {
             return Ok(());
         }
@@ -118,13 +119,13 @@ impl NodeFile {
         match &self.content {
             FileContent::Text(text) => std::fs::write(&path, text)?,
             FileContent::Copy(from) => {
-                // One that may not be written, or that runs, can be replaced all the same.
+                // Unlink first, because a read-only or running file cannot be overwritten.
                 match std::fs::remove_file(&path) {
                     Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
                     _ => drop(std::fs::copy(from, &path)?),
                 }
             }
-            // What a server has put in its place is its own.
+            // Keep the existing link, or the file that the server replaced it with.
             FileContent::Log if path.symlink_metadata().is_ok() => {}
             FileContent::Log => {
                 let up = "../".repeat(Path::new(&self.path).components().count() - 1);
@@ -135,27 +136,26 @@ impl NodeFile {
     }
 }
 
-/// The signal by which a server is asked to end in good order.
+/// The signal that shuts a server down gracefully.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum StopSignal {
-    /// SIGTERM, which most servers understand.
+    /// SIGTERM, which most servers handle.
     #[default]
     Terminate,
-    /// SIGINT. PostgreSQL does not wait for its clients then.
+    /// SIGINT, which makes PostgreSQL stop without waiting for its clients.
     Interrupt,
-    /// SIGQUIT.
+    /// SIGQUIT, for servers that use it as their shutdown signal.
     Quit,
 }
 
 impl StopSignal {
-    /// Whether it goes without saying.
     fn is_default(&self) -> bool {
         *self == StopSignal::default()
     }
 }
 
-/// Whether a program is there: at its path, or where programs are looked for.
+/// Returns whether a program exists. A name without a slash is looked up in `PATH`.
 pub fn is_installed(program: &str) -> bool {
     if program.contains('/') {
         return Path::new(program).exists();
@@ -164,7 +164,8 @@ pub fn is_installed(program: &str) -> bool {
     std::env::split_paths(&path).any(|dir| dir.join(program).is_file())
 }
 
-/// A program as somebody names it at a shell, for whoever starts it elsewhere: a path is one from here.
+/// Makes a relative program path absolute, so that it works from another directory. A bare name is
+/// unchanged.
 pub fn resolve_program(program: &str) -> String {
     match std::path::absolute(program) {
         Ok(path) if program.contains('/') => path.to_string_lossy().into_owned(),
@@ -172,169 +173,169 @@ pub fn resolve_program(program: &str) -> String {
     }
 }
 
-/// What a node says of itself.
+/// The status that a node reports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct NodeStatus {
-    /// Whether it claims to be primary (leader).
+    /// Whether the node claims to be the primary (leader).
     pub primary: bool,
-    /// The term or epoch of the claim, where there is one.
+    /// The current term or epoch, if the system has one.
     pub term: Option<u64>,
-    /// Whom it takes for primary, if it knows one.
+    /// The primary according to this node, if it knows one.
     pub leader: Option<String>,
-    /// How far it has applied, where there is such a thing.
+    /// The position of the last applied change, if the system reports one.
     pub applied: Option<u64>,
 }
 
-/// A seeded bug: a documented way to be wrong.
+/// A seeded bug that `--bug` enables.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Bug {
     /// The name for `--bug`.
     pub name: &'static str,
-    /// What is wrong, in one sentence.
+    /// A one-sentence description of the defect.
     pub summary: &'static str,
-    /// Where it really happened.
+    /// A real occurrence of the bug, or a source that warns about it.
     pub precedent: &'static str,
-    /// The workload that exposes it.
+    /// The workload that exposes the bug.
     pub workload: &'static str,
-    /// The faults that expose it, as `--faults` takes them.
+    /// The faults that expose the bug, in `--faults` syntax.
     pub faults: &'static str,
-    /// Options of a run that brings it out, beside `--bug` and `--seed`.
+    /// The options of a run that exposes the bug, except `--bug` and `--seed`.
     pub run: &'static str,
-    /// The anomaly that is expected, by the names that checkers have for it, and in words:
-    /// `lost-write|stale-read: acknowledged writes are gone`.
+    /// The expected anomalies and a description, as in `lost-write|stale-read: acknowledged writes are
+    /// gone`. Use [`Bug::anomalies`] to get the names.
     pub anomaly: &'static str,
 }
 
 impl Bug {
-    /// The names of the anomalies by which it shows; the text has them first, with a `|` between.
+    /// Returns the names of the anomalies that count as detecting this bug.
     pub fn anomalies(&self) -> impl Iterator<Item = &'static str> {
         self.anomaly.split(':').next().unwrap_or_default().split('|')
     }
 }
 
-/// Options of a target, chosen with `--bug` and `--opt`.
+/// The configuration of a target for one run.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct TargetOptions {
-    /// Seeded bugs.
+    /// The names of the seeded bugs to enable.
     pub bugs: Vec<String>,
-    /// The target's own options, as `name=value`.
+    /// The target-specific options from `--opt`, as names and values.
     pub options: Vec<(String, String)>,
-    /// How many nodes the cluster begins with.
+    /// The initial number of nodes.
     pub nodes: usize,
-    /// Seed of the run; servers draw their own chances from it.
+    /// The seed of the run, which also seeds the servers.
     pub seed: u64,
-    /// After this long the runner takes a call for indefinite.
+    /// The timeout for one operation, after which its outcome is unknown.
     pub op_timeout: Duration,
 }
 
-/// An option that a target understands.
+/// An option that a target accepts with `--opt`.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct TargetOption<'a> {
     /// The name before the `=`.
     pub name: &'a str,
-    /// What it does, its values and its default.
+    /// The help text, including the allowed values and the default.
     pub summary: &'a str,
-    /// Whether its value must not be told to whoever reads the results.
+    /// Whether the value must be kept out of stored results.
     pub secret: bool,
 }
 
 impl<'a> TargetOption<'a> {
-    /// An option whose value everybody may know.
+    /// Creates an option that is not secret.
     pub const fn new(name: &'a str, summary: &'a str) -> Self {
         TargetOption { name, summary, secret: false }
     }
 }
 
-/// Why a target does not run as it was asked to.
+/// An error in the configuration of a target.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{reason}")]
 pub struct OptionError {
-    /// What is wrong, and what would be right; with the option or the file that it is about.
+    /// The offending option or file, the cause and the remedy.
     pub reason: String,
 }
 
-/// A named place at which a server can be told to die.
+/// A named point in a server's code at which it can be made to crash.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Failpoint {
     /// The name for [`Target::arm`].
     pub name: &'static str,
-    /// In which moment the server dies, in one sentence.
+    /// A one-sentence description of when the server crashes.
     pub summary: &'static str,
 }
 
 /// A system under test.
 #[async_trait]
 pub trait Target: Send + Sync {
-    /// The name by which it is chosen: `raft-kv`.
+    /// Returns the name that selects the target, such as `raft-kv`.
     fn name(&self) -> &str;
 
-    /// One sentence for `stormglass list targets`.
+    /// Returns a one-line description for `stormglass list targets`.
     fn summary(&self) -> &str;
 
-    /// Workloads that make sense with it, the default one first.
+    /// Returns the names of the supported workloads. The first is the default.
     fn workloads(&self) -> &[&'static str];
 
-    /// Its seeded bugs.
+    /// Returns the seeded bugs that `--bug` can enable.
     fn bugs(&self) -> Vec<Bug>;
 
-    /// Its own options.
+    /// Returns the options that `--opt` can set.
     fn options(&self) -> Vec<TargetOption<'_>>;
 
-    /// Checks before anything starts that it can run with these options, on so many nodes. Names of
-    /// options were checked by the caller.
+    /// Validates the option values and the cluster size before anything starts. The caller has already
+    /// checked the option names.
     ///
     /// # Errors
-    /// A value that makes no sense, with those that would.
+    /// Fails if a value is invalid. The error lists the valid ones.
     fn validate(&self, options: &TargetOptions) -> Result<(), OptionError>;
 
-    /// Why it cannot run on this machine: a program that is not there, and which package has it.
+    /// Returns a message if a required program is not installed, naming the package that provides it.
     fn missing(&self, _options: &TargetOptions) -> Option<String> {
         None
     }
 
-    /// Whether one of its nodes is the primary. Where none is, the cluster is ready when every node
-    /// answers, and nobody can aim at primaries.
+    /// Returns whether the system has a primary. If not, the cluster is ready once every node responds,
+    /// and faults cannot select the primary.
     fn elects_primary(&self) -> bool {
         true
     }
 
-    /// Whether its servers keep data on disk. If not, disk faults cannot affect it.
+    /// Returns whether the servers keep data on disk. If not, disk faults cannot affect them.
     fn uses_disk(&self) -> bool {
         true
     }
 
-    /// Whether a server starts again after a failed fsync. If not, profiles do not inject one.
+    /// Returns whether a server can restart after a failed fsync. If not, profiles do not inject one.
     fn restarts_after_fsync_error(&self) -> bool {
         true
     }
 
-    /// Whether its servers never talk to each other, as with Redlock, where each client asks all of them.
-    /// Partitions then separate clients from servers.
+    /// Returns whether the servers never communicate with each other, as in Redlock, where each client
+    /// contacts all of them. Partitions then separate clients from servers.
     fn has_independent_servers(&self) -> bool {
         false
     }
 
-    /// Whether [`status`](Target::status) tells the leader with its term, both of one moment. Where it does not, the
-    /// workload `election` is for the system's clients, who elect one of themselves.
+    /// Returns whether [`status`](Target::status) reports the leader and its term atomically. If not,
+    /// the `election` workload has the clients elect a leader among themselves.
     fn tells_leaders(&self) -> bool {
         true
     }
 
-    /// Whether it has compare-and-set; workloads leave it out otherwise.
+    /// Returns whether the system supports compare-and-set. If not, workloads omit that operation.
     fn compares_and_sets(&self, _options: &TargetOptions) -> bool {
         true
     }
 
-    /// Settings of a workload that go with what this system promises, unless the user says otherwise: names and
-    /// values.
+    /// Returns default workload settings, as names and values, that match the system's guarantees. The
+    /// user can override them.
     fn settings(&self, _workload: &str) -> &'static [(&'static str, &'static str)] {
         &[]
     }
 
-    /// The server process of one node. Asked before each start of it.
+    /// Returns the server process of a node. The harness calls this before every start.
     ///
     /// # Errors
-    /// What [`validate`](Target::validate) could not foresee.
+    /// Fails on configuration errors that [`validate`](Target::validate) could not detect.
     fn process(
         &self,
         node: &NodeAddress,
@@ -343,11 +344,11 @@ pub trait Target: Send + Sync {
         options: &TargetOptions,
     ) -> Result<ProcessSpec, OptionError>;
 
-    /// Makes one system of servers that run, where they do not find each other by themselves; asked once, before
-    /// any client.
+    /// Forms a cluster from running servers that do not discover each other. The harness calls this
+    /// once, before it opens any client.
     ///
     /// # Errors
-    /// In words, what is still missing after a time.
+    /// Fails on timeout, with the condition that is still unmet.
     async fn assemble(&self, _cluster: &[NodeAddress], _options: &TargetOptions) -> Result<(), String> {
         Ok(())
     }
@@ -356,32 +357,33 @@ pub trait Target: Send + Sync {
     /// it. The harness itself checks that each node answers and that the number of primaries is right.
     ///
     /// # Errors
-    /// What is still in progress.
+    /// The error says what is still in progress.
     async fn settled(&self, _nodes: &[NodeAddress], _options: &TargetOptions) -> Result<(), String> {
         Ok(())
     }
 
-    /// A mistake in the target's definition that makes [`status`](Target::status) fail however long the harness
-    /// waits, with the remedy.
+    /// Returns a configuration error, with its remedy, if it makes [`status`](Target::status) fail no
+    /// matter how long the harness waits.
     fn misconfigured(&self) -> Option<String> {
         None
     }
 
-    /// How long a server may take from its start until [`status`](Target::status) finds it.
+    /// Returns how long a server may take from its start until [`status`](Target::status) succeeds.
     fn ready_within(&self) -> Duration {
         READY_WITHIN
     }
 
-    /// Asks a node how it is. Must end within a second or so once a server has been found ready.
+    /// Queries the status of a node. Once the server has been ready, this must return within about a
+    /// second.
     ///
     /// # Errors
-    /// In words, when it does not answer.
+    /// Fails if the node does not respond.
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String>;
 
-    /// Opens a client for `process`, at home on `cluster[home]`.
+    /// Opens a client for `process` whose home node is `cluster[home]`.
     ///
     /// # Errors
-    /// In words, when no connection can be had.
+    /// Fails if the client cannot be created or cannot connect.
     async fn open(
         &self,
         cluster: &[NodeAddress],
@@ -390,66 +392,66 @@ pub trait Target: Send + Sync {
         options: &TargetOptions,
     ) -> Result<Box<dyn Client>, String>;
 
-    /// Tries once whether clients can work at all, when the cluster serves and before the load begins. A
-    /// run in which none can start would say nothing of the system.
+    /// Checks that a client can start. The harness calls this after the cluster is ready and before the
+    /// workload, because a run without working clients tests nothing.
     ///
     /// # Errors
-    /// In words, when they cannot.
+    /// The error says why clients cannot work.
     async fn try_client(&self, _cluster: &[NodeAddress], _options: &TargetOptions) -> Result<(), String> {
         Ok(())
     }
 
-    /// What each replica holds when all is over, in short, if the system can tell: by node, equal if the data is.
-    /// Of one that does not tell there is a reason instead.
+    /// Returns a digest of each replica's data at the end of the run, or `None` if the system has no
+    /// digests. Equal data gives equal digests. A node that provides none maps to an error.
     async fn digests(&self, _cluster: &[NodeAddress]) -> Option<BTreeMap<Name, Result<String, String>>> {
         None
     }
 
-    /// Removes what clients have left at servers that are not ours; after the last operation.
+    /// Deletes the run's data from existing servers after the last operation.
     ///
     /// # Errors
-    /// In words, what may still be there.
+    /// The error says which data may remain.
     async fn leave(&self, _options: &TargetOptions) -> Result<(), String> {
         Ok(())
     }
 
-    /// How many nodes it can have.
+    /// Returns the supported cluster sizes.
     fn nodes(&self) -> RangeInclusive<usize> {
         1..=usize::MAX
     }
 
-    /// The same system on servers that are there already, if it can be had so.
+    /// Returns the protocol to use with `--endpoint`, if the target can test existing servers.
     fn elsewhere(&self) -> Option<endpoints::Kind> {
         None
     }
 
-    /// Whether a secret option may say where the secret is, as `env:NAME` or `file:PATH`.
+    /// Returns whether secret options accept `env:NAME` and `file:PATH`.
     fn refers_to_secrets(&self) -> bool {
         false
     }
 
-    /// Where its servers can be told to die, as if by SIGKILL.
+    /// Returns the points at which a server can be made to crash, as if by SIGKILL.
     fn failpoints(&self) -> Vec<Failpoint> {
         Vec::new()
     }
 
-    /// Lets a node's server die the next time that it passes a failpoint.
+    /// Makes a node's server crash the next time it reaches `failpoint`.
     ///
     /// # Errors
-    /// In words, when it does not know the failpoint or does not answer.
+    /// Fails if the failpoint is unknown or the server does not respond.
     async fn arm(&self, _node: &NodeAddress, failpoint: &str) -> Result<(), String> {
         Err(format!("{} has no failpoint {failpoint:?}", self.name()))
     }
 
-    /// Takes back whatever is armed at a node's server, so that it lives.
+    /// Disarms all failpoints on a node's server.
     ///
     /// # Errors
-    /// In words, when it does not answer.
+    /// Fails if the server does not respond.
     async fn disarm(&self, _node: &NodeAddress) -> Result<(), String> {
         Ok(())
     }
 
-    /// How its members come and go, if they can.
+    /// Returns the interface for membership changes, if the system supports them.
     fn membership(&self) -> Option<&dyn Membership> {
         None
     }
@@ -463,7 +465,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_that_a_user_names_is_found_from_the_folder_of_its_node() {
+    fn relative_program_path_is_made_absolute() {
         let localhost = std::net::IpAddr::from([127, 0, 0, 1]);
         let node = NodeAddress { name: "n1".into(), peer: localhost, client: localhost, log: None };
         let cluster = std::slice::from_ref(&node);
@@ -478,7 +480,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_server_appends_to_a_log_of_its_own_is_in_the_log_of_its_node() {
+    fn extra_log_files_are_redirected_to_the_server_log() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join(SERVER_LOG), "printed\n").unwrap();
         for (path, line) in [("own.log", "first"), ("data/logs/own.log", "second"), ("own.log", "third")] {

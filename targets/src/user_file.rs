@@ -1,4 +1,4 @@
-//! Reads a file that a user names, up to a size limit. `docs/limits.md` lists the limits.
+//! Reads user-supplied files up to a size limit. `docs/limits.md` lists the limits.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
@@ -9,10 +9,10 @@ use checkers::formats::encoding;
 /// The limit for suite files, target files, certificates, keys and passwords, in MiB.
 pub const CONFIG_MIB: u64 = 4;
 
-/// The content of a file or a pipe.
+/// Reads the contents of a file or pipe.
 ///
 /// # Errors
-/// Those of the operating system, and [`ErrorKind::FileTooLarge`].
+/// Fails on an I/O error, or with [`ErrorKind::FileTooLarge`] if the limit is exceeded.
 pub fn read(path: &Path, limit_mib: u64) -> io::Result<Vec<u8>> {
     let (file, limit) = (File::open(path)?, limit_mib << 20);
     let mut bytes = Vec::new();
@@ -26,10 +26,10 @@ pub fn read(path: &Path, limit_mib: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// As [`read`], for text in any form that [`encoding::decode`] accepts.
+/// Like [`read`], but decodes text in any form that [`encoding::decode`] accepts.
 ///
 /// # Errors
-/// As [`read`], and [`ErrorKind::InvalidData`] for another encoding.
+/// Fails like [`read`], or with [`ErrorKind::InvalidData`] if the encoding is unsupported.
 pub fn read_text(path: &Path, limit_mib: u64) -> io::Result<String> {
     let mut text = Vec::new();
     encoding::decode(io::Cursor::new(read(path, limit_mib)?))?.read_to_end(&mut text)?;

@@ -1,5 +1,5 @@
-//! How many operations a second generators give, with all that a runner does around them but the
-//! I/O: choosing the thread, and telling of invocation and completion.
+//! Measures generator throughput, including the runner's bookkeeping (choosing threads and reporting
+//! events) but no I/O.
 //!
 //! `cargo bench -p workloads`
 
@@ -20,7 +20,7 @@ fn main() {
     println!("best of {ROUNDS} rounds of {OPERATIONS} operations, half of the threads busy");
     for threads in [10, 100, 200] {
         measure("register", threads, || register(threads).on_clients());
-        measure("register, beside a nemesis", threads, || {
+        measure("register, with a nemesis", threads, || {
             any(vec![register(threads).on_clients().boxed(), sleep(Duration::MAX).on_nemesis().boxed()])
         });
         measure("register, staggered, time limit", threads, || {
@@ -38,18 +38,18 @@ fn register(threads: u32) -> Box<dyn Generator> {
 }
 
 fn workload(name: &str, threads: u32) -> Box<dyn Generator> {
-    let entry = by_name(name).expect("a workload of this name");
+    let entry = by_name(name).expect("a known workload");
     (entry.build)().generator(&WorkloadOptions { concurrency: threads, nodes: 5, compare_and_set: true })
 }
 
 fn measure<G: Generator>(name: &str, threads: u32, make: impl Fn() -> G) {
-    // The best, since whatever else runs on the machine can only slow a round down.
+    // Take the best round, because other load on the machine can only slow a round down.
     let best = (0..ROUNDS).map(|_| rate(make(), threads)).fold(0.0, f64::max);
     println!("{threads:>4} threads  {:>6.2} M ops/s  {name}", best / 1e6);
 }
 
 fn rate(mut generator: impl Generator, threads: u32) -> f64 {
-    // The nemesis stands idle all the time, and so before all others in the line.
+    // The nemesis is always idle, so it stays at the front of the idle queue.
     let mut workers = Workers::new(threads, true);
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     let mut busy: VecDeque<(Thread, Op)> = VecDeque::new();

@@ -1,7 +1,8 @@
-//! Transactions that read lists and append to them: the workload for isolation.
+//! The `append` workload, which tests transaction isolation.
 //!
-//! After Elle's `list-append`. The operation is `txn`, with a list of steps: `["r", key, null]`, answered by
-//! `["r", key, list]`, and `["append", key, element]`. Every element is appended to a key at most once.
+//! Based on Elle's `list-append`. The only operation is `txn`, with a list of steps. The step
+//! `["r", key, null]` returns `["r", key, list]`, and `["append", key, element]` appends. Each element
+//! is appended to a key at most once.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -16,28 +17,28 @@ use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, each_thread, from_fn_while};
 use crate::workload::{Setting, Workload, WorkloadOptions};
 
-/// How many keys are in use at once: few, so that transactions meet.
+/// The number of keys in use at once. It is small so that transactions conflict.
 const ACTIVE_KEYS: usize = 4;
-/// A key is retired when so many elements were appended to it, which bounds what reads bring back.
+/// A key is retired after this many appends, which bounds the size of reads.
 const ELEMENTS_PER_KEY: i64 = 64;
-/// The most steps of a transaction.
 const MAX_STEPS: usize = 4;
-/// The keys used last are read at the end.
+/// The number of most recent keys that the final phase reads.
 const FINAL_READ_KEYS: u64 = 20;
-/// A thread gives up its final reads after so many in a row that were not `ok`.
+/// A thread abandons its final reads after this many consecutive failures.
 const FINAL_READ_TRIES: u32 = 10;
 
 /// The `append` workload.
 #[derive(Debug, Default)]
 pub struct Append {
     promise: Promise,
-    /// How many keys the main phase has used, for the final reads.
+    /// The number of keys that the main phase has used, shared with the final phase.
     used: Arc<AtomicU64>,
 }
 
 const SETTINGS: &[Setting] = &[Setting {
     name: "isolation",
-    summary: "what transactions are to keep: strict-serializable (the default), serializable, snapshot-isolation, …; by `+` if several",
+    summary: "isolation level to check: strict-serializable (default), serializable, snapshot-isolation, \
+         …; combine levels with `+`",
 }];
 
 fn key(number: u64) -> Value {
@@ -54,7 +55,7 @@ impl Workload for Append {
     }
 
     fn summary(&self) -> &'static str {
-        "transactions that read lists and append to them: which isolation do they have?"
+        "runs transactions that read and append to lists; checks their isolation"
     }
 
     fn settings(&self) -> &'static [Setting] {
@@ -67,7 +68,7 @@ impl Workload for Append {
         }
         let models: Vec<&str> = value.split('+').collect();
         self.promise = Promise::models(&models).map_err(|unknown| {
-            format!("{name}={unknown}: no consistency model; see `stormglass list consistency`")
+            format!("{name}={unknown}: unknown consistency model; see `stormglass list consistency`")
         })?;
         Ok(())
     }
@@ -77,7 +78,7 @@ impl Workload for Append {
         Box::new(AppendGenerator { txn: Name::from("txn"), keys: Vec::new(), used: Arc::clone(&self.used) })
     }
 
-    /// A client of each node reads the last keys, each in a transaction of its own.
+    /// One client per node reads the most recent keys, each in a separate transaction.
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
         let used = Arc::clone(&self.used);
         let reads = each_thread(move |_| {
@@ -96,7 +97,7 @@ impl Workload for Append {
 
 struct AppendGenerator {
     txn: Name,
-    /// Those in use, each with its number and the element that was appended last.
+    /// The number and the last appended element of each active key.
     keys: Vec<(u64, i64)>,
     used: Arc<AtomicU64>,
 }

@@ -1,4 +1,4 @@
-//! How the runner speaks to a system under test.
+//! The interface through which the runner sends operations to a system under test.
 
 use async_trait::async_trait;
 use checkers::{Name, Value};
@@ -6,56 +6,57 @@ use checkers::{Name, Value};
 /// The operation by which a generator crashes a client. The runner drops the client instead of passing
 /// the operation on, and records `info`.
 pub const CRASH: &str = "crash";
-/// How the error of an [`Outcome::mistake`] begins.
+/// The prefix of the error in an [`Outcome::mistake`].
 pub const MISTAKE: &str = "client mistake: ";
 
-/// An operation to invoke: what a generator emits and a client receives.
+/// An operation that a generator emits and a client performs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Op {
-    /// Which function: `read`, `write`, `cas`.
+    /// The function, such as `read`, `write` or `cas`.
     pub f: Name,
-    /// Its argument.
+    /// The argument of the function.
     pub value: Value,
 }
 
 impl Op {
-    /// An operation `f` with this argument.
+    /// Creates an operation that calls `f` with `value`.
     pub fn new(f: impl Into<Name>, value: impl Into<Value>) -> Self {
         Op { f: f.into(), value: value.into() }
     }
 }
 
-/// What became of a call, in Jepsen's three classes.
+/// The outcome of an operation: Jepsen's `ok`, `fail` or `info`.
 ///
-/// A client must be able to defend its `Fail`: the operation did not happen and never will.
-/// Whatever it cannot defend is `Info`.
+/// A client may return `Fail` only if it is certain that the operation had no effect and never will. Any
+/// other error must be `Info`.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Outcome {
-    /// It happened, with this result.
+    /// The operation took effect and returned this result.
     Ok(Value),
-    /// It certainly did not happen: why.
+    /// The operation certainly had no effect. The value is the error.
     Fail(Value),
-    /// It may have happened, or may yet: why.
+    /// The operation may have taken effect, or may do so later. The value is the error.
     Info(Value),
 }
 
 impl Outcome {
-    /// The client reported success with an answer that does not match the request, so what happened is unknown.
+    /// Returns the `info` outcome for a client that reported success with an answer that does not match
+    /// the request.
     pub fn mistake(problem: impl std::fmt::Display) -> Self {
         Outcome::Info(format!("{MISTAKE}{problem}").into())
     }
 }
 
-/// One client process' connection to the system under test.
+/// The connection of one client process to the system under test.
 ///
-/// The runner opens one for each process, bounds each call in time, and drops the client when a
-/// call ends in [`Outcome::Info`].
+/// The runner opens one client per process, applies a timeout to each call, and drops the client after
+/// an [`Outcome::Info`].
 #[async_trait]
 pub trait Client: Send {
-    /// Performs one operation. May be dropped at any await; the outcome is then `info`.
+    /// Performs one operation. If the runner cancels the future, the outcome is `info`.
     async fn invoke(&mut self, op: &Op) -> Outcome;
 
-    /// The node that the last call spoke to, if it is not the one that the client was opened for.
+    /// Returns the node that the last call used. `None` means the client's home node.
     fn last_node(&self) -> Option<&Name> {
         None
     }

@@ -1,8 +1,8 @@
-//! Replicas that may differ for a while: the workload for eventual consistency.
+//! The `convergence` workload, which tests eventual consistency.
 //!
-//! Operations: `write` with `[key, v]`, each value once; `read` and, after the faults and a time in which
-//! nothing is written, `final-read` with `[key, null]`, which a client of each node asks of every key. What
-//! reads bring back during the storm is not judged.
+//! `write` takes `[key, v]` with a unique value, and `read` takes `[key, null]`. After the faults and a
+//! period without writes, one client per node reads every key with `final-read`. Only the final reads
+//! are checked.
 
 use std::time::Duration;
 
@@ -15,19 +15,18 @@ use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, each_thread, from_fn_while, sleep};
 use crate::workload::{Setting, Workload, WorkloadOptions};
 
-/// How many registers there are.
 const REGISTERS: u32 = 50;
-/// One in so many operations is a read.
+/// One in this many operations is a read.
 const READ_ONE_IN: u32 = 4;
-/// A thread gives up its final reads after so many in a row that were not `ok`.
+/// A thread abandons its final reads after this many consecutive failures.
 const FINAL_READ_TRIES: u32 = 20;
-/// The longest time to settle that leaves some for the reads.
+/// The longest `settle` that leaves time for the final reads.
 const MAX_SETTLE: Duration = Duration::from_secs(20);
 
 /// The `convergence` workload.
 #[derive(Debug)]
 pub struct Convergence {
-    /// How long replicas have from the last write until they must agree.
+    /// How long replicas may take to agree after the last write.
     settle: Duration,
 }
 
@@ -39,7 +38,7 @@ impl Default for Convergence {
 
 const SETTINGS: &[Setting] = &[Setting {
     name: "settle",
-    summary: "how many seconds replicas have from the last write until they must agree: 10, at most 20",
+    summary: "seconds that replicas may take to agree after the last write (default: 10, maximum: 20)",
 }];
 
 fn name(register: u32) -> String {
@@ -56,7 +55,7 @@ impl Workload for Convergence {
     }
 
     fn summary(&self) -> &'static str {
-        "writes registers everywhere: do all nodes answer the same when it is over?"
+        "writes registers on all nodes; checks that the replicas agree at the end"
     }
 
     fn settings(&self) -> &'static [Setting] {
@@ -69,7 +68,8 @@ impl Workload for Convergence {
         }
         let seconds = value.parse().ok().map(Duration::from_secs).filter(|time| *time <= MAX_SETTLE);
         let most = MAX_SETTLE.as_secs();
-        self.settle = seconds.ok_or(format!("{name}={value}: write a number of seconds, at most {most}"))?;
+        self.settle =
+            seconds.ok_or(format!("{name}={value}: expected a number of seconds, at most {most}"))?;
         Ok(())
     }
 
@@ -102,7 +102,7 @@ impl Workload for Convergence {
 
 struct ConvergenceGenerator {
     write: Name,
-    /// Values written so far, each once.
+    /// The last value written. Values are unique.
     written: i64,
 }
 

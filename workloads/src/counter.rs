@@ -1,7 +1,7 @@
-//! Counters that only grow: the workload for increments that are lost, or happen twice.
+//! The `counter` workload, which detects lost and duplicated increments.
 //!
-//! After Jepsen's `counter`. Operations: `increment` with `[key, n]`; `read` with `[key, null]`, answered by
-//! `[key, sum]`, where null stands for a counter that nobody has touched.
+//! Based on Jepsen's `counter`. `increment` takes `[key, n]`. `read` takes `[key, null]` and returns
+//! `[key, sum]`, where the sum is null if the counter was never incremented.
 
 use std::time::Duration;
 
@@ -14,15 +14,14 @@ use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, each_thread, from_fn_while};
 use crate::workload::{Workload, WorkloadOptions};
 
-/// How many counters there are: more than one, so that an increment of the wrong one shows.
+/// Using several counters exposes increments that are applied to the wrong one.
 const COUNTERS: u32 = 4;
-/// The most that is added at once. More than 1, so that a sum tells which increments are missing.
+/// Increments vary in size, so that a sum hints at which ones are missing.
 const MAX_INCREMENT: i64 = 5;
-/// One in so many operations is a read.
+/// One in this many operations is a read.
 const READ_ONE_IN: u32 = 4;
-/// A thread gives up its final reads after so many in a row that were not `ok`.
+/// A thread abandons its final reads after this many consecutive failures.
 const FINAL_READ_TRIES: u32 = 10;
-/// How long it waits between two.
 const FINAL_READ_PAUSE: Duration = Duration::from_millis(200);
 
 /// The `counter` workload.
@@ -43,14 +42,14 @@ impl Workload for Counter {
     }
 
     fn summary(&self) -> &'static str {
-        "adds to a few counters and reads them: is every increment there, once?"
+        "increments and reads counters; checks that each increment applies exactly once"
     }
 
     fn generator(&self, _options: &WorkloadOptions) -> Box<dyn Generator> {
         Box::new(CounterGenerator { increment: Name::from("increment") })
     }
 
-    /// A client of each node reads every counter.
+    /// One client per node reads every counter.
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
         let reads = each_thread(|_| {
             let mut counters = 0..COUNTERS;

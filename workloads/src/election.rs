@@ -1,9 +1,11 @@
-//! Who leads? The workload for elections.
+//! The `election` workload, which checks that each term has at most one leader.
 //!
-//! The operation is `leader`, with null, answered by `{"leader": name, "node": name, "term": n}` as the node
-//! that was asked has it; `leader` is null if it knows none. Term stands for whatever elections are counted by:
-//! Raft's term, Sentinel's configuration epoch. Where a system does not tell that of its own leader, as etcd
-//! and ZooKeeper, clients elect one of themselves with its help, and the term is the revision of that.
+//! The operation `leader` takes null and returns the queried node's view,
+//! `{"leader": name, "node": name, "term": n}`. `leader` is null if the node knows none. The term is the
+//! system's election counter, such as Raft's term or Sentinel's configuration epoch.
+//!
+//! etcd and ZooKeeper do not report their own leader this way. Their clients use the system to elect a
+//! leader among themselves, and the term is the revision of that election.
 
 use checkers::invariants::LeaderElection;
 use checkers::stats::StatsChecker;
@@ -13,7 +15,7 @@ use crate::client::Op;
 use crate::generator::{Generator, GeneratorExt, each_thread, repeat};
 use crate::workload::{Workload, WorkloadOptions};
 
-/// How often a client asks in vain at the end.
+/// The maximum number of attempts per client in the final phase.
 const FINAL_TRIES: u64 = 50;
 
 /// The `election` workload.
@@ -30,20 +32,20 @@ impl Workload for Election {
     }
 
     fn summary(&self) -> &'static str {
-        "asks every node who leads: is there ever more than one leader of a term?"
+        "asks every node for the leader; checks that no term has two leaders"
     }
 
     fn generator(&self, _options: &WorkloadOptions) -> Box<dyn Generator> {
         repeat(leader_op()).boxed()
     }
 
-    /// A client of each node asks once more.
+    /// One client per node queries the leader once more.
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
         let queries = each_thread(|_| repeat(leader_op()).limit(FINAL_TRIES).until_ok());
         Some(queries.on_threads(options.one_thread_per_node()).boxed())
     }
 
-    /// A server of ours may be killed before a term is on disk that it has told.
+    /// A fault may kill a server after it has reported a term but before it has persisted it.
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
         vec![Box::new(LeaderElection { nodes_forget: true }), Box::new(StatsChecker)]
     }

@@ -1,21 +1,21 @@
-//! Generators: pure state machines that say which operation comes next.
+//! Generators: pure state machines that decide which operation comes next.
 //!
-//! A generator has neither clock nor randomness of its own: time, free threads and the seeded rng
-//! come in through [`Context`], so that a schedule of ten minutes is tested in microseconds.
-//! After Jepsen's `jepsen.generator` (pure generators).
+//! A generator has no clock or randomness of its own. The time, the free threads and a seeded RNG come
+//! from [`Context`], so tests can run a ten-minute schedule without waiting. The design follows the pure
+//! generators of `jepsen.generator`.
 //!
-//! | module | what lives there |
+//! | Module | Contents |
 //! |---|---|
-//! | [`source`] | where operations begin: [`from_fn`], [`repeat`], [`ops`], [`sleep`], [`log`], [`nothing`] |
-//! | [`ext`] | [`GeneratorExt`]: every combinator of one generator, as a method |
+//! | [`source`] | basic generators: [`from_fn`], [`repeat`], [`ops`], [`sleep`], [`log`], [`nothing`] |
+//! | [`ext`] | [`GeneratorExt`]: combinators as methods |
 //! | [`choice`] | [`mix`], [`any`], [`flip_flop`] |
 //! | [`sequence`] | [`concat()`], [`phases`], [`cycle`], barriers |
-//! | [`bound`], [`until`] | ends: by number, by time, by what came back |
-//! | [`pace`] | `stagger` and `delay`: when |
-//! | [`on`], [`reserve`](mod@reserve), [`each`] | on which threads |
+//! | [`bound`], [`until`] | stopping after a count, a time or an outcome |
+//! | [`pace`] | rate limits: `stagger` and `delay` |
+//! | [`on`], [`reserve`](mod@reserve), [`each`] | assigning generators to threads |
 //! | [`adapt`] | `map`, `filter`, `inspect` |
-//! | [`workers`] | threads, who is idle and which process each runs: for whoever runs a generator |
-//! | [`simulate`] | runs a generator in virtual time |
+//! | [`workers`] | thread and process bookkeeping for runners |
+//! | [`simulate`] | running a generator in virtual time |
 //!
 //! ```
 //! use std::time::Duration;
@@ -65,39 +65,39 @@ pub use workers::Workers;
 #[doc(hidden)]
 pub use crate::compat::generator::*;
 
-/// A worker thread of the runner: 0 to `concurrency` − 1, or the nemesis' own.
+/// A logical worker thread of the runner.
 ///
-/// A thread outlives the processes that it runs: after an `info` it goes on as a new process.
+/// A thread outlives its processes: after an `info` outcome it continues as a new process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Thread {
-    /// A client worker.
+    /// A client thread, numbered from 0 to `concurrency` − 1.
     Client(u32),
-    /// The nemesis.
+    /// The thread that injects faults.
     Nemesis,
 }
 
-/// What a generator may know when it is asked.
+/// The state of the run that a generator sees when it is polled.
 pub struct Context<'a> {
     /// Nanoseconds since the run began.
     pub time: u64,
-    /// Threads that are idle now, in the order in which they became so (the longest idle first).
+    /// The idle threads, longest idle first.
     pub free: &'a [Thread],
-    /// All threads that this generator may use, idle or not. The same at every ask.
+    /// All threads that this generator may use, idle or not. The list never changes.
     pub threads: &'a [Thread],
-    /// The process that a thread runs now.
+    /// Returns the current process of a thread.
     pub process_of: &'a dyn Fn(Thread) -> Process,
-    /// The one source of chance.
+    /// The only source of randomness that a generator may use.
     pub rng: &'a mut ChaCha8Rng,
 }
 
 impl Context<'_> {
-    /// The same moment, seen by a generator that may use fewer threads.
+    /// Returns this context restricted to the given threads.
     pub fn among<'b>(&'b mut self, free: &'b [Thread], threads: &'b [Thread]) -> Context<'b> {
         Context { time: self.time, free, threads, process_of: self.process_of, rng: self.rng }
     }
 
-    /// The same moment with nobody free: nothing can be emitted, so that asking only shows
-    /// whether a generator is done.
+    /// Returns this context with no free threads. Polling with it shows whether a generator is done,
+    /// without consuming an operation.
     pub fn without_free_threads(&mut self) -> Context<'_> {
         Context {
             time: self.time,
@@ -108,7 +108,7 @@ impl Context<'_> {
         }
     }
 
-    /// This operation on the thread that has been idle longest, or a wait for one to become so.
+    /// Invokes `op` on the longest-idle thread, or returns `Pending` if no thread is free.
     pub fn invoke_with(&mut self, op: impl FnOnce(&mut Self) -> Op) -> Next {
         match self.free.first() {
             Some(&thread) => Next::Invoke(thread, op(self)),
@@ -117,28 +117,27 @@ impl Context<'_> {
     }
 }
 
-/// A generator's answer.
+/// The result of polling a generator.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Next {
-    /// This thread, which is free, shall invoke this operation now.
+    /// Invoke this operation now on this free thread.
     Invoke(Thread, Op),
-    /// Nothing now; ask again at the time given (ns since the run began, later than now), or when
-    /// an event came or a thread became free, whichever is first. `None`: only an event can
-    /// change the answer.
+    /// No operation is ready. Poll again after the next event, when a thread becomes free, or at the
+    /// given time, whichever comes first. The time is in nanoseconds since the run began and must be in
+    /// the future.
     Pending(Option<u64>),
-    /// Nothing, ever again.
+    /// The generator will never emit another operation.
     Done,
 }
 
 /// A source of operations.
 pub trait Generator: Send {
-    /// What comes next. Asked again with another context until it emits, waits or ends; an
-    /// operation that is returned counts as invoked. May be asked with nobody free, and then must
-    /// not emit.
+    /// Polls for the next operation. A returned operation counts as invoked. The generator must not emit
+    /// one if no thread is free.
     fn next(&mut self, ctx: &mut Context<'_>) -> Next;
 
-    /// Told of each invocation and completion in the order of the history; of the beginning and
-    /// end of each fault too, whose events may both be `info`.
+    /// Receives each invocation and completion in history order. This includes the start and end of each
+    /// fault, which may both be `info` events.
     fn update(&mut self, _thread: Thread, _event: &Event) {}
 }
 
@@ -160,7 +159,7 @@ impl<G: Generator + ?Sized> Generator for Box<G> {
     }
 }
 
-/// The earlier of two times to ask again; `None` is never.
+/// Returns the earlier of two wake-up times, where `None` means never.
 pub(crate) fn earlier(a: Option<u64>, b: Option<u64>) -> Option<u64> {
     match (a, b) {
         (Some(a), Some(b)) => Some(a.min(b)),
@@ -168,7 +167,7 @@ pub(crate) fn earlier(a: Option<u64>, b: Option<u64>) -> Option<u64> {
     }
 }
 
-/// A duration in the nanoseconds of [`Context::time`].
+/// Converts a duration to the unit of [`Context::time`], saturating on overflow.
 pub(crate) fn nanoseconds(duration: std::time::Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }

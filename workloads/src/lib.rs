@@ -1,18 +1,19 @@
-//! Workloads: what clients do to a system under test, and who judges the history of it.
+//! Workloads: the operations that clients run against a system, and the checkers for the resulting
+//! history.
 //!
-//! Start at [`Workload`]; [`Generator`] is the algebra that workloads are written in, [`Client`]
-//! what a target implements.
+//! Start at [`Workload`]. Workloads are built from [`Generator`] combinators, and targets implement
+//! [`Client`].
 //!
-//! | module | what lives there |
+//! | Module | Contents |
 //! |---|---|
 //! | [`workload`], [`registry`] | the trait, and all workloads by name |
-//! | [`register`], [`set`], [`counter`], [`queue`], [`append`], [`watch`] | a workload each, for stores |
-//! | [`convergence`], [`election`], [`lock`](mod@lock), [`locks`] | for replicas, leaders and locks |
-//! | [`generator`] | when which operation is invoked: combinators, and a run in virtual time |
+//! | [`register`], [`set`], [`counter`], [`queue`], [`append`], [`watch`] | workloads for stores |
+//! | [`convergence`], [`election`], [`lock`](mod@lock), [`locks`] | workloads for replicas, leaders and locks |
+//! | [`generator`] | combinators that schedule operations, and a simulator |
 //! | [`client`] | the trait that a target implements |
 //! | [`memory_kv`], [`noop`] | clients without a target, for tests and measurements |
 //!
-//! A workload against a store in memory, ten virtual seconds of it:
+//! This example runs a workload against an in-memory store for ten virtual seconds:
 //!
 //! ```
 //! use std::time::Duration;
@@ -49,7 +50,7 @@ pub mod set;
 pub mod watch;
 pub mod workload;
 
-/// The example there compiles.
+/// Compiles the example in `docs/workloads.md`.
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/workloads.md")]
 struct HowToWriteAWorkload;

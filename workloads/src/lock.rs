@@ -1,23 +1,23 @@
-//! One lock that many want: the workload for mutual exclusion, fencing and progress.
+//! The `lock` workload, which tests mutual exclusion, fencing and progress on one contended lock.
 //!
-//! After M. Kleppmann, *How to do distributed locking* (2016). Clients wait for the lock, work on a
-//! resource that it protects, and let go. Now and then a holder stands still for longer than its lease,
-//! as a process does whose garbage is collected, and then goes on as if nothing had happened; now and
-//! then one crashes.
+//! Based on M. Kleppmann, *How to do distributed locking* (2016). Clients acquire the lock, write to the
+//! resource that it protects, and release it. Some holders stall for longer than their lease, as in a
+//! garbage collection pause, and then continue unaware. Others crash.
 //!
-//! | operation | value | answer |
+//! | Operation | Argument | Result |
 //! |---|---|---|
-//! | `acquire` | nil | `{"lease_ms": n, "token": n, "waited_ms": n}`: held for a lease from the end of the wait; `"kept_ms"` if the system may keep it for much longer |
-//! | `renew` | nil | `{"lease_ms": n}`: held for so long from the beginning of this |
-//! | `write` | `{"token": n, "value": n}`, to the resource | its argument; `fail` if the token is too old |
+//! | `acquire` | nil | `{"lease_ms": n, "token": n, "waited_ms": n}`. The lease starts when the wait ends. `"kept_ms"` is added if the system may keep the lock much longer |
+//! | `renew` | nil | `{"lease_ms": n}`, measured from the invocation |
+//! | `write` | `{"token": n, "value": n}` | the argument, or `fail` if the token is stale |
 //! | `release` | nil | nil |
 //! | `crash` | nil | `info`: the runner kills the client |
 //!
-//! A holder without a token only waits where it would write.
+//! A holder without a token waits instead of writing.
 //!
-//! `{"clock_slow_percent": n}` in an acquire or renew says that the client's clock is slow, so that it takes a lease for
-//! longer than it is. `"fenced": false` in a write tells the resource not to look at the token. An acquire that waited in
-//! vain is a `fail`, and its error begins with `held` if that is why.
+//! The argument `{"clock_slow_percent": n}` of `acquire` or `renew` simulates a slow client clock, so
+//! the client overestimates its lease. `"fenced": false` in a write makes the resource ignore the token.
+//! An unsuccessful acquire is a `fail`, and its error starts with `held` if another client holds the
+//! lock.
 
 pub(crate) mod final_phase;
 
@@ -34,14 +34,15 @@ use crate::generator::{Context, Generator, Next, Thread, earlier, nanoseconds};
 use crate::workload::{Setting, Workload, WorkloadOptions};
 use final_phase::Holders;
 
-/// For how long a holder stands still, in thousandths of its lease.
+/// The duration of a stall, in thousandths of the lease.
 const STALL_PER_MILLE: std::ops::RangeInclusive<u64> = 1_500..=3_000;
 const NS_PER_MS: u64 = 1_000_000;
-/// How long a client stays away on average after it had the lock, for each client that there is. Whoever
-/// lets go is quicker to ask than those who wait, and some would never have their turn.
+/// The mean pause after a release is this value times the number of clients. Without it, the releasing
+/// client would reacquire before the waiting ones, and some would starve.
 const REST_PER_CLIENT: Duration = Duration::from_millis(50);
 
-/// A time in a grant, such as its `lease_ms`: zero if it is negative, `None` if it is not a number.
+/// Parses a duration in a grant, such as `lease_ms`. Returns zero for a negative number and `None` for
+/// other types.
 pub fn duration_ms(ms: &Value) -> Option<Duration> {
     match ms {
         Value::Int(ms) => Some(u64::try_from(*ms).unwrap_or(0).saturating_mul(NS_PER_MS)),
@@ -51,29 +52,29 @@ pub fn duration_ms(ms: &Value) -> Option<Duration> {
     .map(Duration::from_nanos)
 }
 
-/// Proportions of the workload.
+/// The parameters of the `lock` workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockOptions {
-    /// The most things that a holder does before it lets go.
+    /// The maximum number of steps between acquire and release.
     pub steps_per_hold: u32,
-    /// How long it works before each, on average. Longer than others take to notice that a lock is
-    /// free, so that whoever lets go of another one's lock is found out.
+    /// The mean time before each step. It exceeds the time that contenders need to notice a free lock,
+    /// so that releasing another client's lock is detected.
     pub step: Duration,
-    /// One in so many steps renews the lease, and the others write.
+    /// One in this many steps renews the lease. The others write.
     pub renew_one_in: u32,
-    /// One in so many holders stands still until its lease is long over. 0: none.
+    /// One in this many holders stalls until well after its lease expires. Zero disables stalls.
     pub stall_one_in: u32,
-    /// One in so many holders crashes before it does anything. 0: none.
+    /// One in this many holders crashes right after acquiring. Zero disables crashes.
     pub crash_one_in: u32,
-    /// Whether the resource refuses tokens older than one that it has seen.
+    /// Whether the resource rejects tokens older than the newest it has seen.
     pub fencing: bool,
-    /// By how much the clock of every other client is slow, in per cent.
+    /// The percentage by which the clock of every second client runs slow.
     pub slow_clocks: u32,
 }
 
 impl Default for LockOptions {
-    /// About a quarter of the time somebody works, and otherwise the lock waits for the lease of one that
-    /// does not: that is where locks go wrong.
+    /// With these values a holder is working about a quarter of the time. The rest is spent waiting for
+    /// leases to expire, which is when most lock bugs appear.
     fn default() -> Self {
         LockOptions {
             steps_per_hold: 4,
@@ -95,7 +96,7 @@ pub struct Lock {
 }
 
 impl Lock {
-    /// With these options.
+    /// Creates the workload with custom options.
     pub fn new(options: LockOptions) -> Self {
         Lock { options, holders: Holders::default() }
     }
@@ -104,19 +105,19 @@ impl Lock {
 const SETTINGS: &[Setting] = &[
     Setting {
         name: "fencing",
-        summary: "whether the resource refuses tokens older than one that it has seen: true (the default) or false",
+        summary: "whether the resource rejects stale tokens: true (default) or false",
     },
     Setting {
         name: "stall-one-in",
-        summary: "one in so many holders stands still until its lease is over: 12, or 0 for none",
+        summary: "one in N holders stalls until its lease expires; 0 disables stalls (default: 12)",
     },
     Setting {
         name: "crash-one-in",
-        summary: "one in so many holders crashes as soon as it has the lock: 40, or 0 for none",
+        summary: "one in N holders crashes right after acquiring; 0 disables crashes (default: 40)",
     },
     Setting {
         name: "slow-clocks",
-        summary: "by how many per cent the clock of every other client is slow: 0, at most 90",
+        summary: "percentage by which every second client's clock runs slow (default: 0, maximum: 90)",
     },
 ];
 
@@ -126,7 +127,7 @@ impl Workload for Lock {
     }
 
     fn summary(&self) -> &'static str {
-        "many clients work under one lock, some stall or crash: is it ever held twice, or lost for good?"
+        "clients contend for one lock while some stall or crash; checks mutual exclusion and progress"
     }
 
     fn settings(&self) -> &'static [Setting] {
@@ -134,17 +135,18 @@ impl Workload for Lock {
     }
 
     fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
-        let number = || value.parse().map_err(|_| format!("{name}={value}: write a number, 0 for none"));
+        let number =
+            || value.parse().map_err(|_| format!("{name}={value}: expected a number, or 0 to disable"));
         match name {
             "fencing" => {
-                let flag = value.parse().map_err(|_| format!("{name}={value}: write true or false"));
+                let flag = value.parse().map_err(|_| format!("{name}={value}: expected true or false"));
                 self.options.fencing = flag?;
             }
             "stall-one-in" => self.options.stall_one_in = number()?,
             "crash-one-in" => self.options.crash_one_in = number()?,
             "slow-clocks" => {
                 let percent = value.parse().ok().filter(|percent| *percent <= 90);
-                self.options.slow_clocks = percent.ok_or(format!("{name}={value}: write 0 to 90"))?;
+                self.options.slow_clocks = percent.ok_or(format!("{name}={value}: expected 0 to 90"))?;
             }
             _ => return Err(format!("the workload `lock` has no option `{name}`")),
         }
@@ -162,7 +164,7 @@ impl Workload for Lock {
         })
     }
 
-    /// A client of each node has the lock once more.
+    /// One client per node acquires the lock once more.
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
         Some(self.holders.final_generator(Value::Nil, options))
     }
@@ -176,27 +178,27 @@ impl Workload for Lock {
     }
 }
 
-/// What becomes of somebody who is given the lock.
+/// What a client does after it acquires the lock.
 #[derive(Clone, Copy, Debug, Default)]
 enum Behavior {
     #[default]
     Works,
-    /// For so many thousandths of the lease.
+    /// Stalls for this many thousandths of the lease.
     Stalls(u64),
     Crashes,
 }
 
-/// A client thread.
+/// The state of a client thread. Times are in nanoseconds.
 #[derive(Clone, Debug, Default)]
 struct Contender {
-    /// When it does its next step.
+    /// When the next step is due.
     due: u64,
-    /// How long it works after the step that it does now.
+    /// The pause after the current step.
     pause: u64,
-    /// When it last asked for the lock.
+    /// When the last acquire was invoked.
     asked_at: u64,
     behavior: Behavior,
-    /// What it knows of the lock that it believes to hold.
+    /// Set while the client believes that it holds the lock.
     hold: Option<Hold>,
 }
 
@@ -204,20 +206,20 @@ struct Contender {
 struct Hold {
     token: Value,
     steps_left: u32,
-    /// Whoever was away may think of its lease first.
+    /// Whether the first step after a stall is a renewal.
     renews_first: bool,
-    /// Whether its next step is a crash.
+    /// Whether the next step is a crash.
     crashes: bool,
 }
 
 struct LockGenerator {
     options: LockOptions,
-    /// Of `acquire`, `renew`, `write` and `release`.
+    /// The names `acquire`, `renew`, `write` and `release`, in that order.
     names: [Name; 4],
     contenders: Vec<Contender>,
-    /// How long a client stays away after it had the lock, on average, ns.
+    /// The mean pause after a release, in nanoseconds.
     rest: u64,
-    /// Values written so far, each once.
+    /// The last value written. Values are unique.
     written: i64,
     holders: Holders,
 }
@@ -245,7 +247,7 @@ impl LockGenerator {
         }
     }
 
-    /// The next step of a contender; `None` if it only works for its `pause`.
+    /// Returns the next operation of a contender, or `None` if it only waits for its `pause`.
     fn step(&mut self, number: u32, rng: &mut ChaCha8Rng) -> Option<Op> {
         let behavior = self.behavior(rng);
         let pause = rng.random_range(0..=2 * nanoseconds(self.options.step));
@@ -265,7 +267,7 @@ impl LockGenerator {
                 return Some(Op::new(CRASH, Value::Nil));
             }
             Some(Hold { steps_left: 0, .. }) => {
-                // Whatever the answer is, it will not think that it holds the lock.
+                // The client stops acting as the holder regardless of the outcome.
                 contender.hold = None;
                 contender.pause = rest;
                 (3, Value::Nil)
@@ -285,7 +287,7 @@ impl LockGenerator {
         Some(Op { f: self.names[name].clone(), value })
     }
 
-    /// What is to be known of a client's clock.
+    /// Returns the argument of `acquire` and `renew`, which marks a slow clock.
     fn clock(&self, number: u32) -> Value {
         match self.options.slow_clocks {
             percent @ 1.. if number % 2 == 1 => {
@@ -295,7 +297,7 @@ impl LockGenerator {
         }
     }
 
-    /// The argument of a write: a map in the order of its keys, as readers have it.
+    /// Returns the argument of a write. The keys are sorted, as in a map read from a history file.
     fn write(&mut self, token: Value) -> Value {
         self.written += 1;
         let unfenced = (!self.options.fencing).then(|| (Value::from("fenced"), Value::Bool(false)));
@@ -305,13 +307,13 @@ impl LockGenerator {
 }
 
 impl Contender {
-    /// It was given the lock, and its fortune comes upon it.
+    /// Starts a hold and applies the behavior that was drawn for it.
     fn hold(&mut self, event: &Event, steps: u32) {
         let ns = |name: &str| duration_ms(&event.value[name]).map(nanoseconds);
-        // Whoever stands still does so until somebody else can have the lock.
+        // A stall must last until another client can acquire the lock.
         let (lease, waited) = (ns("kept_ms").or(ns("lease_ms")), ns("waited_ms").unwrap_or(0));
         let token = event.value.as_int().map_or_else(|| event.value["token"].clone(), Value::Int);
-        // Drawn before, when there was somebody to draw it: `pause` is as good as a coin.
+        // No RNG is available here, so the randomly drawn `pause` picks the number of steps.
         let mut hold = Hold {
             token,
             steps_left: 1 + self.pause as u32 % steps.max(1),
@@ -363,13 +365,13 @@ impl Generator for LockGenerator {
         contender.due = event.time + contender.pause;
         match event.event_type {
             EventType::Ok if acquires => contender.hold(event, steps),
-            // It knows now that something is wrong, and lets go.
+            // After a failure, the client releases the lock.
             EventType::Fail => {
                 if let Some(hold) = &mut contender.hold {
                     hold.steps_left = 0;
                 }
             }
-            // Its process is dead; the thread goes on as another one.
+            // The process has crashed, and the thread continues as a new one.
             EventType::Info => contender.hold = None,
             EventType::Ok | EventType::Invoke => {}
         }

@@ -1,8 +1,9 @@
-//! Several locks, of which every client wants two: the workload for deadlocks.
+//! The `locks` workload, which detects deadlocks. Each client needs two of several locks.
 //!
-//! The philosophers of Dijkstra. The operations are those of [`lock`](mod@crate::lock), with values `[lock, …]`.
-//! Whoever has one lock renews it as long as it waits for the other, as clients with a watchdog do; so no lease
-//! ends a wait in a circle. All take locks in one order, unless they are told otherwise.
+//! Based on Dijkstra's dining philosophers. The operations are those of [`lock`](mod@crate::lock), with
+//! values of the form `[lock, …]`. A client renews its first lock while it waits for the second, as a
+//! watchdog would, so lease expiry never breaks a circular wait. By default all clients acquire locks in
+//! the same order.
 
 use std::time::Duration;
 
@@ -17,11 +18,11 @@ use crate::generator::{Context, Generator, Next, Thread, earlier, nanoseconds};
 use crate::lock::final_phase::Holders;
 use crate::workload::{Setting, Workload, WorkloadOptions};
 
-/// Few, so that clients meet.
+/// There are few locks, so that clients contend.
 const LOCKS: [&str; 3] = ["a", "b", "c"];
-/// How long a client works with both, on the average.
+/// The mean time that a client holds both locks.
 const WORK: Duration = Duration::from_millis(20);
-/// How long it stays away afterwards, on the average.
+/// The mean pause after releasing them.
 const REST: Duration = Duration::from_millis(100);
 
 /// The `locks` workload.
@@ -47,13 +48,14 @@ impl Workload for Locks {
     }
 
     fn summary(&self) -> &'static str {
-        "every client wants two of three locks at once: do they wait for each other for ever?"
+        "each client acquires two of three locks; checks for deadlocks"
     }
 
     fn settings(&self) -> &'static [Setting] {
         &[Setting {
             name: "ordered",
-            summary: "whether all take locks in one order: true (the default) or false, which ends in a deadlock",
+            summary: "whether all clients acquire locks in the same order: true (default) or false (leads \
+                 to deadlock)",
         }]
     }
 
@@ -61,7 +63,7 @@ impl Workload for Locks {
         if name != "ordered" {
             return Err(format!("the workload `locks` has no option `{name}`"));
         }
-        self.ordered = value.parse().map_err(|_| format!("{name}={value}: write true or false"))?;
+        self.ordered = value.parse().map_err(|_| format!("{name}={value}: expected true or false"))?;
         Ok(())
     }
 
@@ -69,7 +71,7 @@ impl Workload for Locks {
         Box::new(LocksGenerator { ordered: self.ordered, clients: Vec::new(), holders: self.holders.reset() })
     }
 
-    /// A client of each node has a lock once more.
+    /// One client per node acquires a lock once more.
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
         Some(self.holders.final_generator(Value::pair(LOCKS[0], Value::Nil), options))
     }
@@ -87,14 +89,12 @@ impl Workload for Locks {
 /// What a client does next.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 enum Step {
-    /// Chooses two locks, and asks for the first.
+    /// Chooses two locks and tries to acquire the first.
     #[default]
     AcquireFirst,
-    /// Asks for the second.
     AcquireSecond,
-    /// Keeps the first, between two attempts.
+    /// Renews the first lock between attempts to acquire the second.
     RenewFirst,
-    /// Lets go of the second, then of the first.
     ReleaseSecond,
     ReleaseFirst,
 }
@@ -104,7 +104,7 @@ struct ClientState {
     step: Step,
     wants: [usize; 2],
     due: u64,
-    /// How long it waits after its next success.
+    /// The pause after the current operation, in nanoseconds.
     pause: u64,
 }
 
@@ -172,12 +172,12 @@ impl Generator for LocksGenerator {
         }
         let client = self.client(number);
         client.step = match (client.step, event.event_type) {
-            // Its process is dead, and what it had goes with its leases.
+            // The process has crashed, and its leases will expire.
             (_, EventType::Info) => Step::AcquireFirst,
             (Step::AcquireFirst | Step::RenewFirst, EventType::Ok) => Step::AcquireSecond,
             (Step::AcquireSecond, EventType::Ok) => Step::ReleaseSecond,
             (Step::AcquireSecond, _) => Step::RenewFirst,
-            // Whoever has lost the first one begins again.
+            // A client that lost its first lock releases it and starts over.
             (Step::RenewFirst, _) | (Step::ReleaseSecond, _) => Step::ReleaseFirst,
             (Step::AcquireFirst | Step::ReleaseFirst, _) => Step::AcquireFirst,
         };

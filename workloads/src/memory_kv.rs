@@ -1,5 +1,5 @@
-//! A linearizable store in memory, to test runners and checkers without a cluster; it can be told
-//! to be wrong.
+//! A linearizable in-memory store with optional faults, for testing runners and checkers without a
+//! cluster.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,21 +11,21 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::client::{Client, Op, Outcome};
 
-/// What is wrong with a [`MemoryKv`]. Each is a probability from 0 to 1; nothing by default.
+/// The faults of a [`MemoryKv`]. Each field is a probability from 0 to 1, and defaults to 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct MemoryFaults {
-    /// A read shows the state before the last change: of the register, or of the set.
+    /// A read returns the state before the last change.
     pub stale_reads: f64,
-    /// A `write`, an ok `cas`, an `increment` or an `append` is acknowledged and not done.
+    /// A `write`, a successful `cas`, an `increment` or an `append` is acknowledged but not applied.
     pub lost_writes: f64,
-    /// An `add` or an `enqueue` is acknowledged and not done.
+    /// An `add` or `enqueue` is acknowledged but not applied.
     pub lost_adds: f64,
-    /// A `cas` does not compare.
+    /// A `cas` skips the comparison.
     pub blind_cas: f64,
 }
 
-/// The operations of all workloads for stores on shared memory; each takes effect at once. Its clients all
-/// see the same.
+/// An in-memory store that supports all store workloads. Operations take effect immediately, and all
+/// clients share the same state.
 #[derive(Clone, Debug)]
 pub struct MemoryKv {
     shared: Arc<Mutex<Store>>,
@@ -35,12 +35,12 @@ pub struct MemoryKv {
 struct Store {
     registers: HashMap<Value, Cell>,
     members: HashSet<Value>,
-    /// The members in the order in which they came.
+    /// The elements of the set in insertion order.
     set: Vec<Value>,
     queue: VecDeque<Value>,
-    /// What transactions append to.
+    /// The lists that transactions use.
     lists: HashMap<Value, Vec<Value>>,
-    /// What was written to the key that is watched. Revisions are places in it, from 1 on.
+    /// The values written to the watched key. A revision is a 1-based index into this log.
     log: Vec<Value>,
     faults: MemoryFaults,
     rng: ChaCha8Rng,
@@ -65,15 +65,15 @@ impl Default for MemoryKv {
 }
 
 impl MemoryKv {
-    /// An empty store without faults.
+    /// Creates an empty store without faults.
     pub fn new() -> Self {
         Self::with_faults(MemoryFaults::default(), 0)
     }
 
-    /// An empty store with faults, which the seed brings about.
+    /// Creates an empty store whose faults are drawn from `seed`.
     ///
     /// # Panics
-    /// When a probability is not between 0 and 1.
+    /// Panics if a probability is not between 0 and 1.
     pub fn with_faults(faults: MemoryFaults, seed: u64) -> Self {
         let MemoryFaults { stale_reads, lost_writes, lost_adds, blind_cas } = faults;
         for probability in [stale_reads, lost_writes, lost_adds, blind_cas] {
@@ -92,13 +92,12 @@ impl MemoryKv {
         MemoryKv { shared: Arc::new(Mutex::new(store)) }
     }
 
-    /// A client of it.
+    /// Returns a new client of this store.
     pub fn client(&self) -> MemoryClient {
         MemoryClient(self.clone())
     }
 
-    /// Performs an operation. `fail` for a `cas` that finds another value, and for what is not an
-    /// operation of the workloads.
+    /// Performs an operation. Returns `fail` for a `cas` that does not match and for unknown operations.
     pub fn perform(&self, op: &Op) -> Outcome {
         let mut store = self.lock();
         match (&*op.f, op.value.as_pair()) {
@@ -151,7 +150,7 @@ impl Store {
     fn compare_and_set(&mut self, key: &Value, from: &Value, to: &Value, op: &Op) -> Outcome {
         let now = self.registers.get(key).map_or(&Value::Nil, |cell| &cell.now);
         if now != from && !self.happens(self.faults.blind_cas) {
-            return Outcome::Fail(Value::from("the register has another value"));
+            return Outcome::Fail(Value::from("the register does not hold the expected value"));
         }
         self.write(key, to, op)
     }

@@ -1,10 +1,10 @@
-//! A client that answers at once: what a runner costs without a system under test.
+//! A client that responds immediately, for measuring the overhead of the runner.
 
 use async_trait::async_trait;
 
 use crate::client::{Client, Op, Outcome};
 
-/// Answers every operation with `ok` and its own argument. Keeps no promise at all.
+/// Completes every operation with `ok` and its own argument. It provides no consistency.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoopClient;
 

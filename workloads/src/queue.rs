@@ -1,7 +1,7 @@
-//! One queue: the workload for elements that are lost on their way, or come out twice.
+//! The `queue` workload, which detects lost and duplicated elements.
 //!
-//! After Jepsen's `queue`. Operations: `enqueue` with an integer, each at most once; `dequeue` with null,
-//! answered by an element, or by null if there is none. In the end the queue is emptied.
+//! Based on Jepsen's `queue`. `enqueue` takes a unique integer. `dequeue` takes null and returns an
+//! element, or null if the queue is empty. The final phase drains the queue.
 
 use std::time::Duration;
 
@@ -14,11 +14,11 @@ use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, Thread, each_thread, sleep};
 use crate::workload::{Setting, Workload, WorkloadOptions};
 
-/// How long servers have to agree on who they are.
+/// The default wait before draining, which lets the servers agree on their roles.
 const SETTLE: Duration = Duration::from_secs(5);
 /// The longest `settle` that leaves time to empty the queue.
 const MAX_SETTLE: Duration = Duration::from_secs(20);
-/// A thread gives up after so many dequeues in a row that were not answered.
+/// A thread stops draining after this many consecutive failures.
 const TRIES: u32 = 20;
 
 /// The `queue` workload with its default settings; see [`ConfigurableQueue`].
@@ -31,7 +31,7 @@ impl Workload for Queue {
     }
 
     fn summary(&self) -> &'static str {
-        "puts unique elements into one queue and takes them out: is any lost, or there twice?"
+        "enqueues and dequeues unique elements; checks that none is lost or duplicated"
     }
 
     fn generator(&self, _options: &WorkloadOptions) -> Box<dyn Generator> {
@@ -51,7 +51,7 @@ impl Workload for Queue {
     }
 }
 
-/// How often an acknowledged element is delivered, relative to once.
+/// The delivery guarantee: exactly, at least or at most once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Delivery {
     Exactly,
@@ -96,11 +96,11 @@ impl Workload for ConfigurableQueue {
         &[
             Setting {
                 name: "promise",
-                summary: "how often an element is delivered: exactly-once (the default), at-least-once or at-most-once",
+                summary: "delivery guarantee: exactly-once (default), at-least-once or at-most-once",
             },
             Setting {
                 name: "settle",
-                summary: "seconds to wait for redeliveries before the queue is emptied at the end: 5, at most 20",
+                summary: "seconds to wait for redeliveries before the final drain (default: 5, maximum: 20)",
             },
         ]
     }
@@ -111,13 +111,13 @@ impl Workload for ConfigurableQueue {
             ("promise", "at-least-once") => self.delivery = Delivery::AtLeast,
             ("promise", "at-most-once") => self.delivery = Delivery::AtMost,
             ("promise", _) => {
-                return Err(format!("{name}={value}: write exactly-once, at-least-once or at-most-once"));
+                return Err(format!("{name}={value}: expected exactly-once, at-least-once or at-most-once"));
             }
             ("settle", _) => {
                 let time = value.parse().ok().map(Duration::from_secs).filter(|time| *time <= MAX_SETTLE);
                 let most = MAX_SETTLE.as_secs();
                 self.settle =
-                    time.ok_or(format!("{name}={value}: write a number of seconds, at most {most}"))?;
+                    time.ok_or(format!("{name}={value}: expected a number of seconds, at most {most}"))?;
             }
             _ => return Err(format!("the workload `queue` has no option `{name}`")),
         }
@@ -128,8 +128,8 @@ impl Workload for ConfigurableQueue {
         Queue.generator(options)
     }
 
-    /// A client of each node dequeues until the queue is empty. It waits first, because a deposed primary
-    /// may still answer with an empty queue.
+    /// One client per node drains the queue. It waits first, because a deposed primary may still report
+    /// an empty queue.
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
         let drains = each_thread(|_| Drain::default().until_failing(TRIES));
         Some(sleep(self.settle).then(drains.on_threads(options.one_thread_per_node())).boxed())
@@ -148,7 +148,7 @@ fn dequeue() -> Op {
     Op::new("dequeue", Value::Nil)
 }
 
-/// Takes out what there is, until there is nothing.
+/// Dequeues until the queue is empty.
 #[derive(Debug, Default)]
 struct Drain {
     is_empty: bool,
@@ -167,15 +167,15 @@ impl Generator for Drain {
 struct QueueGenerator {
     enqueue: Name,
     enqueued: i64,
-    /// How many elements are in the queue, as far as answers tell.
+    /// The queue length, estimated from successful operations.
     length: i64,
 }
 
 impl Generator for QueueGenerator {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         ctx.invoke_with(|ctx| {
-            // A queue that is always empty shows nothing of what happens to those who wait in it, and one
-            // that grows for ever is emptied for ever: it has some hundred elements.
+            // Keep about 100 elements queued. An empty queue exposes no elements to faults, and an
+            // ever-growing one takes too long to drain.
             let dequeues = if self.length > 100 { 3 } else { 2 };
             if self.enqueued > 0 && ctx.rng.random_range(0..5) < dequeues {
                 return dequeue();

@@ -1,11 +1,11 @@
-//! Registers, many of them one after the other: the workload for linearizability.
+//! The `register` workload, which tests linearizability on a series of short-lived keys.
 //!
-//! After Jepsen's `linearizable-register`. Operations: `read` with `[key, null]`, `write` with
-//! `[key, v]`, `cas` with `[key, [from, to]]`. A key that was never written reads `null`. An ok
-//! `cas` or `write` answers with its argument, a `cas` that did not find `from` is a `fail`.
+//! Based on Jepsen's `linearizable-register`. `read` takes `[key, null]`, `write` takes `[key, v]`, and
+//! `cas` takes `[key, [from, to]]`. An unwritten key reads as `null`. A successful `cas` or `write`
+//! returns its argument. A `cas` that does not find `from` is a `fail`.
 //!
-//! Every value is written at most once to a key, so that a read names the write that it saw, and
-//! checking takes time in proportion to the history.
+//! Each value is written to a key at most once. Every read therefore identifies the write that it saw,
+//! and checking takes time proportional to the history.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,35 +21,36 @@ use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, Thread, each_thread, from_fn_while};
 use crate::workload::{Setting, Workload, WorkloadOptions};
 
-/// Proportions and sizes of the workload.
+/// The parameters of the `register` workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RegisterOptions {
-    /// Weight of reads. By default half of all operations: an anomaly that nobody reads is not
-    /// seen, and each change should be seen by somebody.
+    /// The weight of reads. The default is 50 %, because an anomaly is only visible if a read observes
+    /// it.
     pub reads: u32,
-    /// Weight of writes. By default 30 %: a write succeeds whatever the state, so that values move
-    /// on even where every `cas` fails.
+    /// The weight of writes. The default is 30 %. Writes are unconditional, so values keep changing even
+    /// if every `cas` fails.
     pub writes: u32,
-    /// Weight of `cas`. By default 20 %: one that succeeds orders two values for certain, but
-    /// under contention many fail, and those say little.
+    /// The weight of `cas`. The default is 20 %. A successful `cas` orders two values, but under
+    /// contention many fail and reveal little.
     pub cas: u32,
-    /// How many keys are in use at once. `None`: a fifth of the client threads, and at least two.
-    /// So about five threads meet at a key, which is contention enough for races and little
-    /// enough for a search; and two keys show an operation that went to the wrong one.
+    /// The number of keys in use at once. `None` means a fifth of the client threads, and at least two.
+    /// Five threads per key are enough to cause races while keeping the search cheap, and two keys
+    /// expose an operation applied to the wrong key.
     pub active_keys: Option<usize>,
-    /// After how many operations a key is retired, on average; each key draws its number from
-    /// half to one and a half times this, so that keys do not all end together. What times out
-    /// stays possible for ever, and this bounds how much of that gathers at a key.
+    /// The mean number of operations after which a key is retired. Each key draws its limit from 0.5 to
+    /// 1.5 times this value, so that keys retire at different times. A timed-out operation may take
+    /// effect at any later time, and this limit bounds how many of them accumulate on a key.
     pub operations_per_key: u32,
-    /// One in so many `cas` expects the value before the last one, on purpose: without contention
-    /// every `cas` would succeed, and one that does not compare would pass. 0: never.
+    /// One in this many `cas` operations deliberately expects the previous value. Otherwise every
+    /// uncontended `cas` would succeed, and a store that skips the comparison would pass. Zero disables
+    /// this.
     pub stale_cas_one_in: u32,
-    /// How many of the keys retired last are read at the end, with those in use. A write that a
-    /// crash undoes shows only when it is read again.
+    /// The number of recently retired keys that the final phase reads, in addition to the active ones. A
+    /// write lost in a crash is only detected if its key is read again.
     pub retired_keys_read: usize,
-    /// A thread gives up its final reads after so many in a row that were not `ok`.
+    /// A thread abandons its final reads after this many consecutive failures.
     pub final_read_tries: u32,
-    /// The final reads end after this long in any case.
+    /// The time limit for the final reads.
     pub final_time_limit: Duration,
 }
 
@@ -73,12 +74,12 @@ impl Default for RegisterOptions {
 #[derive(Debug, Default)]
 pub struct Register {
     options: RegisterOptions,
-    /// What the main phase leaves to the final one: the keys to read.
+    /// The keys that the final phase reads, recorded by the main phase.
     last_keys: Arc<Mutex<LastKeys>>,
 }
 
 impl Register {
-    /// With these options.
+    /// Creates the workload with custom options.
     pub fn new(options: RegisterOptions) -> Self {
         Register { options, last_keys: Arc::default() }
     }
@@ -90,21 +91,18 @@ impl Workload for Register {
     }
 
     fn summary(&self) -> &'static str {
-        "reads, writes and compare-and-set of single registers: is each linearizable?"
+        "runs reads, writes and compare-and-set on registers; checks linearizability"
     }
 
     fn settings(&self) -> &'static [Setting] {
-        &[Setting {
-            name: "cas",
-            summary: "whether clients use compare-and-set: true (the default) or false",
-        }]
+        &[Setting { name: "cas", summary: "whether clients use compare-and-set: true (default) or false" }]
     }
 
     fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
         self.options.cas = match (name, value) {
             ("cas", "true") => RegisterOptions::default().cas,
             ("cas", "false") => 0,
-            ("cas", _) => return Err(format!("{name}={value}: write true or false")),
+            ("cas", _) => return Err(format!("{name}={value}: expected true or false")),
             _ => return Err(format!("the workload `register` has no option `{name}`")),
         };
         Ok(())
@@ -120,12 +118,12 @@ impl Workload for Register {
         Box::new(RegisterGenerator::new(proportions, active, Arc::clone(&self.last_keys)))
     }
 
-    /// A client of each node reads each of the last keys once.
+    /// One client per node reads each recent key once.
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
         let last_keys = Arc::clone(&self.last_keys);
         let tries = self.options.final_read_tries;
         let reads = each_thread(move |_| {
-            // Only now, when the main phase is over, is it known which they are.
+            // Look the keys up lazily, because they are known only after the main phase.
             let mut keys = lock(&last_keys).all();
             from_fn_while(move |_| keys.pop_front().map(|key| Op::new("read", Value::pair(key, Value::Nil))))
                 .until_failing(tries)
@@ -140,37 +138,37 @@ impl Workload for Register {
     }
 }
 
-/// The keys that the main phase used last. Changed once in the life of a key.
+/// The most recent keys of the main phase. It is updated once per key, not per operation.
 #[derive(Debug, Default)]
 struct LastKeys {
-    /// The oldest first.
+    /// The retired keys, oldest first.
     retired: VecDeque<Value>,
     active: Vec<Value>,
 }
 
 impl LastKeys {
-    /// Those in use before the retired ones: they have more to tell, should time run out.
+    /// Returns the active keys first, since they matter most if time runs out.
     fn all(&self) -> VecDeque<Value> {
         self.active.iter().chain(self.retired.iter().rev()).cloned().collect()
     }
 }
 
-/// A panic elsewhere does not make the keys wrong.
+/// Ignores poisoning, because the keys remain usable after a panic.
 fn lock(keys: &Mutex<LastKeys>) -> std::sync::MutexGuard<'_, LastKeys> {
     keys.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A key in use.
+/// The state of an active key.
 #[derive(Debug)]
 struct Key {
     number: u64,
     name: Value,
-    /// `[key, null]`, which every read of it carries.
+    /// The argument of every read, `[key, null]`.
     read: Value,
     operations_left: u32,
-    /// Values are 1, 2, 3, …: the last one that was handed out.
+    /// The last value generated. Values count up from 1.
     last_written: i64,
-    /// The value seen last in an `ok`, and the one before that; 0 for none.
+    /// The last value seen in an `ok`, or 0 if there is none.
     seen: i64,
     seen_before: i64,
 }
@@ -200,7 +198,7 @@ struct RegisterGenerator {
     read: Name,
     write: Name,
     cas: Name,
-    /// How many keys are in use at once.
+    /// The number of keys in use at once.
     active: usize,
     keys: Vec<Key>,
     next_number: u64,
@@ -240,7 +238,7 @@ impl RegisterGenerator {
         }
     }
 
-    /// Puts a new key in the place of the one at `index`.
+    /// Replaces the key at `index` with a new one.
     fn retire(&mut self, index: usize, rng: &mut ChaCha8Rng) {
         let key = self.new_key(rng);
         let mut last = lock(&self.last_keys);
@@ -266,7 +264,7 @@ impl RegisterGenerator {
         if choice < u64::from(reads) {
             return Op { f: self.read.clone(), value: key.read.clone() };
         }
-        // What is to be expected: what was seen last; failing that, what may have been written.
+        // A `cas` expects the last value seen or, failing that, the last value generated.
         let mut from = if key.seen > 0 { key.seen } else { key.last_written };
         if from == 0 || choice < u64::from(reads) + u64::from(writes) {
             let value = key.fresh();

@@ -1,4 +1,4 @@
-//! All workloads by name.
+//! Looks up workloads by name.
 
 use crate::append::Append;
 use crate::convergence::Convergence;
@@ -12,12 +12,12 @@ use crate::set::Set;
 use crate::watch::WatchWorkload;
 use crate::workload::Workload;
 
-/// A workload that can be chosen.
+/// A registered workload.
 #[derive(Clone, Copy, Debug)]
 pub struct Entry {
-    /// The name by which it is chosen.
+    /// The name for `--workload`.
     pub name: &'static str,
-    /// A new one, for one run, with default options.
+    /// Creates an instance with default options, for one run.
     pub build: fn() -> Box<dyn Workload>,
 }
 
@@ -34,12 +34,12 @@ static ALL: [Entry; 10] = [
     Entry { name: "watch", build: || Box::new(WatchWorkload::default()) },
 ];
 
-/// Every workload there is, in the order of the alphabet.
+/// Returns all workloads, sorted by name.
 pub fn all() -> &'static [Entry] {
     &ALL
 }
 
-/// The workload of this name.
+/// Returns the workload with this name.
 pub fn by_name(name: &str) -> Option<&'static Entry> {
     ALL.iter().find(|entry| entry.name == name)
 }

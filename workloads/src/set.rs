@@ -1,7 +1,7 @@
-//! One set that only grows: the workload for lost elements.
+//! The `set` workload, which detects lost elements in a grow-only set.
 //!
-//! After Jepsen's `set` and `set-full`. Operations: `add` with an integer, each at most once;
-//! `read` with `null`, answered by the list of all elements in any order.
+//! Based on Jepsen's `set` and `set-full`. `add` takes a unique integer. `read` takes `null` and returns
+//! all elements in any order.
 
 use std::time::Duration;
 
@@ -13,26 +13,23 @@ use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, each_thread, repeat};
 use crate::workload::{Setting, Workload, WorkloadOptions};
 
-/// Proportions and bounds of the workload.
+/// The parameters of the `set` workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetOptions {
-    /// One in so many operations is a read, as long as the set is small. 0: none but the final
-    /// ones.
+    /// One in this many operations is a read while the set is small. Zero leaves only the final reads.
     pub read_one_in: u32,
-    /// How many elements reads may bring back for each element added, on average: once the set is
-    /// larger than this allows, reads become rarer. The whole history then grows in proportion to
-    /// the adds, where it would grow with their square.
+    /// The mean number of elements read per element added. Reads become rarer as the set grows, so that
+    /// the history grows linearly rather than quadratically.
     pub elements_read_per_add: u32,
-    /// How often a client tries its final read.
+    /// The maximum number of attempts at the final read per client.
     pub final_read_tries: u32,
-    /// How long it waits between tries.
+    /// The pause between those attempts.
     pub final_read_pause: Duration,
 }
 
 impl Default for SetOptions {
-    /// One in 20; 20 elements for each add, so that reads become rarer from 400 elements on. At
-    /// 1,000 operations a second that is a read every 0.5 s after ten seconds, every 3 s after a
-    /// minute.
+    /// With these values, reads become rarer from 400 elements on. At 1,000 operations per second, there
+    /// is a read every 0.5 s after ten seconds and every 3 s after a minute.
     fn default() -> Self {
         SetOptions {
             read_one_in: 20,
@@ -43,7 +40,7 @@ impl Default for SetOptions {
     }
 }
 
-/// What can be promised, by the names that a user types.
+/// The values of the `promise` setting.
 const GUARANTEES: [(&str, SetPromise); 3] = [
     ("linearizable", SetPromise::Linearizable),
     ("per-element", SetPromise::PerElement),
@@ -64,7 +61,7 @@ impl Default for Set {
 }
 
 impl Set {
-    /// With these options, for a set that is linearizable.
+    /// Creates the workload for a linearizable set, with custom options.
     pub fn new(options: SetOptions) -> Self {
         Set { options, promise: SetPromise::Linearizable }
     }
@@ -76,14 +73,15 @@ impl Workload for Set {
     }
 
     fn summary(&self) -> &'static str {
-        "adds unique elements to one set and reads it whole: is any lost?"
+        "adds unique elements to a set and reads it; checks that none is lost"
     }
 
     fn settings(&self) -> &'static [Setting] {
         &[Setting {
             name: "promise",
-            summary: "what reads are to show: linearizable (the default), per-element (all that was there before \
-                      they began, and the rest in any order), durable (nothing is lost, but they may be behind)",
+            summary: "guarantee to check: linearizable (default), per-element (a read sees all earlier \
+                 adds, and concurrent ones in any order) or durable (nothing is lost, but reads may be \
+                 stale)",
         }]
     }
 
@@ -95,7 +93,7 @@ impl Workload for Set {
         let known = || GUARANTEES.map(|(known, _)| known).join(", ");
         self.promise = found
             .map(|(_, promise)| *promise)
-            .ok_or_else(|| format!("{name}={value}: there are {}", known()))?;
+            .ok_or_else(|| format!("{name}={value}: expected one of: {}", known()))?;
         Ok(())
     }
 
@@ -108,7 +106,7 @@ impl Workload for Set {
         })
     }
 
-    /// A client of each node reads, until it succeeds or has tried often enough.
+    /// One client per node reads until it succeeds or runs out of attempts.
     fn final_generator(&self, options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
         let SetOptions { final_read_tries, final_read_pause, .. } = self.options;
         let reads = each_thread(move |_| {
@@ -129,12 +127,12 @@ struct SetGenerator {
     options: SetOptions,
     add: Name,
     read: Op,
-    /// Elements handed out: 0 up to this.
+    /// The next element to add. Elements count up from 0.
     added: i64,
 }
 
 impl SetGenerator {
-    /// One in how many operations is to be a read now.
+    /// Returns `n` such that one in `n` operations should currently be a read.
     fn one_in(&self) -> u64 {
         let size = u64::try_from(self.added).unwrap_or(0);
         let affordable = size / u64::from(self.options.elements_read_per_add.max(1));

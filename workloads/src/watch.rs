@@ -1,8 +1,8 @@
-//! Watchers of a key that others change: the workload for events that are lost, doubled or out of order.
+//! The `watch` workload, which detects lost, duplicated and reordered change events.
 //!
-//! After Jepsen's etcd `watch`. Operations: `write` with a value, each once, answered by the revision that it
-//! made; `watch` with `{"from": r}`, the first revision that is wanted, answered by the events that came since,
-//! `[[r, v], …]`. One thread in three watches, and goes on where it was, also after a crash.
+//! Based on Jepsen's etcd `watch`. `write` takes a unique value and returns its revision. `watch` takes
+//! `{"from": r}` and returns the events from revision `r` on, as `[[r, v], …]`. Every third thread
+//! watches, and resumes where it stopped even after a crash.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -17,13 +17,13 @@ use crate::workload::{Workload, WorkloadOptions};
 #[doc(hidden)]
 pub use crate::compat::watch::*;
 
-/// One thread in so many watches.
+/// One in this many threads watches.
 const WATCHER_ONE_IN: u32 = 3;
-/// How often each watcher asks in vain at the end before it is given up.
+/// In the final phase, a watcher gives up after this many consecutive watches without events.
 const LAST_WATCHES: u32 = 100;
-/// How often the last write is tried.
+/// The maximum number of attempts at the final write.
 const LAST_WRITES: u64 = 20;
-/// What is written last.
+/// The value of the final write.
 const LAST_VALUE: i64 = -1;
 
 /// The `watch` workload.
@@ -38,7 +38,7 @@ impl Workload for WatchWorkload {
     }
 
     fn summary(&self) -> &'static str {
-        "watches a key that others change: is every change told once, in order?"
+        "watches a key while clients write it; checks that each change arrives once, in order"
     }
 
     fn generator(&self, _options: &WorkloadOptions) -> Box<dyn Generator> {
@@ -50,8 +50,8 @@ impl Workload for WatchWorkload {
         })
     }
 
-    /// Something is written, and every client watches until it has heard of it. One that has not watched before
-    /// begins at the first revision of all.
+    /// Writes a final value, then every client watches until it receives that write. A client that has
+    /// not watched before starts at the first revision.
     fn final_generator(&self, _options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
         let last = repeat(Op::new("write", LAST_VALUE)).limit(LAST_WRITES).until_ok();
         let last = LastWrite { watchers: Arc::clone(&self.watchers), writes: last };
@@ -68,25 +68,24 @@ impl Workload for WatchWorkload {
     }
 }
 
-/// A panic elsewhere does not make the places wrong.
+/// Ignores poisoning, because the positions remain usable after a panic.
 fn lock(watchers: &Mutex<Watchers>) -> std::sync::MutexGuard<'_, Watchers> {
     watchers.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// How far a thread has come.
+/// The progress of one thread.
 #[derive(Clone, Copy, Debug, Default)]
 struct Watcher {
-    /// The last revision that it was told.
+    /// The last revision received.
     last_revision: i64,
-    /// How often it has asked at the end and was told nothing.
+    /// The number of consecutive watches without events in the final phase.
     empty_polls: u32,
 }
 
-/// How far all have come.
 #[derive(Debug, Default)]
 struct Watchers {
     by_thread: Vec<Watcher>,
-    /// The last revision that a write was answered with at the end.
+    /// The revision of the final write.
     last: i64,
 }
 
@@ -105,7 +104,7 @@ impl Watchers {
         &mut self.by_thread[at]
     }
 
-    /// Takes note of what a thread was told.
+    /// Records the events that a thread received.
     fn observe(&mut self, thread: Thread, event: &Event) {
         let (Thread::Client(number), EventType::Ok) = (thread, event.event_type) else { return };
         let last = event.value.as_list().and_then(<[Value]>::last).and_then(Value::as_pair);
@@ -142,7 +141,7 @@ impl Generator for WatchGenerator {
     }
 }
 
-/// Writes until that is answered, and takes note of the revision.
+/// Retries the final write until it succeeds, and records its revision.
 struct LastWrite<W> {
     watchers: Arc<Mutex<Watchers>>,
     writes: W,
@@ -162,7 +161,7 @@ impl<W: Generator> Generator for LastWrite<W> {
     }
 }
 
-/// Watches on each thread until it has heard of the last revision.
+/// Watches on each thread until it has received the final revision.
 struct LastWatches(Arc<Mutex<Watchers>>);
 
 impl Generator for LastWatches {

@@ -1,77 +1,77 @@
-//! A workload: its operations, its generator, and the checkers that its history goes to.
+//! The [`Workload`] trait and its options.
 
 use checkers::Checker;
 
 use crate::generator::{Generator, Thread};
 
-/// What a workload is told of the run.
+/// The properties of a run that a workload adapts to.
 #[derive(Clone, Debug)]
 pub struct WorkloadOptions {
-    /// Number of client threads.
+    /// The number of client threads.
     pub concurrency: u32,
-    /// Number of nodes. The client thread `t` speaks to node `t` mod `nodes`.
+    /// The number of nodes. The home node of client thread `t` is `t % nodes`.
     pub nodes: u32,
-    /// Whether the system has compare-and-set.
+    /// Whether the system supports compare-and-set.
     pub compare_and_set: bool,
 }
 
 impl WorkloadOptions {
-    /// Which threads are the first to speak to their node: enough to ask every node once.
+    /// Returns a predicate that selects the first client thread of each node.
     pub fn one_thread_per_node(&self) -> impl Fn(Thread) -> bool + Send + 'static {
         let nodes = self.nodes.max(1);
         move |thread| matches!(thread, Thread::Client(number) if number < nodes)
     }
 }
 
-/// Something about a workload that can be set.
+/// A workload setting that `--opt` can change.
 #[derive(Clone, Copy, Debug)]
 pub struct Setting {
     /// The name before the `=`.
     pub name: &'static str,
-    /// What it does, its values and its default.
+    /// The help text, including the allowed values and the default.
     pub summary: &'static str,
 }
 
-/// A kind of load with the promise that it puts to the test.
+/// A generator of operations, together with the checkers for the guarantee under test.
 pub trait Workload: Send + Sync {
-    /// The name by which it is chosen: `register`.
+    /// Returns the name for `--workload`, such as `register`.
     fn name(&self) -> &'static str;
 
-    /// One sentence for `stormglass list workloads`.
+    /// Returns a one-line description for `stormglass list workloads`.
     fn summary(&self) -> &'static str;
 
-    /// What can be set.
+    /// Returns the settings that [`set`](Workload::set) accepts.
     fn settings(&self) -> &'static [Setting] {
         &[]
     }
 
-    /// Sets one of its [`settings`](Workload::settings).
+    /// Changes one of the [`settings`](Workload::settings).
     ///
     /// # Errors
-    /// A value that makes no sense, with those that would.
+    /// Fails if the name is unknown or the value is invalid.
     fn set(&mut self, name: &str, _value: &str) -> Result<(), String> {
         Err(format!("the workload `{}` has no option `{name}`", self.name()))
     }
 
-    /// An endless source of operations for the main phase; the runner bounds rate and time.
+    /// Returns an endless generator for the main phase. The runner limits its rate and duration.
     fn generator(&self, options: &WorkloadOptions) -> Box<dyn Generator>;
 
-    /// Operations after the faults are healed and the recovery window has passed, such as final
-    /// reads by a client of each node; must end by itself. `None` if the workload needs none.
+    /// Returns the operations to run after healing and recovery, such as final reads, or `None` if there
+    /// are none. The generator must be finite.
     fn final_generator(&self, _options: &WorkloadOptions) -> Option<Box<dyn Generator>> {
         None
     }
 
-    /// Whether clients have to wait for each other. Then it is enough after the faults if one client of each
-    /// node is served.
+    /// Returns whether clients block each other. If so, recovery requires only one successful client per
+    /// node.
     fn takes_turns(&self) -> bool {
         false
     }
 
-    /// The checkers that decide whether the promise was kept.
+    /// Returns the checkers for a history that this workload generated.
     fn checkers(&self) -> Vec<Box<dyn Checker>>;
 
-    /// The same for a history of which nobody knows whether this workload made it.
+    /// Returns the checkers for a history of unknown origin, which may lack this workload's final phase.
     fn checkers_of_others(&self) -> Vec<Box<dyn Checker>> {
         self.checkers()
     }

@@ -1,4 +1,4 @@
-//! Claims about all combinators together, and about whole workloads, in virtual time.
+//! Tests of all combinators and of whole workloads, in virtual time.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::pin::pin;
@@ -27,7 +27,7 @@ fn some(name: &str, n: u64) -> Box<dyn Generator> {
     repeat(Op::new(name, 1)).limit(n).boxed()
 }
 
-/// One of each kind, all of which end.
+/// Returns a finite generator for each combinator.
 fn one_of_each() -> Vec<(&'static str, Box<dyn Generator>)> {
     let mut left = 3;
     let down = move |_: &mut workloads::Context<'_>| {
@@ -65,7 +65,7 @@ fn one_of_each() -> Vec<(&'static str, Box<dyn Generator>)> {
     ]
 }
 
-/// Any outcome, after 0 to 9 ms.
+/// Returns a random outcome with a latency of 0 to 9 ms.
 fn random_response(rng: &mut ChaCha8Rng) -> Response {
     let after = rng.random_range(0..10);
     match rng.random_range(0..3) {
@@ -76,7 +76,7 @@ fn random_response(rng: &mut ChaCha8Rng) -> Response {
 }
 
 #[test]
-fn done_is_final_and_reached_whatever_the_outcomes() {
+fn every_combinator_ends_and_stays_done() {
     for seed in 0..50 {
         for (name, mut generator) in one_of_each() {
             let simulation = Simulation { nemesis: true, seed, ..Simulation::with_clients(3) };
@@ -98,7 +98,7 @@ fn done_is_final_and_reached_whatever_the_outcomes() {
 }
 
 #[test]
-fn nobody_free_means_no_operation() {
+fn no_operation_without_a_free_thread() {
     for (name, mut generator) in one_of_each() {
         let mut workers = Workers::new(2, true);
         for thread in workers.threads().to_vec() {
@@ -113,7 +113,7 @@ fn nobody_free_means_no_operation() {
 }
 
 #[test]
-fn combinators_work_one_within_the_other() {
+fn combinators_can_be_nested() {
     let load = mix(vec![(4, repeat(Op::new("read", 1)).boxed()), (3, some("write", 100))])
         .stagger(per_second(500.0))
         .time_limit(Duration::from_secs(10))
@@ -147,7 +147,7 @@ fn combinators_work_one_within_the_other() {
 
 const OPTIONS: WorkloadOptions = WorkloadOptions { concurrency: 10, nodes: 5, compare_and_set: true };
 
-/// A minute of the workload at 500 operations a second, then its end.
+/// Runs the workload for a minute at 500 operations per second, then runs its final phase.
 fn run_one_minute(workload: &dyn Workload, store: &MemoryKv) -> Trace {
     let load = workload.generator(&OPTIONS).stagger(per_second(500.0)).time_limit(Duration::from_secs(60));
     let last = workload.final_generator(&OPTIONS).expect("the workload has a final generator");
@@ -160,7 +160,7 @@ fn run_one_minute(workload: &dyn Workload, store: &MemoryKv) -> Trace {
     trace
 }
 
-/// The part of a trace before and after a time.
+/// Splits the events of a trace at the given time.
 fn split(trace: &Trace, seconds: u64) -> (Vec<&Event>, Vec<&Event>) {
     trace.events.iter().partition(|event| event.time < seconds * 1_000_000_000)
 }
@@ -169,7 +169,7 @@ fn key_of(event: &Event) -> &str {
     event.value.as_pair().and_then(|(key, _)| key.as_str()).expect("a pair with a key")
 }
 
-/// What a write or cas writes.
+/// Returns the value that a `write` or `cas` writes.
 fn written(event: &Event) -> Option<i64> {
     let (_, value) = event.value.as_pair()?;
     value.as_pair().map_or(value, |(_, to)| to).as_int()
@@ -198,12 +198,12 @@ fn register_keeps_its_proportions_and_most_cas_succeed() {
     assert!((reads / all - 0.5).abs() < 0.01, "{reads} reads of {all}");
     assert!((writes / all - 0.3).abs() < 0.01, "{writes} writes of {all}");
     let succeed = number("cas", EventType::Ok) / cas;
-    // Four operations in flight on two keys: something often comes between.
+    // With four operations in flight on two keys, conflicts are common.
     assert!((0.35..0.5).contains(&succeed), "{succeed} of cas succeed under contention");
 }
 
 #[test]
-fn register_cas_of_a_lone_client_fails_only_on_purpose() {
+fn uncontended_cas_fails_only_when_deliberately_stale() {
     let store = MemoryKv::new();
     let mut load = Register::default().generator(&OPTIONS).limit(10_000);
     let trace =
@@ -233,7 +233,7 @@ fn register_has_several_keys_at_once_and_retires_each() {
 }
 
 #[test]
-fn register_has_a_fifth_of_the_threads_as_keys_but_at_least_two() {
+fn register_key_count_scales_with_concurrency() {
     for (concurrency, keys) in [(1, 2), (10, 2), (25, 5), (200, 40)] {
         let options = WorkloadOptions { concurrency, nodes: 5, compare_and_set: true };
         let mut load = Register::default().generator(&options).limit(keys as u64 * 20);
@@ -244,7 +244,7 @@ fn register_has_a_fifth_of_the_threads_as_keys_but_at_least_two() {
 }
 
 #[test]
-fn register_ends_with_a_read_of_each_last_key_by_a_client_of_each_node() {
+fn register_reads_recent_keys_on_every_node_at_the_end() {
     let trace = run_one_minute(&Register::default(), &MemoryKv::new());
     let (main, last) = split(&trace, 60);
     let used: Vec<&str> = main.iter().filter(|event| event.is_invoke()).map(|event| key_of(event)).collect();
@@ -254,7 +254,7 @@ fn register_ends_with_a_read_of_each_last_key_by_a_client_of_each_node() {
         let thread = event.process.number().unwrap() % OPTIONS.concurrency;
         assert!(reads.entry(key_of(event)).or_default().insert(thread), "{event:?} reads again");
     }
-    // Two in use, and the fifty retired last.
+    // Two active keys and the 50 most recently retired.
     assert_eq!(reads.len(), 52);
     for used_last in &used[used.len() - 100..] {
         assert!(reads.contains_key(used_last), "{used_last} is not read at the end");
@@ -263,7 +263,7 @@ fn register_ends_with_a_read_of_each_last_key_by_a_client_of_each_node() {
 }
 
 #[test]
-fn register_gives_up_final_reads_of_a_node_that_does_not_answer() {
+fn register_abandons_final_reads_on_an_unresponsive_node() {
     let register = Register::default();
     let store = MemoryKv::new();
     let load = register.generator(&OPTIONS).limit(20_000).boxed();
@@ -294,7 +294,7 @@ fn register_is_the_same_for_the_same_seed() {
 }
 
 #[test]
-fn set_adds_each_element_once_and_reads_thin_out() {
+fn set_adds_unique_elements_and_reads_less_as_it_grows() {
     let trace = run_one_minute(&Set::default(), &MemoryKv::new());
     let (main, last) = split(&trace, 60);
     let adds: Vec<i64> =
@@ -306,7 +306,7 @@ fn set_adds_each_element_once_and_reads_thin_out() {
     let elements: usize = trace.events.iter().filter_map(|e| e.value.as_list()).map(<[Value]>::len).sum();
     assert!(elements < 30 * adds.len(), "{elements} elements read for {} adds", adds.len());
     assert!(reads(&main) > 80, "{} reads in a minute", reads(&main));
-    assert_eq!(reads(&last), 5, "one final read by a client of each node");
+    assert_eq!(reads(&last), 5, "one final read per node");
 }
 
 #[test]
@@ -323,14 +323,13 @@ fn set_tries_its_final_read_a_bounded_number_of_times() {
 }
 
 #[test]
-fn set_reads_only_at_the_end_if_so_told() {
+fn set_can_restrict_reads_to_the_final_phase() {
     let set = Set::new(SetOptions { read_one_in: 0, ..Default::default() });
     let trace = run_one_minute(&set, &MemoryKv::new());
     assert_eq!(trace.invocations().filter(|event| event.f == *"read").count(), 5);
 }
 
-/// What a single register must never show: a read of another value than the last that was set, in
-/// a run where nothing overlaps.
+/// Counts the operations in a single-client run that did not see the last written value.
 fn sequential_register_errors(faults: MemoryFaults) -> usize {
     let store = MemoryKv::with_faults(faults, 1);
     let mut load = Register::default().generator(&OPTIONS).limit(5_000);
@@ -355,17 +354,17 @@ fn sequential_register_errors(faults: MemoryFaults) -> usize {
 }
 
 #[test]
-fn memory_keeps_its_promise_unless_told_otherwise() {
+fn memory_store_is_correct_unless_faults_are_enabled() {
     let correct = MemoryFaults::default();
     assert_eq!(sequential_register_errors(correct), 0);
     assert!(sequential_register_errors(MemoryFaults { stale_reads: 0.05, ..correct }) > 50);
     assert!(sequential_register_errors(MemoryFaults { lost_writes: 0.05, ..correct }) > 50);
-    // Without the deliberately stale cas, one client alone would never find this out.
+    // A single client detects this only through the deliberately stale `cas`.
     assert!(sequential_register_errors(MemoryFaults { blind_cas: 1.0, ..correct }) > 50);
 }
 
 #[test]
-fn memory_loses_adds_only_if_told_to() {
+fn memory_store_loses_adds_only_with_that_fault() {
     let lost = |lost_adds| {
         let faults = MemoryFaults { lost_adds, ..MemoryFaults::default() };
         let trace = run_one_minute(&Set::default(), &MemoryKv::with_faults(faults, 1));
@@ -386,7 +385,7 @@ fn invoke_now(client: &mut impl Client, op: &Op) -> Outcome {
 }
 
 #[test]
-fn clients_without_a_target_answer_at_once() {
+fn in_memory_clients_respond_immediately() {
     let write = Op::new("write", Value::pair("r0", 1));
     assert_eq!(invoke_now(&mut NoopClient, &write), Outcome::Ok(write.value.clone()));
 
@@ -406,7 +405,7 @@ fn clients_without_a_target_answer_at_once() {
     assert_eq!(invoke_now(&mut other, &all), Outcome::Ok(Value::list([Value::Int(7)])));
 }
 
-/// What the checkers of a workload say of a minute of it, the worst first.
+/// Runs a workload for a minute and returns the worst verdict with its reason.
 fn verdict(workload: &dyn Workload, faults: MemoryFaults) -> (Verdict, String) {
     let history = run_one_minute(workload, &MemoryKv::with_faults(faults, 1)).history().unwrap();
     let results = workload.checkers().into_iter().map(|checker| {
@@ -417,7 +416,7 @@ fn verdict(workload: &dyn Workload, faults: MemoryFaults) -> (Verdict, String) {
 }
 
 #[test]
-fn every_workload_of_a_store_is_valid_on_a_sound_one_and_invalid_on_one_that_forgets() {
+fn store_workloads_accept_a_correct_store_and_detect_lost_writes() {
     let correct = MemoryFaults::default();
     let forgets = MemoryFaults { lost_writes: 0.01, lost_adds: 0.01, ..correct };
     for name in ["append", "counter", "queue", "register", "set", "watch"] {

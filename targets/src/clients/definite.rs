@@ -1,65 +1,65 @@
-//! Whose error means that nothing happened: declared here for every client, and nowhere else.
+//! Classifies client errors as definite (the request had no effect) or indeterminate.
 //!
-//! An error that nobody has classified may have happened after all, and says so in its text.
+//! An error that no table lists is indeterminate, and its message starts with `unclassified:`.
 
 #[doc(hidden)]
 pub use crate::compat::definite::*;
 
-/// What an error says of the request that met it.
+/// What an error implies about the outcome of the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorClass {
-    /// It did not happen and never will, and no other node would do it either.
+    /// The request had no effect and never will. Any other node would reject it too.
     Refused,
-    /// It did not happen and never will; another node may be able to do it.
+    /// The request had no effect and never will. Another node may be able to serve it.
     NotHere,
-    /// It may have happened, or may yet.
+    /// The outcome is unknown: the request may have taken effect, or may do so later.
     Doubtful,
 }
 
 use ErrorClass::{Doubtful, NotHere, Refused};
 
-/// Why a request was not answered as it should be.
+/// The error of a request to a server.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct ClientError {
-    /// What that says of the request.
+    /// Whether the request may have taken effect.
     pub meaning: ErrorClass,
-    /// In words.
+    /// The message to record in the history.
     pub reason: String,
 }
 
 impl ClientError {
-    /// It never left us: there is no connection.
+    /// Creates a definite error for a request that was never sent.
     pub fn unsent(reason: impl ToString) -> Self {
         ClientError { meaning: NotHere, reason: reason.to_string() }
     }
 
-    /// It was sent, and no whole answer came.
+    /// Creates an indeterminate error for a request that was sent but got no complete response.
     pub fn unanswered(reason: impl ToString) -> Self {
         ClientError { meaning: Doubtful, reason: reason.to_string() }
     }
 
-    /// The server looked at it and did not do it.
+    /// Creates a definite error for a request that the server rejected.
     pub fn refused(reason: impl ToString) -> Self {
         ClientError { meaning: Refused, reason: reason.to_string() }
     }
 
-    /// A compare-and-set found another value than it was to find.
+    /// Creates the error of a compare-and-set that did not find the expected value.
     pub fn cas_mismatch() -> Self {
-        Self::refused("the register has another value")
+        Self::refused("the register does not hold the expected value")
     }
 
-    /// An error reply of Redis: its code and its text, as they came.
+    /// Classifies a Redis error reply, including its leading error code.
     pub fn redis(text: &str) -> Self {
         Self::classify(REDIS, text, text.to_owned())
     }
 
-    /// An error of etcd, by its message.
+    /// Classifies an etcd error by its message.
     pub fn etcd(message: &str) -> Self {
         Self::classify(ETCD, message, message.to_owned())
     }
 
-    /// An error of PostgreSQL, by its SQLSTATE.
+    /// Classifies a PostgreSQL error by its SQLSTATE.
     pub fn postgres(state: &str, message: &str) -> Self {
         Self::classify(POSTGRES, state, format!("{message} (SQLSTATE {state})"))
     }
@@ -72,12 +72,12 @@ impl ClientError {
     }
 }
 
-/// How an error begins, and what it means. The first that fits counts.
+/// Maps error prefixes to classes. The first match wins.
 type ErrorTable = &'static [(&'static str, ErrorClass)];
 
-/// Redis refuses these before it executes a command (`processCommand` in its `server.c`). In a script they
-/// come from the command that was refused, and what the script had written before stays: they count for
-/// scripts whose only write is the last thing that can fail.
+/// Redis returns these errors before it executes a command (`processCommand` in `server.c`). Inside a
+/// script they come from the rejected command, and the script's earlier writes remain. The table is
+/// therefore correct only for scripts with a single write after which nothing can fail.
 const REDIS: ErrorTable = &[
     ("READONLY", NotHere),
     ("MOVED", NotHere),
@@ -103,15 +103,15 @@ const REDIS: ErrorTable = &[
     ("CROSSSLOT", Refused),
 ];
 
-/// The messages of etcd's `rpctypes`. Its codes do not tell: `Unavailable` is both a cluster that
-/// never took the request and one that timed out with it.
+/// The messages in etcd's `rpctypes`. The gRPC codes are too coarse: `Unavailable` covers both a request
+/// that was never accepted and one that timed out.
 const ETCD: ErrorTable = &[
     ("etcdserver: no leader", NotHere),
     ("etcdserver: not leader", NotHere),
     ("etcdserver: too many requests", NotHere),
     ("etcdserver: rpc not supported for learner", NotHere),
     ("raft proposal dropped", NotHere),
-    // Said before it is proposed, and also after it was applied (`quotaApplierV3`).
+    // etcd can return this before proposing a request or after applying it (`quotaApplierV3`).
     ("etcdserver: mvcc: database space exceeded", Doubtful),
     ("etcdserver: request is too large", Refused),
     ("etcdserver: key is not provided", Refused),
@@ -130,10 +130,12 @@ const ETCD: ErrorTable = &[
     ("context ", Doubtful),
 ];
 
-/// Appendix A of PostgreSQL's manual. Each of our statements is a transaction of its own, and an error
-/// within it takes it back. In doubt is what can also come with the commit or after it, from PostgreSQL or
-/// from others that speak its protocol and try again by themselves: a lack of room or memory, a time limit,
-/// a duplicate that may be their own first attempt, and all that ends the connection.
+/// SQLSTATE codes from Appendix A of the PostgreSQL manual.
+///
+/// Each statement runs in its own transaction, so an error during the statement rolls it back. An error
+/// is indeterminate if it can also occur during or after the commit, in PostgreSQL or in a compatible
+/// server that retries internally. That covers lack of disk space or memory, timeouts, duplicate keys
+/// (the server's first attempt may have inserted the row) and lost connections.
 const POSTGRES: ErrorTable = &[
     ("08", Doubtful),
     ("22", Refused),
@@ -162,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_nobody_classified_may_have_happened_and_says_so() {
+    fn unclassified_error_is_indeterminate() {
         for error in [
             ClientError::redis("ERR no idea"),
             ClientError::etcd("etcdserver: no idea"),
@@ -174,13 +176,13 @@ mod tests {
     }
 
     #[test]
-    fn etcd_may_have_applied_what_it_had_no_room_for() {
+    fn etcd_quota_error_is_indeterminate() {
         let error = ClientError::etcd("etcdserver: mvcc: database space exceeded");
         assert_eq!(error.meaning, Doubtful);
     }
 
     #[test]
-    fn a_narrow_entry_stands_before_the_class_that_would_hide_it() {
+    fn no_table_entry_is_hidden_by_an_earlier_prefix() {
         for table in [REDIS, ETCD, POSTGRES] {
             for (at, (narrow, _)) in table.iter().enumerate() {
                 let hidden = table[..at].iter().find(|(wide, _)| narrow.starts_with(wide));

@@ -1,5 +1,4 @@
-//! etcd, by version 3 of its interface as JSON over HTTP: registers are keys, and so is each element
-//! of the set.
+//! An etcd client that uses the v3 JSON gateway. Each register and each set element is a key.
 //!
 //! <https://etcd.io/docs/v3.4/dev-guide/api_grpc_gateway/>
 
@@ -24,33 +23,33 @@ use crate::target::NodeStatus;
 use lock::EtcdLock;
 use watch::WatchStream;
 
-/// The keys of the set's elements begin so.
+/// The key prefix of set elements.
 const SET_PREFIX: &str = "set/";
-/// The key that is watched.
+/// The key that the `watch` workload uses.
 const WATCHED: &str = "watched";
 
-/// How to speak to etcd.
+/// The configuration of an etcd client.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Etcd {
-    /// Put before every key.
+    /// The prefix of every key.
     pub prefix: String,
-    /// Reads are answered from what the asked member knows, which may be old.
+    /// Whether members answer reads from their local state, which may be stale.
     pub serializable_reads: bool,
-    /// The user, where access is by user.
+    /// The user name, if authentication is enabled.
     pub user: Option<String>,
-    /// Its password.
+    /// The password of `user`.
     pub password: Option<String>,
-    /// TLS, if that is wanted.
+    /// The TLS configuration, or `None` for plain TCP.
     pub security: Option<TlsConfig>,
 }
 
 impl Etcd {
-    /// Connects, and says who we are.
+    /// Connects and authenticates.
     pub(crate) async fn dial(&self, address: &str) -> Result<WebConnection, ClientError> {
         let mut web = WebConnection::open_with_tls(address, self.security.as_ref()).await?;
         if let Some(user) = &self.user {
             let credentials = json!({"name": user, "password": self.password.as_deref().unwrap_or_default()});
-            // Whatever became of it, no operation was asked for.
+            // The operation has not been sent yet, so any error here is definite.
             let response =
                 call(&mut web, "auth/authenticate", &credentials).await.map_err(ClientError::unsent)?;
             web.authorize(response["token"].as_str().unwrap_or_default())?;
@@ -58,17 +57,17 @@ impl Etcd {
         Ok(web)
     }
 
-    /// The range of all keys that begin as ours do.
+    /// Returns the range of all keys with the client's prefix.
     fn all_keys(&self) -> Json {
         let mut end = self.prefix.clone().into_bytes();
-        // Up to the first key that does not; no text ends with the highest byte.
+        // This cannot overflow, because UTF-8 never contains the byte 0xff.
         if let Some(last) = end.last_mut() {
             *last += 1;
         }
         json!({"key": self.key(""), "range_end": BASE64.encode(end)})
     }
 
-    /// A key as it is sent.
+    /// Returns the prefixed, base64-encoded key.
     fn key(&self, name: &str) -> String {
         BASE64.encode(format!("{}{name}", self.prefix))
     }
@@ -90,7 +89,7 @@ impl Protocol for Etcd {
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         let mut web = self.dial(address).await?;
         let status = call(&mut web, "maintenance/status", &json!({})).await?;
-        // A member that knows no leader leaves the field out.
+        // A member that knows no leader omits the field.
         let primary = status["leader"].is_string() && status["leader"] == status["header"]["member_id"];
         let applied = number(&status["raftAppliedIndex"]).or_else(|| number(&status["raftIndex"]));
         Ok(NodeStatus { primary, term: number(&status["raftTerm"]), leader: None, applied })
@@ -120,9 +119,9 @@ struct EtcdConnection {
     web: WebConnection,
     config: Etcd,
     address: String,
-    /// What comes of the key that is watched, once somebody has asked.
+    /// The open watch, created by the first `watch` operation.
     stream: Option<WatchStream>,
-    /// The revision that made the key that is watched.
+    /// The revision that created the watched key.
     first: Option<i64>,
 }
 
@@ -138,7 +137,7 @@ impl Connection for EtcdConnection {
                 Ok(found.into_iter().next().unwrap_or_default())
             }
             Request::Elements => {
-                // Up to the first key that does not begin so.
+                // `0` follows `/` in ASCII, so this is the first key after the prefix.
                 let end = SET_PREFIX.replace('/', "0");
                 let range =
                     json!({"key": key(SET_PREFIX), "range_end": key(&end), "serializable": serializable});
@@ -159,7 +158,7 @@ impl Connection for EtcdConnection {
                 let put = json!({"request_put": {"key": key(name), "value": text(to)}});
                 let done =
                     call(&mut self.web, "kv/txn", &json!({"compare": [holds], "success": [put]})).await?;
-                // What is false is left out.
+                // The gateway omits fields that are false.
                 if done["succeeded"] == true { Ok(Value::Nil) } else { Err(ClientError::cas_mismatch()) }
             }
             Request::Increment { key, by } => txn::increment(&mut self.web, &self.config, key, by).await,
@@ -181,10 +180,10 @@ impl Connection for EtcdConnection {
 }
 
 impl EtcdConnection {
-    /// Goes on watching where the last watch ended, or begins anew.
+    /// Continues the open watch if it stopped at `from`, and otherwise starts a new one.
     async fn watch(&mut self, from: i64) -> Result<Value, ClientError> {
-        // Whoever begins at the beginning begins with the key: before it there may be what others have done there,
-        // and what is compacted.
+        // A watch from the beginning starts at the key's creation. Earlier revisions may belong to other
+        // users of the cluster, or may be compacted.
         let from = match (from, self.first) {
             (2.., _) => from,
             (_, Some(first)) => first,
@@ -205,21 +204,21 @@ impl EtcdConnection {
         Ok(events)
     }
 
-    /// The revision that made a key, if it is there.
+    /// Returns the revision that created a key, if the key exists.
     async fn first_revision(&mut self, name: &str) -> Result<Option<i64>, ClientError> {
         let range = json!({"key": self.config.key(name), "keys_only": true});
         let found = call(&mut self.web, "kv/range", &range).await?;
         Ok(number(&found["kvs"][0]["create_revision"]).and_then(|at| i64::try_from(at).ok()))
     }
 
-    /// The values of a range of keys.
+    /// Returns the values in a range of keys.
     async fn range(&mut self, range: Json) -> Result<Vec<Value>, ClientError> {
         let found = call(&mut self.web, "kv/range", &range).await?;
         found["kvs"].as_array().into_iter().flatten().map(value_of).collect()
     }
 }
 
-/// What is in a pair of key and value. Empty text is left out.
+/// Decodes the value of a key-value pair. The gateway omits empty values.
 fn value_of(pair: &Json) -> Result<Value, ClientError> {
     let value = || {
         let bytes = BASE64.decode(pair["value"].as_str().unwrap_or_default()).ok()?;
@@ -231,30 +230,31 @@ fn value_of(pair: &Json) -> Result<Value, ClientError> {
 async fn call(web: &mut WebConnection, path: &str, body: &Json) -> Result<Json, ClientError> {
     let answer = web.ask(&HttpRequest::post_json(&format!("/v3/{path}"), body)).await?;
     if answer.status == 404 {
-        return Err(ClientError::refused(
-            "it has no JSON interface of version 3, which begins with etcd 3.3",
-        ));
+        return Err(ClientError::refused("the server has no v3 JSON gateway; use etcd 3.3 or later"));
     }
     let mut json: Json = serde_json::from_str(&answer.body).map_err(|_| unexpected(&answer.body))?;
-    // Where there may be several answers, each is wrapped.
+    // Streaming calls wrap each response in `result`.
     if json["result"].is_object() {
         json = json["result"].take();
     }
     if answer.is_success() && json["header"].is_object() {
         return Ok(json);
     }
-    // 3.4 has the message in both, later ones in `message` alone.
+    // etcd 3.4 sets both fields. Later versions set only `message`.
     match json["message"].as_str().or_else(|| json["error"].as_str()) {
         Some(message) => Err(ClientError::etcd(message)),
         None => Err(unexpected(&answer.body)),
     }
 }
 
-/// Numbers of 64 bits come as text.
+/// Parses a 64-bit integer, which the gateway encodes as a string.
 fn number(field: &Json) -> Option<u64> {
     field.as_str().and_then(|digits| digits.parse().ok())
 }
 
 fn unexpected(answer: &str) -> ClientError {
-    ClientError::unanswered(format!("etcd answered {:?}", answer.chars().take(200).collect::<String>()))
+    ClientError::unanswered(format!(
+        "unexpected response from etcd: {:?}",
+        answer.chars().take(200).collect::<String>()
+    ))
 }

@@ -1,7 +1,7 @@
-//! A client that is a program of the user's, in any language: JSON lines on its standard input and
-//! output. `docs/client-protocol.md` is the contract.
+//! Runs a user's client program and exchanges JSON lines with it over standard input and output.
+//! `docs/client-protocol.md` specifies the protocol.
 //!
-//! Each client process of ours is one process of the program, and has one operation under way.
+//! Each client process in the history is one OS process, with at most one operation in flight.
 
 mod completion;
 
@@ -24,60 +24,58 @@ use workloads::{Client, Op, Outcome};
 
 use crate::subprocess::Subprocess;
 
-/// The version of the protocol that this program speaks.
+/// The version of the client protocol.
 pub const PROTOCOL: u32 = 1;
-/// Longest answer that is read.
 const MAX_LINE_BYTES: u64 = 16 << 20;
-/// How much of what one program says on standard error is kept.
+/// The maximum amount of standard error to log per process.
 const MAX_LOG_BYTES: usize = 1 << 20;
-/// How long to wait before a program that was not ready is started again: whatever is wrong is not mended
-/// by asking a thousand times a second.
+/// The pause after a failed start, which prevents a tight restart loop.
 const RESTART_PAUSE: Duration = Duration::from_millis(50);
-/// How long a program may take from its start until it is ready, where it is only tried.
+/// How long [`ExternalClient::try_to_start`] waits for the program to become ready.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
-/// How often a program that is tried may end or refuse before it is given up.
+/// The number of failed starts after which [`ExternalClient::try_to_start`] gives up.
 const STARTUP_ATTEMPTS: u32 = 3;
-/// How long a program that ended may take to close its standard error.
+/// How long to wait for an exiting program's status, and then for the rest of its standard error.
 const EXIT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How the program is started.
+/// How to start a client program.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Program {
     /// The program and its arguments.
     pub command: Vec<String>,
-    /// Its working directory.
+    /// The working directory.
     pub dir: PathBuf,
-    /// Where what it writes to standard error is appended.
+    /// The file to append the program's standard error to.
     pub log: Option<PathBuf>,
 }
 
-/// What a program is told first.
+/// The handshake message that a client program receives first.
 #[derive(Clone, Debug, Serialize)]
 pub struct Hello {
-    /// [`PROTOCOL`].
+    /// The protocol version, always [`PROTOCOL`].
     pub protocol: u32,
     /// The number of the client process.
     pub process: Option<u32>,
-    /// The name of the node to ask.
+    /// The name of the client's home node.
     pub home: String,
-    /// Its address.
+    /// The address of the home node.
     pub address: String,
-    /// All nodes, the home too.
+    /// All nodes, including the home node.
     pub nodes: Vec<Server>,
     /// The target's options.
     pub options: BTreeMap<String, String>,
     /// The seed of the run.
     pub seed: u64,
-    /// After this long an operation is given up, and the program killed.
+    /// The operation timeout. When it expires, the harness kills the program.
     pub op_timeout_ms: u64,
 }
 
-/// A node, as a program is told of it.
+/// A node in the [`Hello`] message.
 #[derive(Clone, Debug, Serialize)]
 pub struct Server {
-    /// `n1`, `n2`, …
+    /// The node name, such as `n1`.
     pub name: String,
-    /// A host and a port.
+    /// The client address, as `host:port`.
     pub address: String,
 }
 
@@ -100,7 +98,7 @@ struct Answer {
     node: Option<String>,
 }
 
-/// Keeps `null` apart from a missing field.
+/// Distinguishes `null` from a missing field.
 fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Value>, D::Error> {
     Value::deserialize(field).map(Some)
 }
@@ -113,7 +111,7 @@ enum Kind {
     Info,
 }
 
-/// A client that is a program.
+/// A client that forwards operations to a user's program.
 pub struct ExternalClient {
     program: Program,
     hello: Hello,
@@ -122,20 +120,21 @@ pub struct ExternalClient {
 }
 
 impl ExternalClient {
-    /// A client that starts this program for its first operation.
+    /// Creates a client. The program starts with the first operation.
     pub fn new(program: Program, hello: Hello) -> Self {
         ExternalClient { program, hello, running: None, node: None }
     }
 
-    /// Starts the program and waits until it is ready, before anything is asked of it.
+    /// Starts the program and waits until it is ready, without sending an operation.
     ///
     /// # Errors
-    /// Why it is not, with its last words.
+    /// Fails if the program does not become ready. If it exited, the message includes its last line of
+    /// standard error.
     pub async fn try_to_start(&mut self) -> Result<(), String> {
         let (deadline, mut failures) = (Instant::now() + STARTUP_TIMEOUT, 0);
         loop {
             let Err(reason) = self.ready().await.map(drop) else { return Ok(()) };
-            // One that is kept is still starting.
+            // A process that is still starting does not count as a failure.
             failures += u32::from(self.running.is_none());
             if failures == STARTUP_ATTEMPTS || Instant::now() >= deadline {
                 return Err(reason);
@@ -143,7 +142,8 @@ impl ExternalClient {
         }
     }
 
-    /// The program, when it has answered the greeting. Nothing was asked of it if there is an error.
+    /// Starts the program if needed and completes the handshake. Errors are definite, because no
+    /// operation has been sent.
     async fn ready(&mut self) -> Result<&mut ClientProcess, String> {
         let mut running = match self.running.take().and_then(ClientProcess::if_alive) {
             Some(running) => running,
@@ -166,7 +166,7 @@ impl ExternalClient {
                         failure.map_or_else(|e| e, |a| format!("the client is not ready: {}", error(a)))
                     );
                 }
-                // On a busy machine a large program takes its time; it is ready for a later operation.
+                // A large program may start slowly on a busy machine. Keep it for a later operation.
                 Err(_) => {
                     self.running = Some(running);
                     return Err("the client is still starting".to_owned());
@@ -188,7 +188,8 @@ impl Client for ExternalClient {
         let answer = match answer {
             Ok(answer) => answer,
             Err(reason) => {
-                // It may have done it before whatever went wrong, and may do it yet if it lives.
+                // The operation may have taken effect. Kill the program, or it could still send it
+                // later.
                 self.running = None;
                 return Outcome::Info(Value::from(reason));
             }
@@ -207,12 +208,11 @@ impl Client for ExternalClient {
     }
 }
 
-/// A process of the program.
 struct ClientProcess {
     process: Subprocess,
     stdin: ChildStdin,
     stdout: BufReader<ChildStdout>,
-    /// What came of a line so far.
+    /// The part of the current line received so far.
     line: Vec<u8>,
     stderr: JoinHandle<()>,
     last_stderr_line: Arc<Mutex<String>>,
@@ -227,7 +227,7 @@ impl Drop for ClientProcess {
 }
 
 impl ClientProcess {
-    /// Starts the program and greets it.
+    /// Starts the program and sends the handshake.
     async fn start(program: &Program, hello: &Hello) -> Result<Self, String> {
         let (name, args) = program.command.split_first().ok_or("the client has no command")?;
         let mut command = Command::new(name);
@@ -257,7 +257,8 @@ impl ClientProcess {
         Ok(running)
     }
 
-    /// One that ended between two operations was asked nothing since, and is replaced.
+    /// Discards a process that exited between operations. It had nothing in flight, so it can be
+    /// replaced.
     fn if_alive(self) -> Option<Self> {
         (!self.handshake_done || !self.process.has_ended()).then_some(self)
     }
@@ -277,29 +278,29 @@ impl ClientProcess {
         }
     }
 
-    /// The answer to this request. May be given up and asked for again.
+    /// Reads the answer to request `id`. This method is cancel safe.
     async fn answer(&mut self, id: u64) -> Result<Answer, String> {
         match read_line(&mut self.stdout, &mut self.line).await {
             Ok(true) => {}
             Ok(false) => return Err(self.describe_exit().await),
-            Err(error) => return Err(format!("the client's answer cannot be read: {error}")),
+            Err(error) => return Err(format!("cannot read the client's answer: {error}")),
         }
         let line = std::mem::take(&mut self.line);
         let shown = || String::from_utf8_lossy(&line).trim_end().chars().take(200).collect::<String>();
         let answer: Answer = serde_json::from_slice(&line)
-            .map_err(|error| format!("the client answered `{}`, which is no answer: {error}", shown()))?;
+            .map_err(|error| format!("the client sent an invalid answer `{}`: {error}", shown()))?;
         if answer.id != id {
-            return Err(format!("the client answered `{}` to the request {id}", shown()));
+            return Err(format!("the client's answer `{}` has the wrong id; expected {id}", shown()));
         }
         Ok(answer)
     }
 
-    /// How the program ended, with what it said last.
+    /// Describes how the program exited, including its last line of standard error.
     async fn describe_exit(&mut self) -> String {
         let status = timeout(EXIT_TIMEOUT, self.process.wait()).await;
         let _ = timeout(EXIT_TIMEOUT, &mut self.stderr).await;
         let summary = match status {
-            Ok(Ok(status)) => format!("the client ended ({status})"),
+            Ok(Ok(status)) => format!("the client exited ({status})"),
             _ => "the client closed its standard output".to_owned(),
         };
         match lock(&self.last_stderr_line).as_str() {
@@ -309,25 +310,24 @@ impl ClientProcess {
     }
 }
 
-/// Reads up to the end of a line, onto what `line` has of it already; `false` at the end of the
-/// stream.
+/// Appends the rest of the current line to `line`. Returns `false` at the end of the stream.
 async fn read_line(stream: &mut (impl AsyncBufRead + Unpin), line: &mut Vec<u8>) -> std::io::Result<bool> {
     let room = MAX_LINE_BYTES.saturating_sub(line.len() as u64);
     stream.take(room).read_until(b'\n', line).await?;
     if line.len() as u64 >= MAX_LINE_BYTES && line.last() != Some(&b'\n') {
-        return Err(std::io::Error::other(format!("a line longer than {MAX_LINE_BYTES} bytes")));
+        return Err(std::io::Error::other(format!("the line is longer than {MAX_LINE_BYTES} bytes")));
     }
     Ok(!line.is_empty())
 }
 
-/// Keeps what a program says on standard error.
+/// Copies standard error to the log and remembers the last non-empty line.
 async fn capture_stderr(stderr: ChildStderr, mut log: Option<File>, last_stderr_line: Arc<Mutex<String>>) {
     let mut stderr = BufReader::new(stderr);
     let (mut line, mut kept) = (Vec::new(), 0);
     while let Ok(true) = read_line(&mut stderr, &mut line).await {
         kept += line.len();
         if let Some(log) = log.as_mut().filter(|_| kept <= MAX_LOG_BYTES) {
-            // A log that cannot be written is no reason to stop a client.
+            // A logging failure must not stop the client.
             let _ = log.write_all(&line);
         }
         let text = String::from_utf8_lossy(&line);
@@ -338,7 +338,7 @@ async fn capture_stderr(stderr: ChildStderr, mut log: Option<File>, last_stderr_
     }
 }
 
-/// A panic elsewhere does not make the words wrong.
+/// Ignores poisoning, because a panic cannot leave the string inconsistent.
 fn lock(line: &Mutex<String>) -> std::sync::MutexGuard<'_, String> {
     line.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,17 +1,16 @@
-//! Clients of systems that are not ours, and what their errors mean.
+//! Clients for third-party systems.
 //!
-//! A protocol says how the requests of the workloads are made ([`store::Protocol`]); a
-//! [`StoreClient`] does the rest for all of them: connections, time limits, the other nodes, and what
-//! became of an operation.
+//! A [`Protocol`] translates requests for one kind of server. [`StoreClient`] adds what all protocols
+//! share: connection reuse, timeouts, failover to other nodes, and mapping errors to outcomes.
 //!
-//! | module | what lives there |
+//! | Module | Contents |
 //! |---|---|
 //! | [`store`] | requests, and the traits that a protocol implements |
-//! | [`definite`] | which error means that nothing happened: one table for each system |
-//! | [`store_client`] | the client of a workload, over any protocol |
-//! | [`redis`], [`etcd`], [`postgres`], [`zookeeper`] | a protocol each, with its locks |
-//! | [`stream`], [`web`] | connections, plain or by TLS; HTTP over them |
-//! | [`external`] | a client that is a program of the user's |
+//! | [`definite`] | which errors prove that a request had no effect |
+//! | [`store_client`] | a workload client on top of any protocol |
+//! | [`redis`], [`etcd`], [`postgres`], [`zookeeper`] | one protocol each |
+//! | [`stream`], [`web`] | TCP, TLS and HTTP connections |
+//! | [`external`] | client programs that users supply |
 
 pub mod definite;
 pub mod etcd;

@@ -1,6 +1,6 @@
-//! PostgreSQL, and what speaks its protocol: a table for registers, one for the set.
+//! A client for PostgreSQL and compatible servers. One table holds the registers and another the set.
 //!
-//! Each request is one statement, and so a transaction of its own.
+//! Each request is a single statement in its own transaction.
 
 pub mod lock;
 
@@ -28,14 +28,14 @@ const INCREMENT: &str = "INSERT INTO stormglass_register (key, value) VALUES ($1
 const ADD: &str = "INSERT INTO stormglass_set (element) VALUES ($1) ON CONFLICT DO NOTHING";
 const ELEMENTS: &str = "SELECT element FROM stormglass_set";
 
-/// How to speak to PostgreSQL.
+/// The configuration of a PostgreSQL client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Postgres {
     /// The role to log in as.
     pub user: String,
-    /// Its password, where one is asked for.
+    /// The role's password, if the server requires one.
     pub password: Option<String>,
-    /// The database.
+    /// The name of the database to connect to.
     pub database: String,
 }
 
@@ -51,7 +51,7 @@ impl Protocol for Postgres {
         Ok(Box::new(self.dial(address).await?))
     }
 
-    /// Whoever replays the log of another is no primary.
+    /// A server is primary unless it is in recovery.
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         let primary = self.dial(address).await?.is_primary().await?;
         Ok(NodeStatus { primary, term: None, leader: None, applied: None })
@@ -62,7 +62,7 @@ impl Protocol for Postgres {
     }
 }
 
-/// PostgreSQL without its standbys.
+/// A PostgreSQL client that never uses standbys.
 pub(crate) struct PrimaryOnly(pub(crate) Postgres);
 
 #[async_trait]
@@ -90,7 +90,7 @@ impl Postgres {
         let (host, port) = address
             .rsplit_once(':')
             .and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.parse().ok()?)))
-            .ok_or_else(|| ClientError::unsent(format!("`{address}` is no host and port")))?;
+            .ok_or_else(|| ClientError::unsent(format!("invalid address `{address}`; expected HOST:PORT")))?;
         let mut config = Config::new();
         config.host(host).port(port).user(&self.user).dbname(&self.database).application_name("stormglass");
         if let Some(password) = &self.password {
@@ -99,7 +99,7 @@ impl Postgres {
         let (client, connection) =
             config.connect(NoTls).await.map_err(|e| ClientError::unsent(client_error(e)))?;
         let driver = tokio::spawn(async move {
-            // Its end is seen by whoever asks.
+            // A connection error surfaces in the next request.
             let _ = connection.await;
         });
         Ok(PostgresConnection { client, driver })
@@ -108,7 +108,7 @@ impl Postgres {
 
 struct PostgresConnection {
     client: Client,
-    /// Moves the bytes; ends with us.
+    /// The task that performs the connection's I/O. It is aborted on drop.
     driver: JoinHandle<()>,
 }
 
@@ -125,7 +125,7 @@ impl Connection for PostgresConnection {
             return Err(request.unsupported());
         }
         let mut done = self.attempt(request).await;
-        // The first one to come makes the tables.
+        // The tables are created on first use.
         if let Err(error) = &done
             && error.code() == Some(&SqlState::UNDEFINED_TABLE)
         {
@@ -161,7 +161,7 @@ impl PostgresConnection {
         )
     }
 
-    /// What was read; `None` if a compare-and-set found another value.
+    /// Returns the value read, or `None` if a compare-and-set did not match.
     async fn attempt(&self, request: Request<'_>) -> Result<Option<Value>, tokio_postgres::Error> {
         let text = |row: &Row| row.try_get::<_, &str>(0).map(from_text);
         let changed = match request {
@@ -183,7 +183,7 @@ impl PostgresConnection {
             Request::Increment { key, by } => {
                 self.client.execute_typed(INCREMENT, &texts(&[key, &by.to_string()])).await?
             }
-            // One that was there already is there now.
+            // Adding an existing element changes no row, but still succeeds.
             Request::Add { element } => {
                 self.client.execute_typed(ADD, &texts(&[&to_text(element)])).await?;
                 1
@@ -194,12 +194,12 @@ impl PostgresConnection {
     }
 }
 
-/// Arguments that are text.
+/// Types each query parameter as `TEXT`.
 fn texts<'a>(arguments: &'a [&'a str]) -> Vec<(&'a (dyn ToSql + Sync), Type)> {
     arguments.iter().map(|argument| (argument as &(dyn ToSql + Sync), Type::TEXT)).collect()
 }
 
-/// Two who make tables at once get in each other's way; they are there then.
+/// Returns whether `CREATE TABLE` failed only because another client created the table concurrently.
 fn is_concurrent_creation(error: &tokio_postgres::Error) -> bool {
     [Some(&SqlState::UNIQUE_VIOLATION), Some(&SqlState::DUPLICATE_TABLE)].contains(&error.code())
 }
@@ -207,7 +207,7 @@ fn is_concurrent_creation(error: &tokio_postgres::Error) -> bool {
 fn client_error(error: tokio_postgres::Error) -> ClientError {
     match error.as_db_error() {
         Some(error) => ClientError::postgres(error.code().code(), error.message()),
-        // With its cause, which the text of the error leaves out.
+        // The error's own message omits the cause.
         None => match std::error::Error::source(&error) {
             Some(cause) => ClientError::unanswered(format!("{error}: {cause}")),
             None => ClientError::unanswered(error),

@@ -1,4 +1,5 @@
-//! Redis, and what speaks its protocol: registers are strings, the set is a set, the queue a list.
+//! A client for Redis and compatible servers. Registers are strings, the set is a set, and the queue is
+//! a list.
 
 use async_trait::async_trait;
 use checkers::Value;
@@ -10,49 +11,47 @@ use super::store::{Connection, Protocol, Request, Step, from_text, to_text, with
 use super::stream::{Stream, TlsConfig};
 use crate::target::NodeStatus;
 
-/// The key under which the set is.
 const SET_KEY: &str = "set";
-/// The key under which the queue is.
 const QUEUE_KEY: &str = "queue";
-/// The keys of lists begin so: a cluster keeps them in one place, as a transaction wants.
+/// This hash tag puts all lists in one cluster slot, which transactions require.
 const LIST_PREFIX: &str = "{txn}:";
-/// Redis has no compare-and-set; a script is executed as one command. Nothing in it can fail after its only
-/// write, on which the meaning of errors rests.
+/// Redis has no compare-and-set command, but it runs scripts atomically. Nothing in this script can fail
+/// after its only write. Error classification depends on that.
 const COMPARE_AND_SET: &str = "if redis.call('GET', KEYS[1]) == ARGV[1] then \
                                 redis.call('SET', KEYS[1], ARGV[2]) return 1 end return 0";
 
-/// How to speak to Redis.
+/// The configuration of a Redis client.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Redis {
-    /// The user, where access is by user.
+    /// The ACL user name, if the server requires one.
     pub user: Option<String>,
-    /// The password, where there is one.
+    /// The password, if the server requires one.
     pub password: Option<String>,
-    /// Put before every key.
+    /// The prefix of every key.
     pub prefix: String,
-    /// Ask nobody but primaries, also for what replicas would answer.
+    /// Whether to send all requests, including reads, to primaries only.
     pub primaries_only: bool,
-    /// TLS, if that is wanted.
+    /// The TLS configuration, or `None` for plain TCP.
     pub security: Option<TlsConfig>,
 }
 
 #[async_trait]
 impl Protocol for Redis {
-    /// Whoever may ask primaries alone looks at the role once, as clients of Sentinel are told to: a primary that
-    /// is made a replica hangs up.
+    /// With `primaries_only`, checks the role once per connection, as Sentinel clients should. A demoted
+    /// primary closes its client connections.
     async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
         let mut connection = self.dial(address).await?;
-        // Whatever became of it, no operation was asked for.
+        // The operation has not been sent yet, so any error here is definite.
         if self.primaries_only && !role(&mut connection).await.map_err(ClientError::unsent)?.primary {
-            return Err(ClientError::unsent("it is a replica"));
+            return Err(ClientError::unsent("the server is a replica"));
         }
         Ok(Box::new(RedisConnection { connection, prefix: self.prefix.clone() }))
     }
 
-    /// By `ROLE`: a master is a primary. How far is told in bytes of its replication stream.
+    /// Queries `ROLE`. `applied` is the replication offset in bytes.
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         let mut connection = self.dial(address).await?;
-        // Which is refused while it loads its data, as `ROLE` is not.
+        // Unlike `ROLE`, `PING` fails while the server is loading its data.
         connection.call(&["PING"]).await?;
         role(&mut connection).await
     }
@@ -70,14 +69,14 @@ impl Protocol for Redis {
 
     async fn remove_all(&self, address: &str) -> Result<bool, ClientError> {
         let mut connection = self.dial(address).await?;
-        // What a replica has goes with what its primary has.
+        // Replicas receive the deletions from their primary.
         if !role(&mut connection).await?.primary {
             return Ok(false);
         }
         let mut cursor = "0".to_owned();
         loop {
             let keys = self.scan(&mut connection, &mut cursor).await?;
-            // One by one, since those of a cluster are in many slots; but all at once.
+            // Pipeline one `DEL` per key, because in a cluster the keys span many slots.
             let removals: Vec<_> = keys.into_iter().map(|key| vec!["DEL".to_owned(), key]).collect();
             for reply in connection.call_all(&removals).await? {
                 if let Reply::Error(text) = reply {
@@ -106,7 +105,7 @@ async fn role(connection: &mut RespConnection) -> Result<NodeStatus, ClientError
 }
 
 impl Redis {
-    /// Some keys that begin as ours do, from the cursor on, which is 0 again after the last ones.
+    /// Returns the next batch of keys with the client's prefix. `cursor` is 0 after the last batch.
     async fn scan(
         &self,
         connection: &mut RespConnection,
@@ -127,14 +126,14 @@ impl Redis {
         Ok(keys.iter().filter_map(key).collect())
     }
 
-    /// Connects, and says who we are.
+    /// Connects and authenticates.
     pub(crate) async fn dial(&self, address: &str) -> Result<RespConnection, ClientError> {
         let stream = Stream::connect(address, self.security.as_ref()).await?;
         let mut connection = RespConnection { stream, received: Vec::new() };
         if let Some(password) = &self.password {
             let args: Vec<&str> =
                 ["AUTH"].into_iter().chain(self.user.as_deref()).chain([password.as_str()]).collect();
-            // Whatever became of it, no operation was asked for.
+            // The operation has not been sent yet, so any error here is definite.
             connection.call(&args).await.map_err(ClientError::unsent)?;
         }
         Ok(connection)
@@ -215,8 +214,8 @@ impl Connection for RedisConnection {
 }
 
 impl RedisConnection {
-    /// All steps between `MULTI` and `EXEC`: nobody else's command comes between, and none is executed if one
-    /// was refused.
+    /// Runs the steps between `MULTI` and `EXEC`. Redis executes them without interleaving other
+    /// commands, and executes none if it rejects one while queueing.
     async fn transact(&mut self, steps: &[Value]) -> Result<Value, ClientError> {
         let commands = steps.iter().filter_map(Step::of).map(|step| {
             let list = format!("{}{LIST_PREFIX}{}", self.prefix, step.key());
@@ -231,7 +230,7 @@ impl RedisConnection {
         let done = match replies.pop() {
             Some(Reply::List(done)) => done,
             Some(Reply::Error(end)) => {
-                // The first refusal says why the whole was given up.
+                // The first error explains why the transaction was aborted.
                 let first_error = replies.iter().find_map(|reply| match reply {
                     Reply::Error(text) if end.starts_with("EXECABORT") => Some(text.as_str()),
                     _ => None,
@@ -251,7 +250,7 @@ impl RedisConnection {
                     };
                     lists.push(Value::from(elements.iter().map(element).collect::<Result<Vec<_>, _>>()?));
                 }
-                // What came before it stays done.
+                // Redis does not roll back the earlier steps, so the outcome is indeterminate.
                 other => return Err(unexpected(other)),
             }
         }
@@ -259,20 +258,20 @@ impl RedisConnection {
     }
 }
 
-/// A socket, and what came of a reply so far.
+/// A buffered connection to a Redis server.
 pub(crate) struct RespConnection {
     stream: Stream,
     received: Vec<u8>,
 }
 
 impl RespConnection {
-    /// Whether the server has not hung up, as far as is known without asking.
+    /// Returns whether the connection appears open, without sending anything.
     pub(crate) fn is_open(&self) -> bool {
-        // Nothing is under way, so whatever can be read is the end, or what nobody asked for.
+        // No request is in flight, so a readable socket means EOF or unsolicited data.
         self.stream.is_idle()
     }
 
-    /// Asks, and waits for the reply. One that is an error is an error.
+    /// Sends a command and waits for the reply. An error reply becomes `Err`.
     pub(crate) async fn call(&mut self, args: &[&str]) -> Result<Reply, ClientError> {
         self.send(&resp::request(args)).await?;
         match self.reply().await? {
@@ -281,7 +280,7 @@ impl RespConnection {
         }
     }
 
-    /// Asks several things at once, and waits for all replies, also those that are errors.
+    /// Pipelines several commands and returns all replies, including error replies.
     async fn call_all(&mut self, commands: &[Vec<String>]) -> Result<Vec<Reply>, ClientError> {
         let request = |args: &Vec<String>| {
             let args: Vec<&str> = args.iter().map(String::as_str).collect();
@@ -302,7 +301,7 @@ impl RespConnection {
         self.stream.flush().await.map_err(ClientError::unanswered)
     }
 
-    /// The next reply, whatever it is.
+    /// Reads the next reply, which may be an error reply.
     async fn reply(&mut self) -> Result<Reply, ClientError> {
         loop {
             if let Some((reply, length)) = resp::reply(&self.received).map_err(ClientError::unanswered)? {
@@ -311,7 +310,7 @@ impl RespConnection {
             }
             let read = self.stream.read_buf(&mut self.received).await;
             if read.map_err(ClientError::unanswered)? == 0 {
-                return Err(ClientError::unanswered("the server hung up"));
+                return Err(ClientError::unanswered("the server closed the connection"));
             }
         }
     }
@@ -319,5 +318,5 @@ impl RespConnection {
 
 pub(crate) fn unexpected(reply: &Reply) -> ClientError {
     let reply: String = format!("{reply:?}").chars().take(200).collect();
-    ClientError::unanswered(format!("Redis answered {reply}"))
+    ClientError::unanswered(format!("unexpected reply from Redis: {reply}"))
 }

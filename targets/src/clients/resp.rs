@@ -1,28 +1,24 @@
-//! RESP2, the protocol of Redis: requests are lists of words, replies are parsed from what came.
+//! An encoder and parser for RESP2, the Redis wire protocol.
 //!
 //! <https://redis.io/docs/latest/develop/reference/protocol-spec/>
 
-/// Longest text and longest list that is believed.
+/// The maximum accepted length of a string or list.
 const MAX_LENGTH: usize = 64 << 20;
-/// How deep lists may be nested.
+/// The maximum nesting depth of lists.
 const MAX_DEPTH: usize = 8;
 
-/// What a server answered.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply {
-    /// Nothing there.
     Nil,
-    /// A number.
     Int(i64),
-    /// Text, short or long.
+    /// A simple string or a bulk string.
     Text(String),
-    /// An error, its code first.
+    /// An error message, starting with its code.
     Error(String),
-    /// Several.
     List(Vec<Reply>),
 }
 
-/// The bytes of a request.
+/// Encodes a command.
 pub fn request(args: &[&str]) -> Vec<u8> {
     let mut bytes = format!("*{}\r\n", args.len()).into_bytes();
     for word in args {
@@ -31,10 +27,11 @@ pub fn request(args: &[&str]) -> Vec<u8> {
     bytes
 }
 
-/// The reply that `bytes` begins with and its length; `None` if it is not all there.
+/// Parses the reply at the start of `bytes` and returns it with its length, or `None` if it is
+/// incomplete.
 ///
 /// # Errors
-/// What is not this protocol.
+/// Fails if the input is not valid RESP2.
 pub fn reply(bytes: &[u8]) -> Result<Option<(Reply, usize)>, String> {
     let mut parser = Parser { bytes, at: 0 };
     Ok(parser.reply(MAX_DEPTH)?.map(|reply| (reply, parser.at)))
@@ -48,11 +45,11 @@ struct Parser<'a> {
 impl Parser<'_> {
     fn reply(&mut self, depth: usize) -> Result<Option<Reply>, String> {
         let Some(line) = self.line()? else { return Ok(None) };
-        let (kind, rest) = line.split_at_checked(1).ok_or("an empty line where a reply should be")?;
+        let (kind, rest) = line.split_at_checked(1).ok_or("expected a reply, found an empty line")?;
         Ok(Some(match kind {
             "+" => Reply::Text(rest.to_owned()),
             "-" => Reply::Error(rest.to_owned()),
-            ":" => Reply::Int(rest.parse().map_err(|_| format!("`{rest}` is no number"))?),
+            ":" => Reply::Int(rest.parse().map_err(|_| format!("`{rest}` is not a number"))?),
             "$" => match length(rest)? {
                 None => Reply::Nil,
                 Some(length) => match self.text(length)? {
@@ -62,9 +59,9 @@ impl Parser<'_> {
             },
             "*" => match length(rest)? {
                 None => Reply::Nil,
-                Some(_) if depth == 0 => return Err("lists are nested too deep".to_owned()),
+                Some(_) if depth == 0 => return Err("lists are nested too deeply".to_owned()),
                 Some(length) => {
-                    // No memory is set aside for what was only announced.
+                    // Do not preallocate: the declared length is untrusted.
                     let mut items = Vec::new();
                     for _ in 0..length {
                         match self.reply(depth - 1)? {
@@ -75,16 +72,19 @@ impl Parser<'_> {
                     Reply::List(items)
                 }
             },
-            _ => return Err(format!("`{}` is no reply of Redis", shortened(&line))),
+            _ => return Err(format!("`{}` is not a Redis reply", shortened(&line))),
         }))
     }
 
-    /// Up to the next line end.
     fn line(&mut self) -> Result<Option<String>, String> {
         let rest = &self.bytes[self.at..];
         let Some(end) = rest.windows(2).position(|pair| pair == b"\r\n") else {
-            // Whoever sends no line end for so long does not speak this protocol.
-            return if rest.len() > 64 << 10 { Err("a line without an end".to_owned()) } else { Ok(None) };
+            // No valid line is this long.
+            return if rest.len() > 64 << 10 {
+                Err("a line in the reply is too long".to_owned())
+            } else {
+                Ok(None)
+            };
         };
         self.at += end + 2;
         Ok(Some(String::from_utf8_lossy(&rest[..end]).into_owned()))
@@ -93,19 +93,19 @@ impl Parser<'_> {
     fn text(&mut self, length: usize) -> Result<Option<String>, String> {
         let Some(text) = self.bytes.get(self.at..self.at + length + 2) else { return Ok(None) };
         let Some(text) = text.strip_suffix(b"\r\n") else {
-            return Err("text that is longer than announced".to_owned());
+            return Err("a string is longer than its declared length".to_owned());
         };
         self.at += length + 2;
         Ok(Some(String::from_utf8_lossy(text).into_owned()))
     }
 }
 
-/// A length; `None` stands for nothing there.
+/// Parses a length. Returns `None` for -1, which encodes nil.
 fn length(digits: &str) -> Result<Option<usize>, String> {
     match digits.parse::<i64>() {
         Ok(-1) => Ok(None),
         Ok(length) if length >= 0 && length <= MAX_LENGTH as i64 => Ok(Some(length as usize)),
-        _ => Err(format!("`{}` is no length", shortened(digits))),
+        _ => Err(format!("`{}` is not a valid length", shortened(digits))),
     }
 }
 
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replies_are_read_whole_or_not_at_all() {
+    fn partial_reply_is_incomplete() {
         let text = b"*5\r\n$6\r\nmaster\r\n:42\r\n$-1\r\n+OK\r\n*1\r\n-ERR no\r\n:7\r\n";
         let expected = Reply::List(vec![
             Reply::Text("master".to_owned()),
@@ -130,12 +130,12 @@ mod tests {
         let whole = text.len() - 4;
         assert_eq!(reply(text), Ok(Some((expected, whole))));
         for cut in 0..whole {
-            assert_eq!(reply(&text[..cut]), Ok(None), "{cut} bytes of it");
+            assert_eq!(reply(&text[..cut]), Ok(None), "first {cut} bytes");
         }
     }
 
     #[test]
-    fn what_is_not_redis_is_an_error_and_costs_no_memory() {
+    fn rejects_malformed_replies_without_allocating() {
         for text in
             ["HTTP/1.1 400 Bad Request\r\n", "$-5\r\n", "$99999999999\r\n", ":x\r\n", "\r\n", "$1\r\nabc\r\n"]
         {
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_a_list_of_words() {
+    fn encodes_request_as_bulk_strings() {
         assert_eq!(request(&["SET", "k", "ü"]), "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2\r\nü\r\n".as_bytes());
     }
 }

@@ -1,4 +1,4 @@
-//! A store as workloads see it, whatever it speaks.
+//! The protocol-independent interface to a store.
 
 use async_trait::async_trait;
 use checkers::Value;
@@ -11,64 +11,64 @@ use crate::target::NodeStatus;
 #[doc(hidden)]
 pub use crate::compat::store::*;
 
-/// What a store is asked.
+/// A request to a store.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Request<'a> {
-    /// What a register holds; nil if nothing was ever written to it.
+    /// Reads a register. Returns nil if it was never written.
     Read {
-        /// Which register.
+        /// The register to read.
         key: &'a str,
     },
-    /// Sets a register, whatever it holds.
+    /// Writes a register unconditionally.
     Write {
-        /// Which register.
+        /// The register to write.
         key: &'a str,
-        /// To what.
+        /// The new value, never nil.
         value: &'a Value,
     },
-    /// Sets a register if it holds `from`; refused otherwise.
+    /// Writes a register if it holds `from`, and fails otherwise.
     CompareAndSet {
-        /// Which register.
+        /// The register to update.
         key: &'a str,
-        /// What it must hold.
+        /// The expected value.
         from: &'a Value,
-        /// To what it is set.
+        /// The new value.
         to: &'a Value,
     },
-    /// Puts an element into the set.
+    /// Adds an element to the set.
     Add {
-        /// Which.
+        /// The element to add, never nil.
         element: &'a Value,
     },
-    /// All elements of the set, as a list in any order.
+    /// Reads all elements of the set, as a list in any order.
     Elements,
-    /// Adds to a register, which holds a number or nothing.
+    /// Adds to a numeric register. A missing register counts as zero.
     Increment {
-        /// Which register.
+        /// The register to increment.
         key: &'a str,
-        /// How much.
+        /// The amount to add.
         by: i64,
     },
-    /// Puts an element at the end of the queue.
+    /// Appends an element to the queue.
     Enqueue {
-        /// Which.
+        /// The element to append, never nil.
         element: &'a Value,
     },
-    /// Takes the element that is first in the queue; nil if there is none.
+    /// Removes and returns the first element of the queue, or nil if it is empty.
     Dequeue,
-    /// Reads lists and appends to them, all at once or not at all; answered by the steps with what was read.
+    /// Atomically reads and appends to lists. Returns the steps with the read results filled in.
     Transact {
-        /// `["r", key, null]` and `["append", key, element]`.
+        /// The steps, each either `["r", key, null]` or `["append", key, element]`.
         steps: &'a [Value],
     },
-    /// Sets the register that is watched; answered by the revision that this made.
+    /// Writes the watched register. Returns the revision of the write.
     Publish {
-        /// To what.
+        /// The new value, never nil.
         value: &'a Value,
     },
-    /// What that register was set to from a revision on, as `[[revision, value], …]`.
+    /// Returns the changes to the watched register, as `[[revision, value], …]`.
     Watch {
-        /// The first revision that is wanted.
+        /// The first revision to return.
         from: i64,
     },
 }
@@ -76,22 +76,22 @@ pub enum Request<'a> {
 /// A step of a [`Request::Transact`].
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Step<'a> {
-    /// What is in a list.
+    /// Reads a whole list.
     Read {
-        /// Which list.
+        /// The list to read.
         key: &'a str,
     },
-    /// Puts an element at the end of a list.
+    /// Appends an element to a list.
     Append {
-        /// Which list.
+        /// The list to append to.
         key: &'a str,
-        /// What.
+        /// The element to append, never nil.
         element: &'a Value,
     },
 }
 
 impl<'a> Step<'a> {
-    /// The step that a value stands for, if it does.
+    /// Parses a step, or returns `None` if `value` is malformed.
     pub fn of(value: &'a Value) -> Option<Self> {
         let [f, key, element] = value.as_list()? else { return None };
         match (f.as_str()?, key.as_str()?) {
@@ -101,7 +101,7 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Which list it is about.
+    /// Returns the key of the list that the step accesses.
     pub fn key(&self) -> &'a str {
         match self {
             Step::Read { key } | Step::Append { key, .. } => key,
@@ -109,7 +109,7 @@ impl<'a> Step<'a> {
     }
 }
 
-/// The steps with what their reads found, in their order.
+/// Returns `steps` with the values of `found` filled into the reads, in order.
 pub fn with_read_results(steps: &[Value], found: impl IntoIterator<Item = Value>) -> Value {
     let mut found = found.into_iter();
     Value::list(steps.iter().map(|step| match (Step::of(step), step.as_list()) {
@@ -121,11 +121,11 @@ pub fn with_read_results(steps: &[Value], found: impl IntoIterator<Item = Value>
 }
 
 impl<'a> Request<'a> {
-    /// The request that an operation of a workload is, if it is one.
+    /// Parses a workload operation, or returns `None` if it matches no request.
     pub fn of(op: &'a Op) -> Option<Self> {
-        // Nil stands for what is not there, which cannot be written.
+        // Nil means "absent", so it cannot be written.
         let non_nil = |value: &'a Value| (!value.is_nil()).then_some(value);
-        // A transaction of two steps looks like a pair.
+        // Check this first, because a two-step transaction looks like a pair.
         if op.f == *"txn" {
             let steps = op.value.as_list()?;
             return steps.iter().all(|step| Step::of(step).is_some()).then_some(Request::Transact { steps });
@@ -154,7 +154,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Whether it changes nothing, so that it did not happen if it was not answered.
+    /// Returns whether the request changes nothing, so that a lost response can count as `fail`.
     pub fn is_read_only(&self) -> bool {
         match self {
             Request::Read { .. } | Request::Elements | Request::Watch { .. } => true,
@@ -165,7 +165,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// What it is about, as far as that decides who can do it: the register, or the kind of thing.
+    /// Returns the routing key: the register's name, or a fixed name for each other data structure.
     pub fn key(&self) -> &'a str {
         match self {
             Request::Read { key }
@@ -175,56 +175,58 @@ impl<'a> Request<'a> {
             Request::Add { .. } | Request::Elements => "the set",
             Request::Enqueue { .. } | Request::Dequeue => "the queue",
             Request::Transact { .. } => "the lists",
-            Request::Publish { .. } | Request::Watch { .. } => "what is watched",
+            Request::Publish { .. } | Request::Watch { .. } => "the watched register",
         }
     }
 
-    /// Why a store that has no such thing refuses it.
+    /// Returns the error for a store that does not support this request.
     pub fn unsupported(&self) -> ClientError {
         let request = format!("{self:?}");
         let name = request.split([' ', '{']).next().unwrap_or_default().to_lowercase();
-        ClientError::refused(format!("this store has no `{name}`"))
+        ClientError::refused(format!("this store does not support `{name}`"))
     }
 }
 
-/// A way to speak to stores of one kind.
+/// The client protocol of one kind of store.
 #[async_trait]
 pub trait Protocol: Send + Sync {
-    /// Connects to the server at `address`, a host and a port.
+    /// Connects to the server at `address` (`host:port`).
     ///
     /// # Errors
-    /// When there is no connection. Nothing was asked then.
+    /// Fails if no connection can be established. No operation has been sent at that point.
     async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError>;
 
-    /// Asks the server at `address` how it is.
+    /// Returns the status of the server at `address`.
     ///
     /// # Errors
-    /// When it does not answer, or not as one that serves.
+    /// Fails if the server does not respond or is not ready to serve.
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError>;
 
-    /// What these servers hold, in short: equal if the data is. `None` if such servers do not tell.
+    /// Returns a digest of each server's data, or `None` if the protocol has no digests. Servers with
+    /// equal data have equal digests.
     async fn digests(&self, _addresses: &[String]) -> Option<Vec<Result<String, String>>> {
         None
     }
 
-    /// Whether there is no key at this server that begins as ours do.
+    /// Returns whether the server has no keys with the client's prefix.
     ///
     /// # Errors
-    /// When it does not say.
+    /// Fails if the keys cannot be listed.
     async fn is_untouched(&self, _address: &str) -> Result<bool, ClientError> {
         Ok(true)
     }
 
-    /// Removes all keys that begin as ours do, as far as this server has them. `false` if another one has to do it.
+    /// Deletes this server's keys with the client's prefix. Returns `false` if another server must
+    /// delete them.
     ///
     /// # Errors
-    /// When some may be left.
+    /// Fails if some keys may remain.
     async fn remove_all(&self, _address: &str) -> Result<bool, ClientError> {
         Ok(true)
     }
 
-    /// A lock of the system, asked for at this server, if it has such a thing. There are many, by their names;
-    /// the one without a name is the one with a resource.
+    /// Returns a handle to a named lock, or `None` if the system has no locks. Only the lock with the
+    /// empty name protects a resource.
     fn lock(&self, _address: &str, _name: &str) -> Option<Box<dyn LockService>> {
         None
     }
@@ -233,24 +235,24 @@ pub trait Protocol: Send + Sync {
 /// A connection to one server.
 #[async_trait]
 pub trait Connection: Send {
-    /// Performs a request and returns what was read; nil if nothing was to be read.
+    /// Performs a request and returns its result, or nil if it has none.
     ///
-    /// May be dropped at any await, and the connection is then dropped too.
+    /// The caller may cancel the future, and then drops the connection too.
     ///
     /// # Errors
-    /// What kept it from being done, with what that means.
+    /// The error's class says whether the request may have taken effect.
     async fn perform(&mut self, request: Request<'_>) -> Result<Value, ClientError>;
 
-    /// Whether the server has not hung up, as far as is known without asking.
+    /// Returns whether the connection appears open, without sending anything.
     fn is_open(&self) -> bool;
 }
 
-/// A value as the text that a store keeps: JSON, so that a number is the digits that it has.
+/// Encodes a value for storage. The encoding is JSON, so numbers are plain digits.
 pub fn to_text(value: &Value) -> String {
     value.to_string()
 }
 
-/// The value that a store keeps as this text. Text that is no JSON stands for itself.
+/// Decodes a stored value. Text that is not valid JSON becomes a string.
 pub fn from_text(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|_| Value::from(text))
 }
@@ -260,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn operations_of_the_workloads_are_requests_and_nothing_else_is() {
+    fn parses_only_well_formed_operations() {
         let pair = |value: Value| Value::pair("r1", value);
         let (one, two) = (Value::Int(1), Value::Int(2));
         let read = Op::new("read", pair(Value::Nil));
@@ -287,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_is_answered_with_what_its_reads_found() {
+    fn transaction_result_contains_read_values() {
         let step = |f: &str, value: Value| Value::list([Value::from(f), Value::from("k"), value]);
         let steps = [step("r", Value::Nil), step("append", Value::Int(1))];
         let txn = Op::new("txn", Value::list(steps.clone()));
@@ -301,11 +303,14 @@ mod tests {
             Value::list([step("r", list), steps[1].clone()])
         );
         assert_eq!(Request::of(&Op::new("txn", Value::list([step("drop", Value::Nil)]))), None);
-        assert_eq!(Request::Dequeue.unsupported(), ClientError::refused("this store has no `dequeue`"));
+        assert_eq!(
+            Request::Dequeue.unsupported(),
+            ClientError::refused("this store does not support `dequeue`")
+        );
     }
 
     #[test]
-    fn what_is_kept_as_text_comes_back_as_it_was() {
+    fn values_round_trip_through_text() {
         for value in [Value::Int(-7), Value::from("7"), Value::from("a \"b\""), Value::pair(1, "x")] {
             assert_eq!(from_text(&to_text(&value)), value);
         }

@@ -1,5 +1,5 @@
-//! A workload's client of a store: keeps connections, bounds time, and tells what became of each
-//! operation.
+//! A workload client for any store. It reuses connections, enforces timeouts and maps errors to
+//! outcomes.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,55 +13,53 @@ use workloads::{Client, Op, Outcome};
 use super::definite::{ClientError, ErrorClass};
 use super::store::{Connection, Protocol, Request};
 
-/// How long a connection may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long to wait before all nodes are asked again.
+/// The pause after every node has been tried once.
 const ROUND_PAUSE: Duration = Duration::from_millis(50);
 
-/// How long a client waits that found nobody at home before it says so, so that a dead node is not asked
-/// a hundred thousand times a second.
+/// The pause after a failed connection to the home node, which prevents a tight loop against a dead
+/// node.
 const PAUSE_AFTER_NO_CONNECTION: Duration = Duration::from_millis(50);
 
-/// How a client chooses whom it asks.
+/// How a client chooses the node for a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Route {
-    /// Always the node where it is at home: what an isolated one says is then heard.
+    /// Always uses the home node, so that the history includes the responses of isolated nodes.
     #[default]
     Home,
-    /// Home first, every time; the others one after the other if that cannot do it. For systems that
-    /// serve at their primary alone.
+    /// Tries the home node first, then the others in turn. This suits systems in which only the primary
+    /// serves requests.
     Anywhere,
-    /// Whoever served this key last, and at first home; the others if that cannot do it. For systems whose
-    /// clients are told to keep to a primary: one that is cut off has those who know no better.
+    /// Tries the node that last served the key (initially the home node), then the others. This models
+    /// clients that stick to a primary, even after it has been isolated.
     Primary,
 }
 
-/// A client process of a store.
+/// The client of one process, on top of a [`Protocol`].
 pub struct StoreClient {
     protocol: Arc<dyn Protocol>,
     nodes: Vec<Server>,
     home: usize,
-    /// Who was asked last.
+    /// The index of the node tried last.
     current: usize,
-    /// Who served each key last, where that matters.
+    /// The node that last served each key. Only [`Route::Primary`] uses it.
     served: HashMap<String, usize>,
     route: Route,
     time_limit: Duration,
 }
 
-/// One node, as a client sees it.
 struct Server {
     name: Name,
     address: String,
-    /// Taken out while a request is under way, so that one that is given up takes it along.
+    /// `None` during a request, so that cancelling the request drops the connection.
     connection: Option<Box<dyn Connection>>,
 }
 
 impl StoreClient {
-    /// A client that is at home on the node `home` of `nodes`, names and addresses.
+    /// Creates a client for `nodes`, given as names and addresses. `home` is the index of its home node.
     ///
-    /// `op_timeout` is when the runner gives up a call; we do a little earlier, so that a read that
-    /// was not answered is a `fail` and not an `info`.
+    /// `op_timeout` is the runner's timeout. The client gives up slightly earlier, so that an unanswered
+    /// read is recorded as `fail` rather than `info`.
     pub fn new(
         protocol: Arc<dyn Protocol>,
         nodes: impl IntoIterator<Item = (Name, String)>,
@@ -86,7 +84,7 @@ impl StoreClient {
         let deadline = Instant::now() + self.time_limit;
         let first = match self.route {
             Route::Home | Route::Anywhere => self.home,
-            // A key that is new is where others are, if they are all in one place.
+            // Try a new key at the current node, which is correct if there is a single primary.
             Route::Primary => self.served.get(request.key()).copied().unwrap_or(self.current),
         };
         self.current = first;
@@ -114,14 +112,13 @@ impl StoreClient {
         }
     }
 
-    /// Whether there is a connection to whom was asked last.
     fn is_connected(&self) -> bool {
         self.nodes.get(self.current).is_some_and(|server| server.connection.is_some())
     }
 
     async fn attempt(&mut self, request: Request<'_>, deadline: Instant) -> Result<Value, ClientError> {
         let Some(server) = self.nodes.get_mut(self.current) else {
-            return Err(ClientError::unsent("there is no node"));
+            return Err(ClientError::unsent("the cluster has no such node"));
         };
         let mut connection = match server.connection.take().filter(|connection| connection.is_open()) {
             Some(connection) => connection,
@@ -129,7 +126,7 @@ impl StoreClient {
                 Ok(connected) => connected?,
                 Err(_) => {
                     return Err(ClientError::unsent(format!(
-                        "no connection to {} within {} ms",
+                        "cannot connect to {} within {} ms",
                         server.name,
                         CONNECT_TIMEOUT.as_millis()
                     )));
@@ -139,12 +136,12 @@ impl StoreClient {
         let answer = match timeout_at(deadline, connection.perform(request)).await {
             Ok(answer) => answer,
             Err(_) => Err(ClientError::unanswered(format!(
-                "no answer from {} within {} ms",
+                "no response from {} within {} ms",
                 server.name,
                 self.time_limit.as_millis()
             ))),
         };
-        // What is in doubt may yet be answered, and must not be taken for the answer to the next.
+        // After an indeterminate error, a late response could be mistaken for the next one.
         if !matches!(&answer, Err(error) if error.meaning == ErrorClass::Doubtful) {
             server.connection = Some(connection);
         }
@@ -157,7 +154,7 @@ impl Client for StoreClient {
     async fn invoke(&mut self, op: &Op) -> Outcome {
         let Some(request) = Request::of(op) else {
             return Outcome::Fail(Value::from(format!(
-                "a store has no operation `{}` with {}",
+                "this store does not support `{}` with {}",
                 op.f, op.value
             )));
         };
@@ -191,7 +188,7 @@ mod tests {
     use super::*;
     use crate::target::NodeStatus;
 
-    /// Servers that answer as told, by address; who was asked is written down.
+    /// Returns a scripted response for each address and records the addresses used.
     struct FakeProtocol {
         answers: fn(&str) -> Result<Value, ClientError>,
         asked: Arc<Mutex<Vec<String>>>,
@@ -213,7 +210,7 @@ mod tests {
             Ok(Box::new(FakeConnection { address: address.to_owned(), answers: self.answers, asked }))
         }
         async fn status(&self, _: &str) -> Result<NodeStatus, ClientError> {
-            Err(ClientError::unsent("nobody asks"))
+            Err(ClientError::unsent("not used in these tests"))
         }
     }
 
@@ -228,7 +225,7 @@ mod tests {
         }
     }
 
-    /// What a write and a read come to on these nodes, and who was asked.
+    /// Runs a write and a read. Returns both outcomes and the addresses used.
     async fn outcomes(
         addresses: &[&str],
         route: Route,
@@ -245,7 +242,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_write_in_doubt_is_info_and_a_read_in_doubt_is_a_failure() {
+    async fn unanswered_write_is_info_and_unanswered_read_is_fail() {
         let (write, read, _) =
             outcomes(&["a"], Route::Anywhere, |_| Err(ClientError::unanswered("it hung up"))).await;
         assert_eq!(write, Outcome::Info(Value::from("it hung up")));
@@ -253,17 +250,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_client_stays_at_home_unless_told_otherwise() {
+    async fn home_route_never_uses_other_nodes() {
         let began = Instant::now();
         let (write, read, asked) = outcomes(&["down", "b"], Route::Home, |_| Ok(Value::Int(5))).await;
-        assert!(began.elapsed() >= 2 * PAUSE_AFTER_NO_CONNECTION, "nobody is asked all the time");
+        assert!(began.elapsed() >= 2 * PAUSE_AFTER_NO_CONNECTION, "the client must pause");
         assert_eq!(write, Outcome::Fail(Value::from("connection refused")));
         assert_eq!(read, write);
         assert!(asked.is_empty());
     }
 
     #[tokio::test]
-    async fn whoever_may_go_anywhere_ends_at_the_node_that_serves() {
+    async fn failover_routes_find_the_serving_node() {
         let serves_at_c = |address: &str| match address {
             "c" => Ok(Value::Int(5)),
             _ => Err(ClientError::redis("READONLY I follow")),
@@ -273,8 +270,8 @@ mod tests {
         assert_eq!(read, Outcome::Ok(Value::pair("r", 5)));
         assert_eq!(asked, ["b", "c", "b", "c"]);
         let (.., asked) = outcomes(&["down", "b", "c"], Route::Primary, serves_at_c).await;
-        assert_eq!(asked, ["b", "c", "c"], "the primary is known then");
-        // What was refused for good is refused elsewhere too.
+        assert_eq!(asked, ["b", "c", "c"], "the client remembers the primary");
+        // A final rejection is not retried on other nodes.
         let (write, _, asked) =
             outcomes(&["a", "b"], Route::Anywhere, |_| Err(ClientError::refused("no"))).await;
         assert_eq!((write, asked.len()), (Outcome::Fail(Value::from("no")), 2));

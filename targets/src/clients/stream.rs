@@ -1,4 +1,4 @@
-//! Connections to servers, plain or by TLS.
+//! TCP connections with optional TLS.
 
 use std::io;
 use std::os::fd::AsRawFd;
@@ -23,15 +23,15 @@ use crate::user_file::{self, CONFIG_MIB};
 #[doc(hidden)]
 pub use crate::compat::stream::*;
 
-/// Whom Debian's systems trust.
+/// The location of the trusted CA certificates on Debian.
 const SYSTEM_CA_BUNDLE: &str = "/etc/ssl/certs/ca-certificates.crt";
 
-/// How connections are secured, and whom we trust.
+/// The TLS settings of a client: trusted CAs and an optional client certificate.
 #[derive(Clone)]
 pub struct TlsConfig(Arc<ClientConfig>);
 
 impl std::fmt::Debug for TlsConfig {
-    /// Without the key that is in it.
+    /// Omits the contents, which include the private key.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("TLS")
     }
@@ -46,23 +46,24 @@ impl PartialEq for TlsConfig {
 impl Eq for TlsConfig {}
 
 impl TlsConfig {
-    /// Trusts the authorities in this PEM file, or those of the system; shows the certificate and its key if
-    /// the server wants to know who we are.
+    /// Trusts the CAs in the PEM file `authorities`, or the system's CAs by default. `identity` is a
+    /// client certificate and its key.
     ///
     /// # Errors
-    /// A file that cannot be read or does not have what it should.
+    /// Fails if a file is unreadable or lacks the expected certificate or key.
     pub fn new(authorities: Option<&Path>, identity: Option<(&Path, &Path)>) -> Result<Self, String> {
         let from = authorities.unwrap_or(Path::new(SYSTEM_CA_BUNDLE));
         let mut roots = RootCertStore::empty();
         for authority in certificates(from)? {
-            // One that is broken does not make the others useless.
+            // Skip invalid certificates, since the others are still usable.
             let _ = roots.add(authority);
         }
         if roots.is_empty() {
-            return Err(format!("{}: there is no certificate in it that could be trusted", from.display()));
+            return Err(format!("{}: the file contains no usable CA certificate", from.display()));
         }
-        // The other one is written in C and wants CMake, for what no database speaks so far.
-        #[expect(deprecated, reason = "it lacks algorithms against quantum computers")]
+        // The other provider is written in C and needs CMake, and no database uses its extra algorithms
+        // yet.
+        #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
         let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
@@ -91,19 +92,19 @@ fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     read.map_err(|error| format!("{}: {error}", file.display()))
 }
 
-/// A connection.
+/// A connection to a server.
 pub enum Stream {
-    /// Whoever is on the way can read it.
+    /// An unencrypted connection.
     Plain(TcpStream),
-    /// By TLS.
+    /// A TLS connection.
     Secure(Box<TlsStream<TcpStream>>),
 }
 
 impl Stream {
-    /// Connects to `address`, a host and a port.
+    /// Connects to `address` (`host:port`).
     ///
     /// # Errors
-    /// When there is no connection, or none that can be trusted.
+    /// Fails if the connection or the TLS handshake fails.
     pub async fn connect(address: &str, security: Option<&TlsConfig>) -> Result<Self, ClientError> {
         let stream = TcpStream::connect(address).await.map_err(ClientError::unsent)?;
         stream.set_nodelay(true).map_err(ClientError::unsent)?;
@@ -113,11 +114,10 @@ impl Stream {
         let secured = TlsConnector::from(Arc::clone(config)).connect(name, stream).await;
         secured
             .map(|stream| Stream::Secure(Box::new(stream)))
-            .map_err(|error| ClientError::unsent(format!("no TLS with {address}: {error}")))
+            .map_err(|error| ClientError::unsent(format!("TLS handshake with {address} failed: {error}")))
     }
 
-    /// Whether the server has neither hung up nor said what nobody asked for, as far as is known without
-    /// asking.
+    /// Returns whether the connection appears open and has no unsolicited data. Sends nothing.
     pub fn is_idle(&self) -> bool {
         let socket = match self {
             Stream::Plain(stream) => stream,
@@ -126,7 +126,7 @@ impl Stream {
         let peeked = recv(socket.as_raw_fd(), &mut [0], MsgFlags::MSG_PEEK | MsgFlags::MSG_DONTWAIT);
         match peeked {
             Err(error) => error == Errno::EAGAIN,
-            // TLS has things to say of its own.
+            // Pending bytes may be TLS control messages.
             Ok(bytes) => bytes > 0 && matches!(self, Stream::Secure(_)),
         }
     }

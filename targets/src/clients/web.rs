@@ -1,5 +1,4 @@
-//! HTTP/1.1 over one connection that is kept: requests one after the other, each known to have been
-//! sent or not.
+//! An HTTP/1.1 client on one persistent connection. Its errors say whether the request was sent.
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
@@ -16,58 +15,57 @@ use super::stream::{Stream, TlsConfig};
 #[doc(hidden)]
 pub use crate::compat::web::*;
 
-/// The largest answer that is read.
+/// The maximum size of a response body, in bytes.
 const MAX_BODY: usize = 64 << 20;
 
-/// What is asked.
+/// An HTTP request with a text body.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HttpRequest {
-    /// `GET`, `PUT`, …
+    /// The method, such as `GET`.
     pub method: String,
-    /// With the query: `/v1/kv/a?consistent`.
+    /// The path and query, such as `/v1/kv/a?consistent`.
     pub path: String,
-    /// Names and values.
+    /// Additional headers, as names and values.
     pub headers: Vec<(String, String)>,
-    /// What is sent along.
+    /// The body, which may be empty.
     pub body: String,
 }
 
 impl HttpRequest {
-    /// The content of this path.
+    /// Creates a `GET` request.
     pub fn get(path: &str) -> Self {
         HttpRequest { method: "GET".to_owned(), path: path.to_owned(), ..HttpRequest::default() }
     }
 
-    /// A JSON document sent to this path.
+    /// Creates a `POST` request with a JSON body.
     pub fn post_json(path: &str, body: &serde_json::Value) -> Self {
         let headers = vec![("content-type".to_owned(), "application/json".to_owned())];
         HttpRequest { method: "POST".to_owned(), path: path.to_owned(), headers, body: body.to_string() }
     }
 }
 
-/// What a server answered.
+/// A complete HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpResponse {
-    /// Such as 200.
+    /// The status code, such as 200.
     pub status: u16,
-    /// The text that came with it.
+    /// The body, with invalid UTF-8 replaced.
     pub body: String,
 }
 
 impl HttpResponse {
-    /// Whether the status says that it was done.
+    /// Returns whether the status is 2xx.
     pub fn is_success(&self) -> bool {
         (200..300).contains(&self.status)
     }
 }
 
-/// A connection to a server.
+/// A persistent HTTP connection that sends one request at a time.
 pub struct WebConnection {
     sender: SendRequest<Full<Bytes>>,
-    /// Moves the bytes; ends with us.
+    /// The task that performs the connection's I/O. It is aborted on drop.
     driver: JoinHandle<()>,
     host: HeaderValue,
-    /// Who we are, once that was found out.
     authorization: Option<HeaderValue>,
 }
 
@@ -78,47 +76,47 @@ impl Drop for WebConnection {
 }
 
 impl WebConnection {
-    /// Connects to `address`, a host and a port.
+    /// Connects to `address` (`host:port`).
     ///
     /// # Errors
-    /// When there is no connection.
+    /// Fails if no connection can be established.
     pub async fn open(address: &str) -> Result<Self, ClientError> {
         Self::open_with_tls(address, None).await
     }
 
-    /// The same, by TLS if there is a word about it.
+    /// Connects to `address`, using TLS if `security` is given.
     ///
     /// # Errors
-    /// When there is no connection, or none that can be trusted.
+    /// Fails if the connection or the TLS handshake fails.
     pub async fn open_with_tls(address: &str, security: Option<&TlsConfig>) -> Result<Self, ClientError> {
         let host = HeaderValue::from_str(address).map_err(ClientError::unsent)?;
         let stream = Stream::connect(address, security).await?;
         let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(ClientError::unsent)?;
         let driver = tokio::spawn(async move {
-            // Its end is seen by whoever asks.
+            // A connection error surfaces in the next request.
             let _ = connection.await;
         });
         Ok(WebConnection { sender, driver, host, authorization: None })
     }
 
-    /// Sends this as `Authorization` with every request from now on.
+    /// Sets the `Authorization` header of all later requests.
     ///
     /// # Errors
-    /// When it cannot stand in a header.
+    /// Fails if `token` is not a valid header value.
     pub fn authorize(&mut self, token: &str) -> Result<(), ClientError> {
         self.authorization = Some(HeaderValue::from_str(token).map_err(ClientError::unsent)?);
         Ok(())
     }
 
-    /// Whether another request may be tried on it.
+    /// Returns whether the connection can take another request.
     pub fn is_open(&self) -> bool {
         !self.sender.is_closed()
     }
 
-    /// Asks, and waits for the whole answer.
+    /// Sends a request and waits for the complete response.
     ///
     /// # Errors
-    /// When it could not be sent, or was not answered.
+    /// Fails if the request cannot be sent or the response is incomplete.
     pub async fn ask(&mut self, ask: &HttpRequest) -> Result<HttpResponse, ClientError> {
         let response = self.send(ask).await?;
         let status = response.status().as_u16();
@@ -127,10 +125,10 @@ impl WebConnection {
         Ok(HttpResponse { status, body: String::from_utf8_lossy(&body).into_owned() })
     }
 
-    /// Asks for what comes line by line, and has no end.
+    /// Sends a request whose response is an unbounded stream of lines.
     ///
     /// # Errors
-    /// When it could not be sent, or no answer begins.
+    /// Fails if the request cannot be sent or no response starts.
     pub async fn listen(mut self, ask: &HttpRequest) -> Result<Lines, ClientError> {
         let body = self.send(ask).await?.into_body();
         Ok(Lines { body, received: Vec::new(), _web: self })
@@ -140,7 +138,7 @@ impl WebConnection {
         let request = self.request(ask).map_err(ClientError::unsent)?;
         self.sender.ready().await.map_err(ClientError::unsent)?;
         self.sender.try_send_request(request).await.map_err(|mut error| {
-            // It is handed back if not a byte of it was written.
+            // hyper returns the request only if it wrote none of it.
             let unsent = error.take_message().is_some();
             let error = error.into_error();
             if unsent { ClientError::unsent(error) } else { ClientError::unanswered(error) }
@@ -149,8 +147,9 @@ impl WebConnection {
 
     fn request(&self, ask: &HttpRequest) -> Result<Request<Full<Bytes>>, String> {
         let HttpRequest { method, path, headers, body } = ask;
-        let method = Method::from_bytes(method.as_bytes()).map_err(|_| format!("`{method}` is no method"))?;
-        let path: Uri = path.parse().map_err(|error| format!("the path `{path}`: {error}"))?;
+        let method = Method::from_bytes(method.as_bytes())
+            .map_err(|_| format!("`{method}` is not a valid HTTP method"))?;
+        let path: Uri = path.parse().map_err(|error| format!("invalid path `{path}`: {error}"))?;
         let mut request = Request::new(Full::new(Bytes::from(body.clone())));
         *request.method_mut() = method;
         *request.uri_mut() = path;
@@ -159,7 +158,7 @@ impl WebConnection {
             request.headers_mut().insert(AUTHORIZATION, authorization.clone());
         }
         for (name, value) in headers {
-            let bad = |error: &dyn std::fmt::Display| format!("the header `{name}`: {error}");
+            let bad = |error: &dyn std::fmt::Display| format!("invalid header `{name}`: {error}");
             let header: HeaderName = name.parse().map_err(|error| bad(&error))?;
             request.headers_mut().insert(header, value.parse().map_err(|error| bad(&error))?);
         }
@@ -167,7 +166,7 @@ impl WebConnection {
     }
 }
 
-/// An answer that comes line by line.
+/// A streaming response body, read line by line.
 pub struct Lines {
     body: Incoming,
     received: Vec<u8>,
@@ -175,10 +174,10 @@ pub struct Lines {
 }
 
 impl Lines {
-    /// The next line. May be dropped at any await, and asked for again.
+    /// Returns the next line. This method is cancel safe.
     ///
     /// # Errors
-    /// When there is none any more, or one without an end.
+    /// Fails if the stream ends or a line is too long.
     pub async fn next(&mut self) -> Result<String, ClientError> {
         loop {
             if let Some(end) = self.received.iter().position(|byte| *byte == b'\n') {
@@ -186,32 +185,32 @@ impl Lines {
                 return Ok(String::from_utf8_lossy(&line[..end]).into_owned());
             }
             if self.received.len() > MAX_BODY {
-                return Err(ClientError::unanswered("a line without an end"));
+                return Err(ClientError::unanswered("a line in the response is too long"));
             }
             match self.body.frame().await {
                 Some(Ok(frame)) => {
                     self.received.extend_from_slice(frame.data_ref().map(Bytes::as_ref).unwrap_or_default());
                 }
                 Some(Err(error)) => return Err(ClientError::unanswered(error)),
-                None => return Err(ClientError::unanswered("the server has ended the answer")),
+                None => return Err(ClientError::unanswered("the server ended the response stream")),
             }
         }
     }
 }
 
-/// The address and the path of an `http://` URL.
+/// Splits an `http://` URL into an address and a path.
 ///
 /// # Errors
-/// What is none.
+/// Fails if the URL is invalid or has another scheme.
 pub fn split_url(url: &str) -> Result<(String, String), String> {
-    let uri: Uri = url.parse().map_err(|error| format!("`{url}` is no URL: {error}"))?;
+    let uri: Uri = url.parse().map_err(|error| format!("`{url}` is not a valid URL: {error}"))?;
     match (uri.scheme_str(), uri.authority()) {
         (Some("http"), Some(authority)) => {
             let port = authority.port_u16().unwrap_or(80);
             let path = uri.path_and_query().map_or("/", |path| path.as_str());
             Ok((format!("{}:{port}", authority.host()), path.to_owned()))
         }
-        _ => Err(format!("`{url}` is no URL that is understood here; write http://HOST:PORT/PATH")),
+        _ => Err(format!("unsupported URL `{url}`; expected http://HOST:PORT/PATH")),
     }
 }
 
@@ -220,7 +219,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_url_is_an_address_and_a_path() {
+    fn splits_url_into_address_and_path() {
         let parts = |url: &str| split_url(url).map(|(address, path)| format!("{address} {path}"));
         assert_eq!(parts("http://10.0.0.1:2379/health?x=1").unwrap(), "10.0.0.1:2379 /health?x=1");
         assert_eq!(parts("http://localhost").unwrap(), "localhost:80 /");

@@ -1,7 +1,7 @@
-//! ZooKeeper: registers are znodes, and so is each element of the set.
+//! A ZooKeeper client. Each register and each set element is a znode.
 //!
-//! A read is answered by the server that was asked, which may be behind the others; who wants more says `sync`
-//! first. <https://zookeeper.apache.org/doc/r3.8.0/zookeeperInternals.html>
+//! A server answers reads from its local state, which may be stale unless the client calls `sync` first.
+//! See <https://zookeeper.apache.org/doc/r3.8.0/zookeeperInternals.html>.
 
 pub mod lock;
 mod wire;
@@ -20,14 +20,14 @@ use wire::{Code, CreateMode, Node, Session};
 
 /// The parent of the set's elements.
 const SET: &str = "/set";
-/// How often a change is tried when others come between.
+/// The maximum number of attempts for an update that conflicts with other clients.
 const ATTEMPTS: usize = 20;
-/// How long a server keeps the session of a client that says nothing. One of a store does not need it.
+/// The session timeout. Store operations do not depend on it.
 const SESSION_MS: i32 = 2_000;
-/// The longest answer to a question about the server.
+/// The maximum size of a response to `srvr`.
 const MAX_RESPONSE_BYTES: u64 = 64 << 10;
 
-/// How to speak to ZooKeeper.
+/// The configuration of a ZooKeeper client.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ZooKeeper {
     /// Whether a read waits until its server has caught up with the leader.
@@ -41,7 +41,7 @@ impl Protocol for ZooKeeper {
         Ok(Box::new(ZooKeeperConnection { session, sync: self.sync }))
     }
 
-    /// By the command `srvr`. The epoch is in the upper half of the last change's number.
+    /// Runs the `srvr` command. The epoch is the upper 32 bits of the last zxid.
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         let mut stream = TcpStream::connect(address).await.map_err(ClientError::unsent)?;
         stream.write_all(b"srvr").await.map_err(ClientError::unanswered)?;
@@ -49,7 +49,7 @@ impl Protocol for ZooKeeper {
         stream.take(MAX_RESPONSE_BYTES).read_to_string(&mut answer).await.map_err(ClientError::unanswered)?;
         let field = |name: &str| answer.lines().find_map(|line| line.strip_prefix(name));
         let mode = field("Mode: ").ok_or_else(|| {
-            ClientError::unanswered(answer.lines().next().unwrap_or("it answers nothing").to_owned())
+            ClientError::unanswered(answer.lines().next().unwrap_or("the response is empty").to_owned())
         })?;
         let last = field("Zxid: 0x").and_then(|digits| u64::from_str_radix(digits, 16).ok());
         Ok(NodeStatus {
@@ -107,7 +107,7 @@ impl Connection for ZooKeeperConnection {
 }
 
 impl ZooKeeperConnection {
-    /// What a znode holds, and its version.
+    /// Returns the value and version of a znode, if it exists.
     async fn find(&mut self, path: &str) -> Result<Option<(Value, i32)>, ClientError> {
         match self.session.get(path).await {
             Ok(Node { data, version, .. }) => Ok(Some((from_text(&String::from_utf8_lossy(&data)), version))),
@@ -123,7 +123,7 @@ impl ZooKeeperConnection {
         }
     }
 
-    /// Whatever it holds. The first one to come makes the znode.
+    /// Writes unconditionally, creating the znode if needed.
     async fn write(&mut self, path: &str, value: &Value) -> Result<Value, ClientError> {
         let bytes = to_text(value);
         match self.session.set(path, bytes.as_bytes(), wire::ANY_VERSION).await {
@@ -156,7 +156,7 @@ impl ZooKeeperConnection {
                 done => return done.map(|()| Value::Nil),
             }
         }
-        Err(ClientError::refused("others have changed it every time"))
+        Err(ClientError::refused("every attempt conflicted with another client"))
     }
 
     async fn add(&mut self, element: &Value) -> Result<Value, ClientError> {
@@ -167,7 +167,7 @@ impl ZooKeeperConnection {
             done = self.session.create(&path, b"", CreateMode::Persistent).await;
         }
         match done {
-            // One that was there already is there now.
+            // Adding an existing element succeeds.
             Err(error) if Code::NodeExists.is(&error) => Ok(Value::Nil),
             done => done.map(|_| Value::Nil),
         }

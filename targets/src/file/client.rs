@@ -1,4 +1,4 @@
-//! `[client]`: how the clients of a target that a file describes speak to it.
+//! The `[client]` table of a target file.
 
 use std::sync::Arc;
 
@@ -14,12 +14,12 @@ use crate::clients::store_client::Route;
 use crate::clients::zookeeper::ZooKeeper;
 use crate::endpoints;
 
-/// `[client]` as it is written.
+/// The parsed `[client]` table.
 #[derive(Debug)]
 pub struct ClientDefinition {
-    /// Where clients reach a node.
+    /// The address at which clients reach a node.
     pub address: Text,
-    /// Which nodes a client asks, unless it reads from the primary only.
+    /// The route to use unless `reads = "primary"`.
     route: Route,
     /// `any` or `primary`, for the protocols that have no kinds of read of their own.
     reads_from: Option<Text>,
@@ -57,10 +57,7 @@ const PROTOCOLS: &[(&str, Kind)] = &[
 ];
 
 impl ClientDefinition {
-    /// Reads `[client]`.
-    ///
-    /// # Errors
-    /// The first thing that is wrong.
+    /// Parses `[client]`.
     pub fn read(field: &Field) -> Result<Self, FileError> {
         let table = field.table()?;
         let protocol =
@@ -89,11 +86,13 @@ impl ClientDefinition {
             Kind::ZooKeeper => Speaks::ZooKeeper { reads: text("reads")? },
             Kind::Http => Speaks::Http(Arc::new(Rules::read(&table)?)),
             Kind::Program => Speaks::Program {
-                command: table.required("command", "the program that is the client")?.texts()?,
+                command: table
+                    .required("command", "set it to the client program and its arguments")?
+                    .texts()?,
                 cas: table.field("cas").map_or(Ok(true), |field| field.flag())?,
             },
         };
-        let address = table.required("address", "such as \"{{ node.client_ip }}:6379\"")?.text()?;
+        let address = table.required("address", "for example \"{{ node.client_ip }}:6379\"")?.text()?;
         let route = if table.flag("anywhere")? { Route::Anywhere } else { Route::Home };
         let reads_from = text("reads")?.filter(|_| !matches!(protocol, Kind::Etcd | Kind::ZooKeeper));
         Ok(ClientDefinition { address, route, reads_from, speaks })
@@ -104,10 +103,7 @@ impl ClientDefinition {
         kind_of_read(&self.reads_from, given, ["any", "primary"])
     }
 
-    /// Which nodes a client asks.
-    ///
-    /// # Errors
-    /// An invalid `reads`.
+    /// Returns how a client chooses its node.
     pub fn route(&self, templates: &Templates, scope: &Scope) -> Result<Route, FileError> {
         Ok(match (self.reads_primary(templates, scope)?, self.reports_primary()) {
             (false, _) => self.route,
@@ -117,10 +113,10 @@ impl ClientDefinition {
         })
     }
 
-    /// `primary`, if clients need it to choose their node.
+    /// Returns `primary` if clients need it to choose their node.
     ///
     /// # Errors
-    /// They need it and the file lacks it; an invalid `reads`.
+    /// Fails if `[primary]` is needed but missing, or if `reads` is invalid.
     pub fn role_probe<'p>(
         &self,
         primary: Option<&'p Arc<Primary>>,
@@ -133,7 +129,7 @@ impl ClientDefinition {
         primary.map(Some).ok_or_else(|| reads.location.error(missing))
     }
 
-    /// The workloads that its protocol can do.
+    /// Returns the workloads that the protocol supports.
     pub fn workloads(&self) -> Vec<&'static str> {
         match &self.speaks {
             Speaks::Http(rules) => rules.workloads(),
@@ -151,12 +147,12 @@ impl ClientDefinition {
         matches!(self.speaks, Speaks::Program { .. })
     }
 
-    /// Whether its protocol tells who is primary.
+    /// Returns whether the protocol can report which node is primary.
     pub fn reports_primary(&self) -> bool {
         !matches!(self.speaks, Speaks::Http(_) | Speaks::Program { .. })
     }
 
-    /// Whether registers can be compared and set.
+    /// Returns whether the client supports compare-and-set.
     pub fn compares_and_sets(&self) -> bool {
         match &self.speaks {
             Speaks::Http(rules) => rules.compares_and_sets(),
@@ -165,7 +161,7 @@ impl ClientDefinition {
         }
     }
 
-    /// What servers speak that are there already, if they can be spoken to without this file.
+    /// Returns the protocol to use with `--endpoint`, if that is supported.
     pub fn elsewhere(&self) -> Option<endpoints::Kind> {
         match &self.speaks {
             Speaks::Redis { .. } => Some(endpoints::Kind::Redis),
@@ -174,15 +170,12 @@ impl ClientDefinition {
         }
     }
 
-    /// Whether its protocol can add members to a cluster, and remove them.
+    /// Returns whether the protocol can add and remove cluster members.
     pub fn changes_members(&self) -> bool {
         matches!(self.speaks, Speaks::Etcd { .. })
     }
 
-    /// Who speaks, with the words that the scope gives.
-    ///
-    /// # Errors
-    /// A template that is wrong.
+    /// Renders the client's settings for one node.
     pub fn transport(&self, templates: &Arc<Templates>, scope: &Scope) -> Result<Transport, FileError> {
         let text = |text: &Option<Text>| text.as_ref().map(|text| templates.render(text, scope)).transpose();
         let primaries_only = self.reads_primary(templates, scope)?;
@@ -222,10 +215,7 @@ impl ClientDefinition {
         }))
     }
 
-    /// Everything but the address is right for a node.
-    ///
-    /// # Errors
-    /// The first template that is wrong.
+    /// Checks every template except the address for one node.
     pub fn check(&self, templates: &Arc<Templates>, scope: &Scope) -> Result<(), FileError> {
         self.transport(templates, scope)?;
         match &self.speaks {
@@ -246,10 +236,10 @@ fn kind_of_read(field: &Option<Text>, given: Option<String>, kinds: [&str; 2]) -
     }
 }
 
-/// Who speaks to a node.
+/// How operations reach a node.
 pub enum Transport {
-    /// We, by a protocol.
+    /// Through a built-in protocol.
     Store(Arc<dyn Protocol>),
-    /// A program, started so.
+    /// Through a client program with this command line.
     Program(Vec<String>),
 }

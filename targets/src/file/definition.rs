@@ -1,4 +1,4 @@
-//! What a target file can say. `docs/targets.md` tells it to users, field by field.
+//! The top-level fields of a target file. `docs/targets.md` documents each field.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -13,9 +13,7 @@ use super::fields::{Field, FileError, Location, Source, Table, Text};
 use super::node::{NodeDefinition, node_name};
 use super::probes::Primary;
 
-/// More nodes than this are no cluster that anybody tests.
 const MAX_NODES: i64 = 1000;
-/// Longest name of a target, in bytes.
 const MAX_NAME_BYTES: usize = 40;
 
 const FIELDS: &[&str] = &[
@@ -36,28 +34,28 @@ const FIELDS: &[&str] = &[
     "packages",
 ];
 
-/// A target as its file has it: every field known, templates not yet filled in.
+/// A parsed target file whose templates have not been rendered yet.
 #[derive(Debug)]
 pub struct Definition {
     pub name: String,
     pub summary: String,
     pub workloads: Vec<&'static str>,
-    /// How many nodes it can have, and where that is said.
+    /// The supported cluster sizes.
     pub nodes: RangeInclusive<usize>,
     pub nodes_location: Location,
-    /// Whether its servers never talk to each other.
+    /// Whether the servers never communicate with each other.
     pub independent_servers: bool,
     pub ports: BTreeMap<String, u16>,
     pub options: Vec<OptionDefinition>,
     pub peers: Option<Peers>,
     pub node: NodeDefinition,
-    /// What is different on some nodes, by their names.
+    /// The `[nodes.NAME]` tables, by node name.
     pub overrides: BTreeMap<String, NodeDefinition>,
     pub client: ClientDefinition,
     pub primary: Option<Arc<Primary>>,
-    /// Where other members reach a node, if members can come and go.
+    /// The peer URL of a node, if the target supports membership changes.
     pub membership: Option<Text>,
-    /// What must be installed: a package of Debian's, and a program or a file of it.
+    /// The required Debian packages, each with a program or file that it installs.
     pub packages: Vec<(String, Text)>,
 }
 
@@ -67,33 +65,30 @@ pub struct OptionDefinition {
     pub name: String,
     pub default: String,
     pub summary: String,
-    /// All values there are; none if any will do.
+    /// The allowed values. If empty, any value is allowed.
     pub values: Vec<String>,
-    /// Whether nothing that a run stores may tell its value.
+    /// Whether the value must be kept out of stored runs.
     pub secret: bool,
 }
 
-/// How `{{ peers }}` is written.
+/// The format of `{{ peers }}`.
 #[derive(Debug)]
 pub struct Peers {
-    /// One of them, who is `peer`.
+    /// The template for one peer, with the variable `peer`.
     pub each: Text,
-    /// What stands between two.
+    /// The separator between peers.
     pub join: String,
-    /// Whether a node is among its own peers.
+    /// Whether the list includes the node itself.
     pub with_self: bool,
 }
 
 impl Definition {
-    /// Reads all of a file; `base_dir` is the folder that it is in.
-    ///
-    /// # Errors
-    /// The first thing that is wrong.
+    /// Parses a target file located in `base_dir`, stopping at the first error.
     pub fn read(source: &Source, table: &Spanned<DeTable>, base_dir: &Path) -> Result<Self, FileError> {
         let top = Table::whole(source, table.get_ref());
         top.reject_unknown(FIELDS)?;
-        let node = top.required("node", "how a server is started: [node] command = \"…\"")?;
-        let client = top.required("client", "how to speak to a node: [client] protocol = \"redis\"")?;
+        let node = top.required("node", "add a [node] table with command = \"…\"")?;
+        let client = top.required("client", "add a [client] table, for example with protocol = \"redis\"")?;
         let client = ClientDefinition::read(&client)?;
         let (nodes, nodes_location) = sizes(&top)?;
         Ok(Definition {
@@ -103,7 +98,7 @@ impl Definition {
             },
             summary: match top.text("summary")? {
                 Some(summary) => summary.text,
-                None => format!("as {} has it", source.file.display()),
+                None => format!("defined in {}", source.file.display()),
             },
             workloads: match top.field("workloads") {
                 Some(field) => field.list()?.iter().map(workload).collect::<Result<_, _>>()?,
@@ -127,8 +122,9 @@ impl Definition {
     }
 }
 
-/// Unless the file says otherwise, servers are independent if they are all alike, it names no peers, and the client
-/// is a program, since no built-in client combines several servers. A wrong `true` disables partitions of remote nodes.
+/// Reads or infers `independent_servers`. Servers count as independent if they are configured alike, no
+/// template refers to peers, and the client is a program (no built-in client combines several servers).
+/// The rule is conservative, because a wrong `true` disables partitions of remote nodes.
 fn independent_servers(source: &Source, top: &Table, client: &ClientDefinition) -> Result<bool, FileError> {
     if let Some(field) = top.field("independent_servers") {
         return field.flag();
@@ -143,7 +139,7 @@ fn independent_servers(source: &Source, top: &Table, client: &ClientDefinition) 
     Ok(client.is_program() && !may_replicate)
 }
 
-/// How many nodes there can be, and where that is said.
+/// Returns the supported cluster sizes and the location of the field that limits them.
 fn sizes(top: &Table) -> Result<(RangeInclusive<usize>, Location), FileError> {
     let bound = |name: &str, default: i64| match top.field(name) {
         Some(field) => field.number(1..=MAX_NODES, "number of nodes"),
@@ -153,25 +149,25 @@ fn sizes(top: &Table) -> Result<(RangeInclusive<usize>, Location), FileError> {
     let size_field = top.field("max_nodes").or_else(|| top.field("min_nodes"));
     let location = size_field.map_or_else(|| top.location.clone(), |field| field.location);
     if min > max {
-        return Err(location.error(format!("max_nodes is {max}, and min_nodes is {min}")));
+        return Err(location.error(format!("max_nodes ({max}) is less than min_nodes ({min})")));
     }
     Ok((min as usize..=max as usize, location))
 }
 
-/// The name of a target is that of a folder too.
+/// Validates a target name, which is also used as a directory name.
 fn name(text: &Text) -> Result<String, FileError> {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '_';
     if !text.text.is_empty() && text.text.len() <= MAX_NAME_BYTES && text.text.chars().all(plain) {
         return Ok(text.text.clone());
     }
-    let allowed = format!("write up to {MAX_NAME_BYTES} small letters, digits, - and _");
-    Err(text.location.error(format!("`{}` is no name for a target; {allowed}", text.text)))
+    let allowed = format!("use up to {MAX_NAME_BYTES} lowercase letters, digits, - and _");
+    Err(text.location.error(format!("`{}` is not a valid target name; {allowed}", text.text)))
 }
 
 fn name_of_file(source: &Source, location: &Location) -> Result<String, FileError> {
     let stem = source.file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
     name(&Text { text: stem, location: location.clone() })
-        .map_err(|error| location.error(format!("{}, as name = \"…\"", error.reason)))
+        .map_err(|error| location.error(format!("{} in name = \"…\"", error.reason)))
 }
 
 fn port(name: &str, field: &Field) -> Result<(String, u16), FileError> {
@@ -184,26 +180,28 @@ fn workload(field: &Field) -> Result<&'static str, FileError> {
     field.one_of(&known)
 }
 
-/// `appendfsync = "always"`, or a table that says more.
+/// Parses an option: either a default value, as in `appendfsync = "always"`, or a table.
 fn option(name: &str, field: &Field) -> Result<OptionDefinition, FileError> {
     let name = name.to_owned();
     if !field.is_table() {
         let default = field.text()?.text;
-        let summary = format!("`{default}` by default");
+        let summary = format!("default: `{default}`");
         return Ok(OptionDefinition { name, summary, default, values: Vec::new(), secret: false });
     }
     let table = field.table_of(&["default", "values", "summary", "secret"])?;
-    let default = table.required("default", "the value without --opt")?.text()?;
+    let default = table.required("default", "set it to the value to use without --opt")?.text()?;
     let values = table.texts("values")?.unwrap_or_default();
     let values: Vec<String> = values.into_iter().map(|value| value.text).collect();
     if !values.is_empty() && !values.contains(&default.text) {
-        return Err(default.location.error(format!("`{}` is none of its own values", default.text)));
+        return Err(default
+            .location
+            .error(format!("the default `{}` is not listed in `values`", default.text)));
     }
     let mut summary = table.text("summary")?.map(|text| format!("{}; ", text.text)).unwrap_or_default();
     let secret = table.flag("secret")?;
-    summary.push_str(&if secret { "secret".to_owned() } else { format!("`{}` by default", default.text) });
+    summary.push_str(&if secret { "secret".to_owned() } else { format!("default: `{}`", default.text) });
     if !values.is_empty() {
-        summary.push_str(&format!(", of {}", values.join(", ")));
+        summary.push_str(&format!("; values: {}", values.join(", ")));
     }
     Ok(OptionDefinition { name, default: default.text, summary, values, secret })
 }
@@ -211,17 +209,17 @@ fn option(name: &str, field: &Field) -> Result<OptionDefinition, FileError> {
 fn membership(field: &Field, client: &ClientDefinition) -> Result<Text, FileError> {
     let table = field.table_of(&["peer"])?;
     if !client.changes_members() {
-        return Err(field
-            .location
-            .error("members can come and go only where clients speak the protocol `etcd`"));
+        return Err(field.location.error("membership changes require protocol = \"etcd\" in [client]"));
     }
-    table.required("peer", "where other members reach a node, such as \"http://{{ node.ip }}:2380\"")?.text()
+    table.required("peer", "set it to the node's peer URL, such as \"http://{{ node.ip }}:2380\"")?.text()
 }
 
 fn peers(field: &Field) -> Result<Peers, FileError> {
     let table = field.table_of(&["each", "join", "with_self"])?;
     Ok(Peers {
-        each: table.required("each", "how one of them is written, such as \"{{ peer.ip }}:7000\"")?.text()?,
+        each: table
+            .required("each", "set it to the format of one peer, such as \"{{ peer.ip }}:7000\"")?
+            .text()?,
         join: table.text("join")?.map_or_else(|| ",".to_owned(), |join| join.text),
         with_self: table.flag("with_self")?,
     })

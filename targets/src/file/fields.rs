@@ -1,5 +1,4 @@
-//! A TOML file read field by field, so that what is wrong is told with its line, its name and what
-//! would be right.
+//! Typed access to a TOML file. Each error names the line, the field and what was expected.
 
 use std::fmt;
 use std::ops::{Range, RangeInclusive};
@@ -10,24 +9,24 @@ use thiserror::Error;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-/// What is wrong with a target file.
+/// An error in a target file.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{place}: {reason}")]
 pub struct FileError {
-    /// Where.
+    /// The location of the error.
     pub place: Location,
-    /// What, and what would be right.
+    /// The cause and, if known, the remedy.
     pub reason: String,
 }
 
-/// A field of a file: `redis.toml:12: node.args`.
+/// A location in a target file, displayed as `redis.toml:12: node.args`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Location {
-    /// The file, as it was named.
+    /// The path as the user gave it.
     pub file: Arc<Path>,
-    /// The line, from 1; 0 for the file as a whole.
+    /// The 1-based line number, or 0 for the whole file.
     pub line: usize,
-    /// The field with the tables it is in; empty for the file as a whole.
+    /// The dotted path of the field, or empty for the whole file.
     pub field: String,
 }
 
@@ -45,28 +44,25 @@ impl fmt::Display for Location {
 }
 
 impl Location {
-    /// An error here.
+    /// Creates an error at this location.
     pub fn error(&self, reason: impl Into<String>) -> FileError {
         FileError { place: self.clone(), reason: reason.into() }
     }
 }
 
-/// Text with its place. A template, for the most part.
+/// A string from the file, usually a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Text {
-    /// What is written.
     pub text: String,
-    /// Where its first line is.
+    /// The location of the string's first line.
     pub location: Location,
 }
 
-/// A file and what is in it.
+/// The path and contents of a target file.
 pub struct Source<'s> {
-    /// As it was named.
     pub file: Arc<Path>,
-    /// All of it.
     pub text: &'s str,
-    /// Counting lines anew for each field would take quadratic time.
+    /// The offsets of the newlines. Counting lines for each field would take quadratic time.
     line_ends: Vec<usize>,
 }
 
@@ -75,10 +71,7 @@ impl<'s> Source<'s> {
         Source { file, text, line_ends: text.match_indices('\n').map(|(at, _)| at).collect() }
     }
 
-    /// The table of the whole file.
-    ///
-    /// # Errors
-    /// What is no TOML.
+    /// Parses the file as TOML.
     pub fn parse(&self) -> Result<Spanned<DeTable<'s>>, FileError> {
         DeTable::parse(self.text).map_err(|error| {
             let line = error.span().map_or(0, |span| self.line(span.start));
@@ -96,42 +89,35 @@ impl<'s> Source<'s> {
     }
 }
 
-/// A table of the file.
+/// A TOML table with its location.
 pub struct Table<'d> {
     source: &'d Source<'d>,
     table: &'d DeTable<'d>,
-    /// Where the table itself is.
     pub location: Location,
 }
 
 impl<'d> Table<'d> {
-    /// The table that the whole file is.
+    /// Wraps the file's root table.
     pub fn whole(source: &'d Source<'d>, table: &'d DeTable<'d>) -> Self {
         let location = Location { file: Arc::clone(&source.file), line: 0, field: String::new() };
         Table { source, table, location }
     }
 
-    /// Complains about a field that is none of these.
-    ///
-    /// # Errors
-    /// The first such field, with those that there are.
+    /// Fails on the first field that is not in `known`.
     pub fn reject_unknown(&self, known: &[&str]) -> Result<(), FileError> {
         let unknown = self.fields().find(|(name, _)| !known.contains(name));
         unknown.map_or(Ok(()), |(_, field)| {
             let available_names = known.join(", ");
-            Err(field.location.error(format!("there is no such field here; there are: {available_names}")))
+            Err(field.location.error(format!("unknown field; expected one of: {available_names}")))
         })
     }
 
-    /// The field of this name, if it is there.
+    /// Returns an optional field.
     pub fn field(&self, name: &str) -> Option<Field<'d>> {
         self.fields().find(|(key, _)| *key == name).map(|(_, field)| field)
     }
 
-    /// What `read` makes of each field of the table of this name; nothing if it is not there.
-    ///
-    /// # Errors
-    /// The first that `read` complains of.
+    /// Applies `read` to each field of the subtable `name`. A missing subtable counts as empty.
     pub fn each<T, C: FromIterator<T>>(
         &self,
         name: &str,
@@ -141,39 +127,27 @@ impl<'d> Table<'d> {
         table.iter().flat_map(Table::fields).map(|(name, field)| read(name, &field)).collect()
     }
 
-    /// The text in the field of this name, if it is there.
-    ///
-    /// # Errors
-    /// When it is no text.
+    /// Returns an optional string field.
     pub fn text(&self, name: &str) -> Result<Option<Text>, FileError> {
         self.field(name).map(|field| field.text()).transpose()
     }
 
-    /// The texts in the list of this name, if it is there.
-    ///
-    /// # Errors
-    /// When it is no list of texts.
+    /// Returns an optional list of strings.
     pub fn texts(&self, name: &str) -> Result<Option<Vec<Text>>, FileError> {
         self.field(name).map(|field| field.texts()).transpose()
     }
 
-    /// The truth value in the field of this name; false if it is not there.
-    ///
-    /// # Errors
-    /// When it is none.
+    /// Returns a boolean field that defaults to false.
     pub fn flag(&self, name: &str) -> Result<bool, FileError> {
         self.field(name).map_or(Ok(false), |field| field.flag())
     }
 
-    /// The field of this name, which must be there.
-    ///
-    /// # Errors
-    /// When it is not: `what` it should say.
+    /// Returns a required field. If it is missing, the error ends with the hint `what`.
     pub fn required(&self, name: &str, what: &str) -> Result<Field<'d>, FileError> {
-        self.field(name).ok_or_else(|| self.location.error(format!("`{name}` is missing: {what}")))
+        self.field(name).ok_or_else(|| self.location.error(format!("`{name}` is missing; {what}")))
     }
 
-    /// All fields with their names, in the order of the file; for tables whose names the user chooses.
+    /// Returns all fields with their names, in file order.
     pub fn fields(&self) -> impl Iterator<Item = (&'d str, Field<'d>)> + use<'d> {
         let (source, within) = (self.source, self.location.field.clone());
         let mut fields: Vec<_> = self.table.iter().collect();
@@ -187,11 +161,10 @@ impl<'d> Table<'d> {
     }
 }
 
-/// A field with its value.
+/// A TOML value with its location. Each accessor fails if the value has another type.
 pub struct Field<'d> {
     source: &'d Source<'d>,
     value: &'d Spanned<DeValue<'d>>,
-    /// Where it is.
     pub location: Location,
 }
 
@@ -199,19 +172,16 @@ impl<'d> Field<'d> {
     fn invalid(&self, expected: &str) -> FileError {
         let written = self.source.text.get(self.value.span()).unwrap_or_default();
         let written: String = written.lines().next().unwrap_or_default().chars().take(60).collect();
-        self.location.error(format!("`{written}` is no {expected}"))
+        self.location.error(format!("`{written}` is not a valid {expected}"))
     }
 
-    /// Text, which may be a template.
-    ///
-    /// # Errors
-    /// Anything else.
+    /// Returns the value as a string.
     pub fn text(&self) -> Result<Text, FileError> {
-        let text = self.value.get_ref().as_str().ok_or_else(|| self.invalid("text; write it in quotes"))?;
+        let text = self.value.get_ref().as_str().ok_or_else(|| self.invalid("string; put it in quotes"))?;
         let span = self.value.span();
         let written = self.source.text.get(span.clone()).unwrap_or_default();
         let mut location = self.source.location(&span, &self.location.field);
-        // The line end after the opening quotes is no part of the text.
+        // TOML drops a newline that directly follows the opening quotes.
         let opening = written.strip_prefix("\"\"\"").or_else(|| written.strip_prefix("'''"));
         if opening.is_some_and(|rest| rest.starts_with('\n') || rest.starts_with("\r\n")) {
             location.line += 1;
@@ -219,45 +189,33 @@ impl<'d> Field<'d> {
         Ok(Text { text: text.to_owned(), location })
     }
 
-    /// One of these words, and what it stands for.
-    ///
-    /// # Errors
-    /// Anything else, with the words there are.
+    /// Looks the value up in `words`. The error lists the valid choices.
     pub fn one_of<T: Copy>(&self, words: &[(&str, T)]) -> Result<T, FileError> {
         let known = || words.iter().map(|(word, _)| *word).collect::<Vec<_>>().join(", ");
         let found = words.iter().find(|(word, _)| self.value.get_ref().as_str() == Some(word));
         found
             .map(|(_, value)| *value)
-            .ok_or_else(|| self.invalid(&format!("choice here; there are: {}", known())))
+            .ok_or_else(|| self.invalid(&format!("value; expected one of: {}", known())))
     }
 
-    /// A whole number from this range.
-    ///
-    /// # Errors
-    /// Anything else; `what` it should have been.
+    /// Returns the value as an integer within `range`. `what` names it in the error.
     pub fn number(&self, range: RangeInclusive<i64>, what: &str) -> Result<i64, FileError> {
         let integer = self.value.get_ref().as_integer();
         let number = integer.and_then(|n| i64::from_str_radix(n.as_str(), n.radix()).ok());
         number.filter(|number| range.contains(number)).ok_or_else(|| {
-            self.invalid(&format!("{what}; write a number from {} to {}", range.start(), range.end()))
+            self.invalid(&format!("{what}; expected a number from {} to {}", range.start(), range.end()))
         })
     }
 
-    /// `true` or `false`.
-    ///
-    /// # Errors
-    /// Anything else.
+    /// Returns the value as a boolean.
     pub fn flag(&self) -> Result<bool, FileError> {
-        self.value.get_ref().as_bool().ok_or_else(|| self.invalid("choice here; write true or false"))
+        self.value.get_ref().as_bool().ok_or_else(|| self.invalid("value; expected true or false"))
     }
 
-    /// The items of a list.
-    ///
-    /// # Errors
-    /// Anything else.
+    /// Returns the items of a list.
     pub fn list(&self) -> Result<Vec<Field<'d>>, FileError> {
         let items =
-            self.value.get_ref().as_array().ok_or_else(|| self.invalid("list; write [\"…\", \"…\"]"))?;
+            self.value.get_ref().as_array().ok_or_else(|| self.invalid("list; expected [\"…\", \"…\"]"))?;
         let item = |value: &'d Spanned<DeValue<'d>>| Field {
             source: self.source,
             value,
@@ -266,33 +224,23 @@ impl<'d> Field<'d> {
         Ok(items.iter().map(item).collect())
     }
 
-    /// A list of texts, which may be templates.
-    ///
-    /// # Errors
-    /// Anything else.
+    /// Returns the value as a list of strings.
     pub fn texts(&self) -> Result<Vec<Text>, FileError> {
         self.list()?.iter().map(Field::text).collect()
     }
 
-    /// Whether it is a table.
     pub fn is_table(&self) -> bool {
         self.value.get_ref().is_table()
     }
 
-    /// A table whose names the user chooses.
-    ///
-    /// # Errors
-    /// Anything else.
+    /// Returns the value as a table with arbitrary keys.
     pub fn table(&self) -> Result<Table<'d>, FileError> {
         let table =
-            self.value.get_ref().as_table().ok_or_else(|| self.invalid("table; write { name = … }"))?;
+            self.value.get_ref().as_table().ok_or_else(|| self.invalid("table; expected { name = … }"))?;
         Ok(Table { source: self.source, table, location: self.location.clone() })
     }
 
-    /// A table with these fields and no others.
-    ///
-    /// # Errors
-    /// Anything else.
+    /// Returns the value as a table that may only have the `known` keys.
     pub fn table_of(&self, known: &[&str]) -> Result<Table<'d>, FileError> {
         let table = self.table()?;
         table.reject_unknown(known)?;

@@ -1,4 +1,4 @@
-//! A client that the file itself describes: how each request looks in HTTP, and what answers mean.
+//! The `http` protocol: the target file defines each request and how to interpret its response.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::clients::store::{Connection, Protocol, Request, from_text};
 use crate::clients::web::{HttpRequest, HttpResponse, WebConnection};
 use crate::target::NodeStatus;
 
-/// The requests that a file describes; those that it leaves out are refused.
+/// The requests that the file defines. All others are rejected.
 #[derive(Debug)]
 pub struct Rules {
     read: Option<Rule>,
@@ -24,47 +24,43 @@ pub struct Rules {
     elements: Option<Rule>,
 }
 
-/// One kind of request.
+/// The definition of one request.
 #[derive(Debug)]
 struct Rule {
     method: String,
     path: Text,
     headers: Vec<(String, Text)>,
     body: Option<Text>,
-    /// Statuses that mean: done; any success if there are none.
+    /// Status codes that mean success. If empty, any 2xx code does.
     ok: Vec<u16>,
-    /// Statuses that mean: not done, and never will be.
+    /// Status codes that mean the request had no effect and never will.
     fail: Vec<u16>,
-    /// Statuses that mean: not done here, but another node may.
+    /// Status codes that mean the request had no effect, but another node may serve it.
     elsewhere: Vec<u16>,
-    /// Statuses that mean: there is nothing to be read.
+    /// Status codes that mean the key does not exist.
     absent: Vec<u16>,
-    /// An expression that is false if it was refused in spite of the status.
+    /// An expression that is false if the request was rejected despite a success status.
     done: Option<Text>,
-    /// An expression for what was read; the whole answer without it.
+    /// An expression that extracts the value read. The default is the whole body.
     value: Option<Text>,
 }
 
 impl Rules {
-    /// Whether there is a request for it.
     pub fn compares_and_sets(&self) -> bool {
         self.cas.is_some()
     }
 
-    /// Reads them from `[client]`.
-    ///
-    /// # Errors
-    /// The first thing that is wrong.
+    /// Parses the request definitions in `[client]`.
     pub fn read(table: &Table) -> Result<Self, FileError> {
         let rule = |name, method| table.field(name).map(|field| Rule::read(&field, method)).transpose();
         let change = |name, method| {
             let Some(rule) = rule(name, method)? else { return Ok(None) };
-            // Taken for a success, it would be a change that did not happen.
+            // `absent` counts as success, so on a write it would record a change that never happened.
             let absent = table.field(name).and_then(|field| field.table().ok()?.field("absent"));
             absent.map_or(Ok(Some(rule)), |absent| {
                 Err(absent.location.error(
-                    "only `read` and `elements` can find nothing; if a change is refused with this status, \
-                     write it in `fail`",
+                    "`absent` is only allowed for `read` and `elements`; if this status means that the \
+                     write was rejected, list it in `fail`",
                 ))
             })
         };
@@ -77,14 +73,13 @@ impl Rules {
         };
         if rules.workloads().is_empty() {
             return Err(table.location.error(
-                "no workload can be done: describe `read` and `write` (and `cas`) for registers, \
-                 or `add` and `elements` for a set",
+                "these requests support no workload; define `read` and `write` (and optionally `cas`) \
+                 for registers, or `add` and `elements` for a set",
             ));
         }
         Ok(rules)
     }
 
-    /// What can be done with them.
     pub fn workloads(&self) -> Vec<&'static str> {
         let register = self.read.is_some() && self.write.is_some();
         let set = self.add.is_some() && self.elements.is_some();
@@ -106,10 +101,7 @@ impl Rules {
         }
     }
 
-    /// Tries every request that a workload may make.
-    ///
-    /// # Errors
-    /// The first template that is wrong.
+    /// Renders each request with sample values to find template errors early.
     pub fn check(&self, templates: &Templates, scope: &Scope) -> Result<(), FileError> {
         let (one, two) = (Value::Int(1), Value::Int(2));
         for request in [
@@ -150,7 +142,7 @@ impl Rule {
         };
         Ok(Rule {
             method: table.text("method")?.map_or_else(|| default_method.to_owned(), |method| method.text),
-            path: table.required("path", "such as \"/kv/{{ key }}\"")?.text()?,
+            path: table.required("path", "for example \"/kv/{{ key }}\"")?.text()?,
             headers: table.each("headers", |name, field| Ok((name.to_owned(), field.text()?)))?,
             body: table.text("body")?,
             ok: statuses("ok")?,
@@ -211,10 +203,10 @@ impl Rule {
             return Err(ClientError::unanswered(format!("unclassified: {}", shown())));
         }
         let scope = scope.with(response_variables(*status, body));
-        // An answer that is not understood says nothing of what was done.
+        // If the response cannot be interpreted, the outcome is unknown.
         let evaluate = |text: &Text| {
             let value = templates.evaluate(text, &scope);
-            value.map_err(|error| ClientError::unanswered(format!("{error}; the answer was {}", shown())))
+            value.map_err(|error| ClientError::unanswered(format!("{error}; the response was {}", shown())))
         };
         if let Some(done) = &self.done
             && !evaluate(done)?.is_true()
@@ -229,7 +221,7 @@ impl Rule {
     }
 }
 
-/// A number that came back as text is the number that was written.
+/// Decodes strings as JSON, because a store may return a written number as a string.
 fn parse_strings(value: Value) -> Value {
     match &value {
         Value::Str(text) => from_text(text),
@@ -238,7 +230,7 @@ fn parse_strings(value: Value) -> Value {
     }
 }
 
-/// [`Rules`] with what their templates need.
+/// [`Rules`] together with the context for rendering their templates.
 pub struct Http {
     pub rules: Arc<Rules>,
     pub templates: Arc<Templates>,
@@ -256,7 +248,7 @@ impl Protocol for Http {
         }))
     }
 
-    /// Who can be connected to is there; more is not known of it.
+    /// Only checks that the server accepts connections.
     async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
         WebConnection::open(address).await?;
         Ok(NodeStatus { primary: false, term: None, leader: None, applied: None })
@@ -274,12 +266,12 @@ struct HttpConnection {
 impl Connection for HttpConnection {
     async fn perform(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
         let Some(rule) = self.rules.rule(request) else {
-            return Err(ClientError::refused("the target file does not say how to do this"));
+            return Err(ClientError::refused("the target file does not define this request"));
         };
         let ask = rule.ask(request, &self.templates, &self.scope).map_err(ClientError::refused)?;
         let found = rule.interpret(&self.web.ask(&ask).await?, &self.templates, &self.scope)?;
         Ok(match request {
-            // The set that nothing was added to may not be there.
+            // An empty set may not exist on the server.
             Request::Elements if found.is_nil() => Value::list([]),
             Request::Read { .. } | Request::Elements => found,
             _ => Value::Nil,
@@ -300,7 +292,7 @@ mod tests {
     use crate::clients::definite::ErrorClass::{Doubtful, NotHere, Refused};
 
     #[test]
-    fn an_answer_means_what_the_file_says_and_nothing_if_it_does_not() {
+    fn responses_follow_the_rules_and_default_to_indeterminate() {
         let text = "rule = { path = '/', absent = [404], fail = [409], elsewhere = [421], \
                     done = 'json.done', value = 'json.items' }";
         let source = Source::new(std::path::Path::new("x.toml").into(), text);

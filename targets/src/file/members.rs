@@ -1,4 +1,4 @@
-//! `[membership]`: members that come and go, where the client's protocol can ask for that.
+//! The `[membership]` table: membership changes through etcd's cluster API.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,12 +11,10 @@ use crate::clients::etcd::members::{Member, MembershipGoal, reconcile};
 use crate::membership::{JoiningOrder, Membership};
 use crate::target::{NodeAddress, OptionError, ProcessSpec, TargetOptions};
 
-/// A node, as etcd knows it.
 struct MemberAddress<'a> {
     name: &'a Name,
-    /// Where clients reach it.
+    /// The client address.
     address: String,
-    /// Where its peers do.
     peer_url: String,
 }
 
@@ -38,7 +36,7 @@ impl Membership for FileTarget {
         let addresses = self.addresses(cluster)?;
         let url = peer_url(&addresses, node)?;
         let members = ask(&addresses, Some(node), MembershipGoal::Stranger(url)).await?;
-        // Nobody was removed if the node was a member under another URL.
+        // Fail on an unknown peer URL, since the node may still be a member under that URL.
         names(&addresses, &members, |_| true).map(drop)
     }
 
@@ -49,7 +47,7 @@ impl Membership for FileTarget {
         data_dir: &Path,
         options: &TargetOptions,
     ) -> Result<ProcessSpec, OptionError> {
-        // It does not start unless it is told exactly of those who are members now.
+        // etcd only starts if it is given exactly the current members.
         let asked = async {
             let addresses = self.addresses(cluster)?;
             names(&addresses, &ask(&addresses, Some(node), MembershipGoal::Nothing).await?, |_| true)
@@ -64,18 +62,18 @@ impl Membership for FileTarget {
 }
 
 impl FileTarget {
-    /// Where the nodes are, as their last start has it.
+    /// Returns the addresses with which the nodes were last started.
     fn addresses<'a>(&self, cluster: &'a [NodeAddress]) -> Result<Vec<MemberAddress<'a>>, String> {
         let entry = |node: &'a NodeAddress| {
             let started = self.last_start(&node.name)?;
-            let peer_url = started.peer_url.clone().ok_or("its file has no [membership]")?;
+            let peer_url = started.peer_url.clone().ok_or("the target file has no [membership] table")?;
             Ok(MemberAddress { name: &node.name, address: started.address.clone(), peer_url })
         };
         cluster.iter().map(entry).collect()
     }
 }
 
-/// Asks the nodes but `about`, whose server may be down, or not know that it was removed.
+/// Reconciles through every node except `about`, which may be down or unaware of its removal.
 async fn ask(
     addresses: &[MemberAddress<'_>],
     about: Option<&NodeAddress>,
@@ -88,10 +86,10 @@ async fn ask(
 
 fn peer_url<'a>(addresses: &'a [MemberAddress<'_>], node: &NodeAddress) -> Result<&'a str, String> {
     let entry = addresses.iter().find(|entry| *entry.name == node.name);
-    entry.map(|entry| entry.peer_url.as_str()).ok_or_else(|| format!("{} is no node", node.name))
+    entry.map(|entry| entry.peer_url.as_str()).ok_or_else(|| format!("unknown node {}", node.name))
 }
 
-/// The nodes that these members are.
+/// Returns the node names of the members that satisfy `counts`.
 fn names(
     addresses: &[MemberAddress<'_>],
     members: &[Member],
@@ -101,7 +99,7 @@ fn names(
         let entry = addresses.iter().find(|entry| member.peer_urls.contains(&entry.peer_url));
         entry.map(|entry| entry.name.clone()).ok_or_else(|| {
             let urls = member.peer_urls.join(", ");
-            format!("a member is reached at {urls}, which is no node's `peer` in [membership]")
+            format!("no node has the peer URL {urls}; correct `peer` in [membership]")
         })
     };
     members.iter().filter(|member| counts(member)).map(name).collect()

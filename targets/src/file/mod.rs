@@ -1,16 +1,16 @@
-//! Any program as a target: a TOML file says how its servers are started and how to speak to them.
+//! Targets defined by a TOML file that says how to start the servers and how to connect to them.
 //!
-//! [`load`] reads the file, and `docs/targets.md` tells users what it can say. All of it is checked,
-//! with every template filled in for every node, before anything starts.
+//! [`load`] parses a file, and `docs/targets.md` documents the format. Validation renders every template
+//! for every node before any server starts.
 //!
-//! | module | what it owns |
+//! | Module | Contents |
 //! |---|---|
-//! | `fields` | the file read field by field; errors with their line |
-//! | `definition`, `node` | what a file can say |
-//! | `template` | the names that templates can use |
-//! | `probes` | is a node ready, is it the primary? |
-//! | `client`, `http`, `primary_client` | how to speak to a node |
-//! | `members` | members that come and go |
+//! | `fields` | typed access to TOML, with line numbers in errors |
+//! | `definition`, `node` | the parsed file |
+//! | `template` | template rendering and variables |
+//! | `probes` | readiness and primary probes |
+//! | `client`, `http`, `primary_client` | the `[client]` table and its clients |
+//! | `members` | membership changes |
 
 mod client;
 mod definition;
@@ -56,61 +56,59 @@ use template::{Scope, Templates};
 #[doc(hidden)]
 pub use crate::compat::file::*;
 
-/// A system that a file describes.
+/// A target defined by a file.
 pub struct FileTarget {
     definition: Definition,
     templates: Arc<Templates>,
-    /// The folder of the file.
+    /// The directory that contains the file.
     base_dir: PathBuf,
-    /// How to ask the nodes that were started.
     started: Mutex<BTreeMap<Name, Arc<Started>>>,
 }
 
-/// What is asked of a node from its last start on.
+/// The state for probing a node. Each start replaces it.
 struct Started {
     address: String,
-    /// Where other members reach it, if the file says so.
+    /// The node's peer URL, if the file has `[membership]`.
     peer_url: Option<String>,
     scope: Scope,
     ready: Option<ReadyProbe>,
-    /// Whether it has been since; what a start takes is not asked again.
+    /// Whether the readiness probe has passed since this start. If so, it is not repeated.
     was_ready: AtomicBool,
     transport: Transport,
     log: tokio::sync::Mutex<Option<LogWatch>>,
 }
 
-/// A client, by who speaks.
 enum FileClient {
     Store(Box<StoreAndLock>),
     Program(Box<ExternalClient>),
 }
 
-/// Reads a target file.
+/// Reads and parses a target file.
 ///
 /// # Errors
-/// The file, the line, the field, what is wrong with it and what would be right.
+/// Fails if the file is unreadable or invalid. The error names the line and the field.
 pub fn load(path: &Path) -> Result<FileTarget, FileError> {
     let file: Arc<Path> = Arc::from(path);
     let whole = Location { file: Arc::clone(&file), line: 0, field: String::new() };
-    let read_error = |error: std::io::Error| whole.error(format!("cannot be read: {error}"));
+    let read_error = |error: std::io::Error| whole.error(format!("cannot read the file: {error}"));
     let text = user_file::read_text(path, CONFIG_MIB).map_err(read_error)?;
     let base_dir =
         std::path::absolute(path).map_err(read_error)?.parent().map(Path::to_owned).unwrap_or_default();
     FileTarget::read(file, &text, base_dir)
 }
 
-/// The files that are part of this program, by the names of their targets.
+/// The name and contents of each built-in target file.
 const BUILT_IN: [(&str, &str); 3] = [
     ("etcd.toml", include_str!("../../examples/etcd.toml")),
     ("postgres.toml", include_str!("../../examples/postgres.toml")),
     ("zookeeper.toml", include_str!("../../examples/zookeeper.toml")),
 ];
 
-/// The targets whose files are part of this program.
+/// Returns the targets whose files are compiled into the binary.
 pub fn built_in() -> impl Iterator<Item = FileTarget> {
-    // Paths in their options are meant as at a shell.
+    // Paths in their options are relative to the working directory.
     let base_dir = std::env::current_dir().unwrap_or_default();
-    // None of them is wrong, as a test says.
+    // A test checks that every built-in file parses.
     BUILT_IN.iter().filter_map(move |(name, text)| {
         FileTarget::read(Arc::from(Path::new(name)), text, base_dir.clone()).ok()
     })
@@ -123,14 +121,14 @@ impl FileTarget {
         Ok(FileTarget { definition, templates: Arc::default(), base_dir, started: Mutex::default() })
     }
 
-    /// The options with their defaults.
+    /// Returns the value of every option, with defaults applied.
     fn option_values(&self, options: &TargetOptions) -> BTreeMap<String, String> {
         let defaults = self.definition.options.iter().map(|option| (&option.name, &option.default));
         let given = options.options.iter().map(|(name, value)| (name, value));
         defaults.chain(given).map(|(name, value)| (name.clone(), value.clone())).collect()
     }
 
-    /// What holds for all nodes.
+    /// Returns the template variables that all nodes share.
     fn scope(&self, options: &TargetOptions) -> Scope {
         Scope::common(&self.base_dir, &self.definition.ports, &self.option_values(options), options.seed)
     }
@@ -154,7 +152,7 @@ impl FileTarget {
     fn spec(&self, node: &NodeDefinition, scope: &Scope) -> Result<ProcessSpec, FileError> {
         let render = |text| self.templates.render(text, scope);
         let command = node.command.as_ref().map_or_else(|| Ok(String::new()), render)?;
-        // A path is one from the file's folder; a bare name is looked for where programs are.
+        // A relative path starts at the file's directory. A bare name is looked up in `PATH`.
         let is_beside_file = command.contains('/') && !command.starts_with('/');
         let program = if is_beside_file {
             Program::Brought(self.base_dir.join(command))
@@ -194,8 +192,8 @@ impl FileTarget {
         })
     }
 
-    /// The process of a node that founds a cluster, or joins one that has these `members`; from now on
-    /// the node is asked as that start has it.
+    /// Returns the process of a node and resets its probe state. With `members`, the node joins that
+    /// running cluster instead of bootstrapping a new one.
     fn start(
         &self,
         node: &NodeAddress,
@@ -206,7 +204,7 @@ impl FileTarget {
     ) -> Result<ProcessSpec, FileError> {
         let definition = self.node(&node.name);
         definition.ready.as_ref().map_or(Ok(()), |ready| ready.check_log(node.log.is_some()))?;
-        // A node may know itself by another address than we do.
+        // The node's own view of its address may differ from the harness's view.
         let own: Vec<NodeAddress> =
             cluster.iter().map(|other| if other.name == node.name { node } else { other }).cloned().collect();
         let common = self.scope(options);
@@ -214,7 +212,7 @@ impl FileTarget {
         let scope = self.scope_of(node, cluster, data_dir, &common, members)?;
         let mut started = self.started(&definition, scope, node.log.as_deref())?;
         let mut all = self.started.lock().unwrap_or_else(PoisonError::into_inner);
-        // Nobody says whether the server was down.
+        // The server may still be running, in which case it will not log the readiness line again.
         if let Some(earlier) = all.get(&node.name).and_then(|earlier| earlier.log.try_lock().ok())
             && let Some(log) = earlier.as_ref()
         {
@@ -224,7 +222,7 @@ impl FileTarget {
         Ok(spec)
     }
 
-    /// A client that is at home on `cluster[home]`, not connected so far.
+    /// Creates an unconnected client whose home node is `cluster[home]`.
     fn client(
         &self,
         cluster: &[NodeAddress],
@@ -262,7 +260,6 @@ impl FileTarget {
         let program = external::Program {
             command,
             dir: self.base_dir.clone(),
-            // Beside the log of the node that it is at home on.
             log: home_node.log.as_ref().map(|log| log.with_file_name("client.log")),
         };
         let hello = Hello {
@@ -285,7 +282,7 @@ impl FileTarget {
         all.get(node).cloned().ok_or_else(|| format!("{node} was never started"))
     }
 
-    /// Fills in every template for every node of a cluster of this size, and looks at what comes out.
+    /// Renders and validates every template for every node of a cluster of the requested size.
     fn check(&self, options: &TargetOptions) -> Result<(), FileError> {
         let Definition { nodes, nodes_location, overrides, client, primary, membership, .. } =
             &self.definition;
@@ -300,7 +297,7 @@ impl FileTarget {
             };
             let nearest = count.clamp(*min, *max);
             return Err(nodes_location
-                .error(format!("this system runs on {wanted}, not on {count}; say --nodes {nearest}")));
+                .error(format!("this target supports {wanted}, not {count}; use --nodes {nearest}")));
         }
         let common = self.scope(options);
         let mut addresses: BTreeMap<String, &Name> = BTreeMap::new();
@@ -324,18 +321,18 @@ impl FileTarget {
                 let (Some(text), Some(address)) = (text, address) else { continue };
                 if let Some(other) = addresses.insert(address.clone(), &node.name) {
                     return Err(text.location.error(format!(
-                        "{other} and {} have one address, `{address}`; use {{{{ node.{name} }}}} in it",
+                        "{other} and {} have the same address `{address}`; use {{{{ node.{name} }}}} in it",
                         node.name
                     )));
                 }
             }
         }
-        // Templates of nodes that this cluster does not have are looked at as far as possible.
+        // Overrides for nodes outside this cluster cannot be rendered, so only their syntax is checked.
         overrides.values().flat_map(NodeDefinition::templates).try_for_each(|text| self.templates.check(text))
     }
 }
 
-/// A cluster of this size that does not exist, to fill templates in for.
+/// Returns made-up node addresses for validating templates.
 fn placeholder_cluster(options: &TargetOptions) -> Vec<NodeAddress> {
     let address = |third, number: usize| IpAddr::V4(Ipv4Addr::new(10, 0, third, number as u8));
     let node = |number: usize| NodeAddress {
@@ -392,7 +389,7 @@ impl Target for FileTarget {
         for (name, value) in &options.options {
             let choice = self.definition.options.iter().find(|choice| choice.name == *name);
             if let Some(choice) = choice.filter(|c| !c.values.is_empty() && !c.values.contains(value)) {
-                let reason = format!("--opt {name}={value}: there are {}", choice.values.join(", "));
+                let reason = format!("--opt {name}={value}: expected one of: {}", choice.values.join(", "));
                 return Err(OptionError { reason });
             }
         }
@@ -408,14 +405,14 @@ impl Target for FileTarget {
             if is_installed(&program) {
                 return None;
             }
-            // Whoever names a path wants another one than that of the package.
+            // An explicit path suggests that the user does not want the packaged program.
             let advice = format!("; install the package `{package}`");
             let advice = if program.contains('/') { "" } else { advice.as_str() };
-            Some(format!("there is no `{program}`{advice}"))
+            Some(format!("cannot find `{program}`{advice}"))
         });
         missing.or_else(|| match self.spec(&self.node("n1"), &scope).ok()?.program {
             Program::Path(program) if !is_installed(&program.to_string_lossy()) => {
-                Some(format!("there is no `{}`, which is to be run", program.display()))
+                Some(format!("cannot find the server program `{}`", program.display()))
             }
             _ => None,
         })
@@ -515,10 +512,10 @@ impl Target for FileTarget {
     }
 
     async fn try_client(&self, cluster: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
-        // No client of the load gets that far.
+        // Use a process number that no workload client will reach.
         let process = Process::client(Process::MAX_CLIENT.into()).unwrap_or(Process::NEMESIS);
         match self.client(cluster, 0, process, options)? {
-            // Whoever says how a node is has connected to it.
+            // The status probe has already connected with this protocol.
             FileClient::Store(_) => Ok(()),
             FileClient::Program(mut client) => client.try_to_start().await,
         }
@@ -534,7 +531,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_file_that_is_part_of_this_program_is_right() {
+    fn built_in_files_are_valid() {
         let names: Vec<String> = built_in().map(|target| format!("{}.toml", target.name())).collect();
         assert_eq!(names, BUILT_IN.map(|(name, _)| name));
         for target in built_in() {

@@ -1,4 +1,4 @@
-//! `[node]`: how a server is started, and `[nodes.n1]`: what is different on one of them.
+//! The `[node]` table, which says how to start a server, and per-node overrides such as `[nodes.n1]`.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -9,47 +9,43 @@ use super::fields::{Field, FileError, Text};
 use super::probes::Ready;
 use crate::target::{RESERVED, StopSignal};
 
-/// The largest file that is copied to a node: before each start, and perhaps over a network.
+/// The size limit for `copy`. Files are copied before every start, possibly over a network.
 const MAX_COPIED_BYTES: u64 = 256 << 20;
 
 const SIGNALS: &[(&str, StopSignal)] =
     &[("SIGTERM", StopSignal::Terminate), ("SIGINT", StopSignal::Interrupt), ("SIGQUIT", StopSignal::Quit)];
 
-/// A server process; what is absent is as the other nodes have it.
+/// The definition of a server process. In an override, unset fields are inherited from `[node]`.
 #[derive(Clone, Debug, Default)]
 pub struct NodeDefinition {
     pub command: Option<Text>,
     pub args: Option<Vec<Text>>,
     pub env: BTreeMap<String, Text>,
     pub files: BTreeMap<String, FileDefinition>,
-    /// Where the server appends to logs of its own.
+    /// The log files that the server writes itself.
     pub logs: Option<Vec<String>>,
     pub ready: Option<Ready>,
-    /// How long it may take until it is.
+    /// The timeout for becoming ready.
     pub ready_within: Option<Duration>,
     pub stop: Option<StopSignal>,
 }
 
-/// A file in the node's folder.
+/// A file to create in the node's directory.
 #[derive(Clone, Debug)]
 pub struct FileDefinition {
     pub content: Content,
     pub once: bool,
 }
 
-/// What is in it.
 #[derive(Clone, Debug)]
 pub enum Content {
     Template(Text),
-    /// The same as in this file, whatever it is.
+    /// A verbatim copy of this file.
     Copy(PathBuf),
 }
 
 impl NodeDefinition {
-    /// Reads one of its tables.
-    ///
-    /// # Errors
-    /// The first thing that is wrong.
+    /// Parses `[node]` or an override.
     pub fn read(field: &Field, base_dir: &Path) -> Result<Self, FileError> {
         let table = field.table_of(&["command", "args", "env", "files", "logs", "ready", "stop"])?;
         Ok(NodeDefinition {
@@ -65,19 +61,16 @@ impl NodeDefinition {
         })
     }
 
-    /// Reads the one that holds for all nodes, and must say what is run.
-    ///
-    /// # Errors
-    /// The first thing that is wrong.
+    /// Parses `[node]`, in which `command` is required.
     pub fn read_common(field: &Field, base_dir: &Path) -> Result<Self, FileError> {
         let node = Self::read(field, base_dir)?;
         match node.command {
             Some(_) => Ok(node),
-            None => Err(field.location.error("`command` is missing: the program that a node runs")),
+            None => Err(field.location.error("`command` is missing; set it to the server program")),
         }
     }
 
-    /// Whatever in it is a template.
+    /// Returns the templates of the command line, the environment and the files.
     pub fn templates(&self) -> impl Iterator<Item = &Text> {
         let files = self.files.values().filter_map(|file| match &file.content {
             Content::Template(text) => Some(text),
@@ -86,7 +79,7 @@ impl NodeDefinition {
         self.command.iter().chain(self.args.iter().flatten()).chain(self.env.values()).chain(files)
     }
 
-    /// What this says, and what `common` says of the rest.
+    /// Applies this override on top of `common`.
     pub fn merged_with(&self, common: &NodeDefinition) -> NodeDefinition {
         fn merge<T: Clone>(
             common: &BTreeMap<String, T>,
@@ -107,25 +100,25 @@ impl NodeDefinition {
     }
 }
 
-/// `n1`, `n2`, …
+/// Validates a node name such as `n1`.
 pub fn node_name(name: &str, field: &Field) -> Result<String, FileError> {
     let number = name.strip_prefix('n').and_then(|digits| digits.parse::<u32>().ok());
     match number {
         Some(number) if number > 0 && name == format!("n{number}") => Ok(name.to_owned()),
-        _ => Err(field.location.error("this is no node; they are called n1, n2, and so on")),
+        _ => Err(field.location.error("invalid node name; expected n1, n2, and so on")),
     }
 }
 
-/// A path that stays in the node's folder.
+/// Checks that `path` stays inside the node's directory.
 fn relative_path(path: &str, field: &Field) -> Result<String, FileError> {
     let mut steps = Path::new(path).components();
     if Path::new(path).starts_with(RESERVED) {
         return Err(field
             .location
-            .error(format!("`{RESERVED}` is for Stormglass itself; choose another name")));
+            .error(format!("`{RESERVED}` is reserved for Stormglass; choose another name")));
     }
     if path.is_empty() || path.ends_with('/') || !steps.all(|step| matches!(step, Component::Normal(_))) {
-        return Err(field.location.error(format!("`{path}` is no path below the node's folder")));
+        return Err(field.location.error(format!("`{path}` is not a path inside the node's directory")));
     }
     Ok(path.to_owned())
 }
@@ -134,7 +127,7 @@ fn logs(field: &Field) -> Result<Vec<String>, FileError> {
     field.list()?.iter().map(|path| relative_path(&path.text()?.text, path)).collect()
 }
 
-/// `"a template"`, or a table that says more.
+/// Parses a file entry: either a template string or a table.
 fn file(field: &Field, base_dir: &Path) -> Result<FileDefinition, FileError> {
     if !field.is_table() {
         return Ok(FileDefinition { content: Content::Template(field.text()?), once: false });
@@ -144,11 +137,11 @@ fn file(field: &Field, base_dir: &Path) -> Result<FileDefinition, FileError> {
     match (table.text("text")?, table.text("copy")?) {
         (Some(text), None) => Ok(FileDefinition { content: Content::Template(text), once }),
         (None, Some(copy)) => Ok(FileDefinition { content: Content::Copy(copied(&copy, base_dir)?), once }),
-        _ => Err(field.location.error("write either text = \"…\" or copy = \"a file beside this one\"")),
+        _ => Err(field.location.error("expected either text = \"…\" or copy = \"PATH\"")),
     }
 }
 
-/// The file that `copy` names.
+/// Resolves and checks the source of a `copy`.
 fn copied(copy: &Text, base_dir: &Path) -> Result<PathBuf, FileError> {
     let path = base_dir.join(&copy.text);
     let read_error =
@@ -156,9 +149,11 @@ fn copied(copy: &Text, base_dir: &Path) -> Result<PathBuf, FileError> {
     let file =
         File::open(&path).and_then(|file| file.metadata()).map_err(|error| read_error(error.to_string()))?;
     match file.len() {
-        _ if !file.is_file() => Err(read_error("it is no file; name each file of a folder".to_owned())),
+        _ if !file.is_file() => {
+            Err(read_error("not a regular file; list the files of a directory one by one".to_owned()))
+        }
         size if size > MAX_COPIED_BYTES => {
-            Err(read_error(format!("it has {size} bytes; at most {MAX_COPIED_BYTES} are copied")))
+            Err(read_error(format!("its size of {size} bytes exceeds the limit of {MAX_COPIED_BYTES}")))
         }
         _ => Ok(path),
     }

@@ -1,4 +1,5 @@
-//! `reads = "primary"` for protocols that cannot tell a node's role: `[primary]` is asked instead.
+//! Implements `reads = "primary"` with the `[primary]` probe, for protocols that cannot report a node's
+//! role.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,13 +22,13 @@ const SEARCH_PAUSE: Duration = Duration::from_millis(50);
 /// A node that may be the primary.
 pub(super) struct Candidate {
     pub(super) name: Name,
-    /// For the templates of `[primary]`.
+    /// The variables for the templates in `[primary]`.
     pub(super) scope: Scope,
-    /// Connects, or starts its program, at its first operation.
+    /// The node's client, which connects or starts its program on first use.
     pub(super) client: Box<dyn Client>,
 }
 
-/// How to ask a node for its role.
+/// The `[primary]` probe with the context for running it.
 pub(super) struct RoleProbe {
     pub(super) primary: Arc<Primary>,
     pub(super) templates: Arc<Templates>,

@@ -1,4 +1,4 @@
-//! What a node is asked while it starts and later: are you ready, are you the primary?
+//! Probes that find out whether a node is ready and whether it is the primary.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -18,35 +18,31 @@ use super::template::{Scope, Templates};
 use crate::clients::web::{HttpRequest, HttpResponse, WebConnection, split_url};
 use crate::subprocess::Subprocess;
 
-/// How long a node may take for one answer.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(800);
-/// How long a program may take that finds out whether a node is ready: some start a whole machine first.
+/// The timeout for a readiness command. It is long because some commands start a virtual machine such as
+/// the JVM.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
-/// So many late answers in a row show a slow `[primary]` command, not a server that is still starting.
+/// This many consecutive late answers indicate a slow `[primary]` command rather than a starting server.
 const LATE_ANSWERS: u32 = 3;
-/// More seconds than this nobody waits for a server.
 const MAX_READY_SECONDS: i64 = 3600;
-/// How much of a log is looked through at once.
+/// The number of log bytes to scan at a time.
 const LOG_CHUNK: u64 = 1 << 20;
 
-/// How a node shows that it serves.
+/// The condition under which a node is ready.
 #[derive(Clone, Debug)]
 pub enum Ready {
-    /// It accepts a connection at this address.
+    /// The node accepts a connection at this address.
     Tcp(Text),
-    /// It answers this URL with a success, and this text if one is given.
+    /// The URL returns a 2xx status, and the body includes `contains` if that is given.
     Http { url: Text, contains: Option<Text> },
-    /// It writes a line with this in it.
+    /// The node logs a line that contains this text.
     Log(Text),
-    /// This program, run beside the clients, ends well.
+    /// This command, run on the clients' machine, exits successfully.
     Command(Vec<Text>),
 }
 
 impl Ready {
-    /// Reads `ready = { … }`.
-    ///
-    /// # Errors
-    /// Anything but one way.
+    /// Parses `ready = { … }`, which must contain exactly one condition.
     pub fn read(field: &Field) -> Result<Self, FileError> {
         let table = field.table_of(&["tcp", "http", "contains", "log", "command", "within"])?;
         let (tcp, http, log) = (table.text("tcp")?, table.text("http")?, table.text("log")?);
@@ -58,17 +54,14 @@ impl Ready {
             (None, None, None, Some(command)) if contains.is_none() => Ready::Command(command),
             _ => {
                 return Err(field.location.error(
-                    "write one of tcp = \"address\", http = \"URL\" (with contains = \"…\" if you like), \
-                     log = \"part of a line\", command = [\"program\", \"argument\"]",
+                    "expected exactly one of tcp = \"address\", http = \"URL\" (optionally with \
+                     contains = \"…\"), log = \"part of a line\", command = [\"program\", \"argument\"]",
                 ));
             }
         })
     }
 
-    /// Reads for how long a server may take to be ready, if `ready = { … }` says so.
-    ///
-    /// # Errors
-    /// Anything but a number of seconds.
+    /// Parses the optional timeout `ready.within`, in seconds.
     pub fn within(field: &Field) -> Result<Option<Duration>, FileError> {
         let within = field.table()?.field("within");
         let seconds =
@@ -76,24 +69,18 @@ impl Ready {
         Ok(seconds.map(|seconds| Duration::from_secs(seconds.unsigned_abs())))
     }
 
-    /// Complains if it asks for the log of a node whose log cannot be read from here.
-    ///
-    /// # Errors
-    /// Then, and with the other ways.
+    /// Rejects a `log` condition if the harness cannot read the node's log.
     pub fn check_log(&self, can_be_read: bool) -> Result<(), FileError> {
         match self {
             Ready::Log(line) if !can_be_read => Err(line.location.error(
-                "the logs of nodes in containers and on other hosts cannot be read while they start; \
-                 write one of tcp, http, command instead",
+                "the logs of nodes in containers or on remote hosts cannot be read during startup; use \
+                 tcp, http or command instead",
             )),
             _ => Ok(()),
         }
     }
 
-    /// The question for one node.
-    ///
-    /// # Errors
-    /// A template that is wrong.
+    /// Renders the probe for one node.
     pub fn render(&self, templates: &Templates, scope: &Scope) -> Result<ReadyProbe, FileError> {
         Ok(match self {
             Ready::Tcp(address) => ReadyProbe::Tcp(templates.render(address, scope)?),
@@ -114,7 +101,7 @@ fn url_of(url: &Text, templates: &Templates, scope: &Scope) -> Result<Url, FileE
     split_url(&templates.render(url, scope)?).map_err(|reason| url.location.error(reason))
 }
 
-/// [`Ready`] for one node.
+/// A [`Ready`] condition rendered for one node.
 #[derive(Clone, Debug)]
 pub enum ReadyProbe {
     Tcp(String),
@@ -124,10 +111,7 @@ pub enum ReadyProbe {
 }
 
 impl ReadyProbe {
-    /// Asks once.
-    ///
-    /// # Errors
-    /// Why it is not ready, in words.
+    /// Runs the probe once. The error says why the node is not ready.
     pub async fn ask(&self, log: Option<&mut LogWatch>, dir: &Path) -> Result<(), String> {
         match self {
             ReadyProbe::Tcp(address) => with_timeout(TcpStream::connect(address))
@@ -141,15 +125,15 @@ impl ReadyProbe {
                     return Ok(());
                 }
                 let body: String = answer.body.chars().take(200).collect();
-                Err(format!("http://{}{} answered {} {body:?}", url.0, url.1, answer.status))
+                Err(format!("http://{}{} returned {} {body:?}", url.0, url.1, answer.status))
             }
-            ReadyProbe::Log(line) => log.ok_or("its log cannot be read from here")?.find(line),
+            ReadyProbe::Log(line) => log.ok_or("the node's log is not accessible")?.find(line),
             ReadyProbe::Command(command) => match within(COMMAND_TIMEOUT, run(command, dir))
                 .await
                 .map_err(|reason| format!("the `ready` command: {reason}"))?
             {
                 (true, _) => Ok(()),
-                // Its arguments may be secrets.
+                // Omit the arguments, which may contain secrets.
                 (false, output) => {
                     // Warnings and stack traces come first, the cause last.
                     let cause = output.trim().lines().next_back().unwrap_or_default();
@@ -160,16 +144,16 @@ impl ReadyProbe {
     }
 }
 
-/// Who is the primary, where the client's protocol does not tell.
+/// The `[primary]` probe, for protocols that cannot report a node's role.
 #[derive(Debug)]
 pub struct Primary {
     ask: PrimaryQuery,
-    /// An expression over `status`, `text` and `json` that is true of the primary.
+    /// An expression over `status`, `text` and `json` that is true for the primary.
     when: Option<Text>,
     health: Mutex<CommandHealth>,
 }
 
-/// What is known about a `[primary]` command until it has answered in time.
+/// Tracks a `[primary]` command until it first succeeds in time.
 #[derive(Debug, Default)]
 struct CommandHealth {
     passed: bool,
@@ -185,10 +169,7 @@ enum PrimaryQuery {
 }
 
 impl Primary {
-    /// Reads `[primary]`.
-    ///
-    /// # Errors
-    /// Anything but one way.
+    /// Parses `[primary]`, which must contain either `http` or `command`.
     pub fn read(field: &Field) -> Result<Self, FileError> {
         let table = field.table_of(&["http", "command", "when"])?;
         let ask = match (table.text("http")?, table.texts("command")?) {
@@ -197,16 +178,13 @@ impl Primary {
             _ => {
                 return Err(field
                     .location
-                    .error("write either http = \"URL\" or command = [\"program\", \"argument\"]"));
+                    .error("expected either http = \"URL\" or command = [\"program\", \"argument\"]"));
             }
         };
         Ok(Primary { ask, when: table.text("when")?, health: Mutex::default() })
     }
 
-    /// The templates for one node are right.
-    ///
-    /// # Errors
-    /// The first that is not.
+    /// Checks the templates for one node.
     pub fn check(&self, templates: &Templates, scope: &Scope) -> Result<(), FileError> {
         match &self.ask {
             PrimaryQuery::Http(url) => url_of(url, templates, scope).map(drop)?,
@@ -215,10 +193,7 @@ impl Primary {
         self.when.as_ref().map_or(Ok(()), |when| templates.check_expression(when))
     }
 
-    /// Asks a node whether it is the primary.
-    ///
-    /// # Errors
-    /// In words, when it does not answer.
+    /// Returns whether a node is the primary. Fails if the node does not respond.
     pub async fn ask(&self, templates: &Templates, scope: &Scope, dir: &Path) -> Result<bool, String> {
         let to_message = |error: FileError| error.to_string();
         let (status, success, text) = match &self.ask {
@@ -242,19 +217,20 @@ impl Primary {
         }
     }
 
-    /// Why the command is of no use, once that is certain.
+    /// Returns why the command is unusable, once that is certain.
     pub(super) fn defect(&self) -> Option<String> {
         self.health().defect.clone()
     }
 
-    /// Until the command has worked once it may run past its limit, which distinguishes it from a silent server.
+    /// Runs the command. Until its first success it may exceed its timeout, so that a slow command can
+    /// be distinguished from an unresponsive server.
     async fn run_in_time(&self, command: &[String], dir: &Path) -> Result<(bool, String), String> {
-        // Its arguments may be secrets.
+        // Omit the arguments, which may contain secrets.
         let subject = format!("the [primary] command `{}`", command.first().map_or("", String::as_str));
         let limit = if self.health().passed { RESPONSE_TIMEOUT } else { COMMAND_TIMEOUT };
         let began = Instant::now();
         let Ok(answer) = timeout(limit, run(command, dir)).await else {
-            return Err(format!("{subject} did not end within {} ms", limit.as_millis()));
+            return Err(format!("{subject} did not exit within {} ms", limit.as_millis()));
         };
         let mut health = self.health();
         let answer = answer.map_err(|reason| format!("the [primary] command: {reason}"));
@@ -267,7 +243,7 @@ impl Primary {
             return Ok((success, output));
         }
         let reason = format!(
-            "{subject} took {} ms, and the limit is {} ms; use a faster program, or ask with http = \"URL\"",
+            "{subject} took {} ms, and the limit is {} ms; use a faster program or http = \"URL\"",
             began.elapsed().as_millis(),
             RESPONSE_TIMEOUT.as_millis()
         );
@@ -285,7 +261,7 @@ impl Primary {
     }
 }
 
-/// What an answer is called in expressions: `status`, `text`, and `json` if it is that.
+/// Returns the expression variables for a response: `status`, `text`, and `json` if the body is JSON.
 pub fn response_variables(status: u16, text: &str) -> Vec<(&'static str, Value)> {
     let json: Option<serde_json::Value> = serde_json::from_str(text).ok();
     let json = json.map(|json| ("json", Value::from(Serde(json))));
@@ -293,10 +269,7 @@ pub fn response_variables(status: u16, text: &str) -> Vec<(&'static str, Value)>
     names.into_iter().chain(json).collect()
 }
 
-/// The answer, if it comes in time.
-///
-/// # Errors
-/// In words, when it does not come, or is one.
+/// Awaits `answer` for at most [`RESPONSE_TIMEOUT`].
 pub async fn with_timeout<T, E: ToString>(answer: impl Future<Output = Result<T, E>>) -> Result<T, String> {
     within(RESPONSE_TIMEOUT, answer).await
 }
@@ -307,7 +280,7 @@ async fn within<T, E: ToString>(
 ) -> Result<T, String> {
     match timeout(limit, answer).await {
         Ok(answer) => answer.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no answer within {} ms", limit.as_millis())),
+        Err(_) => Err(format!("no response within {} ms", limit.as_millis())),
     }
 }
 
@@ -316,7 +289,8 @@ async fn get((address, path): &Url) -> Result<HttpResponse, String> {
     answer.await.map_err(|error| format!("http://{address}{path}: {error}"))
 }
 
-/// Whether a program ended well, and what it said.
+/// Runs a command. Returns whether it succeeded, and its standard output (or standard error if that is
+/// empty).
 async fn run(command: &[String], dir: &Path) -> Result<(bool, String), String> {
     let (name, args) = command.split_first().ok_or("the command is empty")?;
     let mut command = Command::new(name);
@@ -325,43 +299,42 @@ async fn run(command: &[String], dir: &Path) -> Result<(bool, String), String> {
     let mut process =
         Subprocess::start(&mut command).map_err(|error| format!("cannot start `{name}`: {error}"))?;
     let (stdout, stderr) = (process.child.stdout.take(), process.child.stderr.take());
-    // What it leaves behind holds its streams open, and ends with it.
+    // Leftover child processes could hold the pipes open, but `wait` kills them.
     let (status, output, errors) = tokio::join!(process.wait(), read_all(stdout), read_all(stderr));
     let status = status.map_err(|error| format!("`{name}`: {error}"))?;
     let output = if output.is_empty() { errors } else { output };
     Ok((status.success(), String::from_utf8_lossy(&output).into_owned()))
 }
 
-/// What comes out of a stream until it ends.
 async fn read_all(stream: Option<impl AsyncRead + Unpin>) -> Vec<u8> {
     let mut all = Vec::new();
     if let Some(mut stream) = stream {
-        // What came before an error was said all the same.
+        // Output received before an error is still useful.
         let _ = stream.read_to_end(&mut all).await;
     }
     all
 }
 
-/// What a server has written since it was started.
+/// Searches the log output that a server has written since its last start.
 #[derive(Debug)]
 pub struct LogWatch {
     path: PathBuf,
-    /// What comes before this has been looked through, or is of an earlier start.
+    /// The offset to resume at. Earlier output was already searched or belongs to a previous start.
     from: u64,
     found: bool,
-    /// Where the log ended when the line had been found and the server was to be started again. It runs
-    /// on if it was not down, and does not write that line twice.
+    /// The log size when a start was requested for a server that had been ready. If the server was still
+    /// running, it will not log the line again.
     ended_at: Option<u64>,
 }
 
 impl LogWatch {
-    /// Looks at what is written to this log from now on.
+    /// Starts watching at the current end of the log.
     pub fn from_now(path: PathBuf) -> Self {
         let from = end_of(&path);
         LogWatch { path, from, found: false, ended_at: None }
     }
 
-    /// The same for a server that may have been started, or was running already.
+    /// Returns a new watch for a server that is either restarting or still running.
     #[must_use]
     pub fn again(&self) -> Self {
         let now = Self::from_now(self.path.clone());
@@ -370,7 +343,7 @@ impl LogWatch {
     }
 
     fn find(&mut self, text: &str) -> Result<(), String> {
-        // A server that starts has something to say; this one has been silent.
+        // A restarted server would have logged something, so this one is still running.
         if !self.found && self.ended_at == Some(end_of(&self.path)) {
             return Ok(());
         }
@@ -380,11 +353,11 @@ impl LogWatch {
             file.seek(SeekFrom::Start(self.from)).map_err(read_error)?;
             let mut bytes = Vec::new();
             file.take(LOG_CHUNK).read_to_end(&mut bytes).map_err(read_error)?;
-            // The rest of a line may be yet to come; one without an end is not waited for.
+            // Leave a partial last line for the next call, unless it fills the whole chunk.
             let end = bytes.iter().rposition(|&byte| byte == b'\n').map_or(0, |end| end + 1);
             let whole = if end == 0 && bytes.len() as u64 == LOG_CHUNK { bytes.len() } else { end };
             if whole == 0 {
-                return Err(format!("no line with `{text}` in its log yet"));
+                return Err(format!("the log has no line with `{text}` yet"));
             }
             self.from += whole as u64;
             self.found = String::from_utf8_lossy(&bytes[..whole]).lines().any(|line| line.contains(text));
@@ -404,7 +377,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_of_an_earlier_start_does_not_count_nor_does_half_a_line() {
+    fn log_probe_ignores_old_and_partial_lines() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("server.log");
         let mut log = File::create(&path).unwrap();
@@ -415,12 +388,12 @@ mod tests {
         assert!(watch.find("ready").is_err());
         writeln!(log, " serve").unwrap();
         assert_eq!(watch.find("ready to serve"), Ok(()));
-        assert_eq!(watch.find("ready to serve"), Ok(()), "once seen it stays so");
+        assert_eq!(watch.find("ready to serve"), Ok(()), "a match is remembered");
 
         let mut watch = watch.again().again();
-        assert_eq!(watch.find("ready to serve"), Ok(()), "it was running, and has nothing to say");
+        assert_eq!(watch.find("ready to serve"), Ok(()), "the server kept running");
         writeln!(log, "starting").unwrap();
-        assert!(watch.find("ready to serve").is_err(), "it was started anew");
+        assert!(watch.find("ready to serve").is_err(), "the server restarted");
         assert!(watch.again().find("ready to serve").is_err());
     }
 }

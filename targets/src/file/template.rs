@@ -1,4 +1,4 @@
-//! Templates: what a file says of each node, with the node's own names and numbers.
+//! Renders the templates of a target file with per-node variables.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -11,7 +11,7 @@ use super::definition::Peers;
 use super::fields::{FileError, Text};
 use crate::target::NodeAddress;
 
-/// How much work a template may be: a loop over every pair of a hundred nodes, many times over.
+/// The work limit for one template. It allows many loops over all pairs of 100 nodes.
 const FUEL: u64 = 1_000_000;
 
 /// Renders templates and evaluates expressions.
@@ -22,7 +22,7 @@ impl Default for Templates {
         let mut environment = Environment::new();
         environment.set_undefined_behavior(UndefinedBehavior::Strict);
         environment.set_fuel(Some(FUEL));
-        // A line of a file that holds nothing but a `{% … %}` leaves no empty line.
+        // A line that contains only a `{% … %}` tag produces no output.
         let syntax =
             SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).keep_trailing_newline(true).build();
         environment.set_syntax(syntax.unwrap_or_default());
@@ -31,41 +31,28 @@ impl Default for Templates {
 }
 
 impl Templates {
-    /// The text with its blanks filled in.
-    ///
-    /// # Errors
-    /// The line that asks for what there is not, with what there is.
+    /// Renders a template. The error for an undefined variable lists the defined ones.
     pub fn render(&self, text: &Text, scope: &Scope) -> Result<String, FileError> {
         let rendered = self.0.render_str(&text.text, &scope.0);
         rendered.map_err(|error| template_error(text, &error, &scope.0))
     }
 
-    /// Each of the texts with its blanks filled in.
-    ///
-    /// # Errors
-    /// As [`render`](Templates::render).
     pub fn render_all(&self, texts: &[Text], scope: &Scope) -> Result<Vec<String>, FileError> {
         texts.iter().map(|text| self.render(text, scope)).collect()
     }
 
-    /// What an expression comes to.
-    ///
-    /// # Errors
-    /// As [`render`](Templates::render).
+    /// Evaluates an expression. An undefined result is an error.
     pub fn evaluate(&self, expression: &Text, scope: &Scope) -> Result<Value, FileError> {
         let value = self.0.compile_expression(&expression.text).and_then(|compiled| compiled.eval(&scope.0));
         let value = value.map_err(|error| template_error(expression, &error, &scope.0))?;
-        // The engine hands out what is not there as long as nobody uses it; we would take it for nil.
+        // minijinja returns an undefined value without an error, and it would be mistaken for nil.
         if value.is_undefined() {
             return Err(expression.location.error(format!("`{}` is undefined", expression.text)));
         }
         Ok(value)
     }
 
-    /// Complains about a template that cannot be one, whatever the names in it.
-    ///
-    /// # Errors
-    /// The line where it breaks.
+    /// Checks the syntax of a template without rendering it.
     pub fn check(&self, text: &Text) -> Result<(), FileError> {
         self.0
             .template_from_str(&text.text)
@@ -73,10 +60,7 @@ impl Templates {
             .map_err(|error| template_error(text, &error, &Value::UNDEFINED))
     }
 
-    /// The same for an expression.
-    ///
-    /// # Errors
-    /// Where it breaks.
+    /// Checks the syntax of an expression without evaluating it.
     pub fn check_expression(&self, text: &Text) -> Result<(), FileError> {
         self.0
             .compile_expression(&text.text)
@@ -85,19 +69,19 @@ impl Templates {
     }
 }
 
-/// The names that a template can use.
+/// The variables available to a template.
 #[derive(Clone, Debug)]
 pub struct Scope(Value);
 
 impl Scope {
-    /// What a file says for all nodes alike.
+    /// Returns the variables that all nodes share.
     pub fn common(
         base_dir: &Path,
         ports: &BTreeMap<String, u16>,
         option_values: &BTreeMap<String, String>,
         seed: u64,
     ) -> Self {
-        // Names and values that are no text cannot be asked for.
+        // Skip environment variables that are not valid UTF-8.
         let environment = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
         Scope(Value::from_pairs([
@@ -109,7 +93,7 @@ impl Scope {
         ]))
     }
 
-    /// The same with these names added.
+    /// Returns a copy with additional variables.
     pub fn with<'n>(&self, names: impl IntoIterator<Item = (&'n str, Value)>) -> Self {
         let keys = self.0.try_iter().into_iter().flatten();
         let variables = keys.filter_map(|key| Some((key.as_str()?.to_owned(), self.0.get_item(&key).ok()?)));
@@ -117,11 +101,10 @@ impl Scope {
         Scope(Value::from_pairs(variables.chain(added)))
     }
 
-    /// What the file says for one of the nodes. If it joins a running cluster, its peers are the
-    /// `members` of that.
+    /// Adds the variables of one node. If the node joins a running cluster, its peers are `members`.
     ///
     /// # Errors
-    /// When the format of the peers is wrong.
+    /// Fails if the `[peers]` template cannot be rendered.
     pub fn of_node(
         &self,
         node: &NodeAddress,
@@ -161,19 +144,19 @@ impl Scope {
     }
 }
 
-/// An error of the engine as one of the file.
+/// Converts a minijinja error to an error at the corresponding line of the file.
 fn template_error(text: &Text, error: &Error, scope: &Value) -> FileError {
     let mut location = text.location.clone();
     location.line += error.line().unwrap_or(1).saturating_sub(1);
     let detail = error.detail().map_or_else(|| error.kind().to_string(), str::to_owned);
     location.error(match error.kind() {
         ErrorKind::UndefinedError => format!("{detail}{}", available_names(&detail, scope)),
-        ErrorKind::OutOfFuel => "the template does not come to an end".to_owned(),
-        _ => format!("the template is wrong: {detail}"),
+        ErrorKind::OutOfFuel => "the template takes too many steps to render".to_owned(),
+        _ => format!("invalid template: {detail}"),
     })
 }
 
-/// The names beside the one that is not there: `` `node.adress` is undefined `` lists those of `node`.
+/// Lists the alternatives to an undefined variable. For `node.adress`, it lists the fields of `node`.
 fn available_names(detail: &str, scope: &Value) -> String {
     let missing = detail.split('`').nth(1).unwrap_or_default();
     let within = missing.rsplit_once('.').map_or("", |(within, _)| within);
@@ -181,8 +164,8 @@ fn available_names(detail: &str, scope: &Value) -> String {
     let table = steps.fold(scope.clone(), |table, step| table.get_attr(step).unwrap_or_default());
     let names: Vec<String> = table.try_iter().into_iter().flatten().map(|name| name.to_string()).collect();
     match (missing, names.is_empty() || within == "env") {
-        ("peers", _) => "; say how each looks: [peers] each = \"{{ peer.ip }}:7000\"".to_owned(),
+        ("peers", _) => "; define its format, for example [peers] each = \"{{ peer.ip }}:7000\"".to_owned(),
         (_, true) => String::new(),
-        (_, false) => format!("; there are: {}", names.join(", ")),
+        (_, false) => format!("; expected one of: {}", names.join(", ")),
     }
 }

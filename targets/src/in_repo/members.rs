@@ -1,4 +1,4 @@
-//! Members that come and go, for servers that change them one at a time.
+//! Membership changes for in-repo servers, which add or remove one member at a time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,76 +13,78 @@ use crate::target::{NodeAddress, ProcessSpec};
 #[doc(hidden)]
 pub use crate::compat::in_repo_members::*;
 
-/// How long a cluster may take for one change: an election or two, and the data for a newcomer.
+/// The timeout for one change. It allows for two elections and a data transfer to the new member.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to wait before all are asked again.
+/// The pause after every node has been tried once.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// A server's requests about members. All of them may be repeated.
+/// The membership requests of a server. All of them are idempotent.
 pub trait ChangesMembers: Core {
-    /// "Who is it?"
+    /// Returns the request that lists the members.
     fn members() -> Self::Request;
-    /// "Let this one in."
+    /// Returns the request that adds a member.
     fn add(id: NodeId, address: String) -> Self::Request;
-    /// "Let this one go."
+    /// Returns the request that removes a member.
     fn remove(id: NodeId) -> Self::Request;
-    /// "Who are you?"
+    /// Returns the request for the server's identity.
     fn status() -> Self::Request;
-    /// What an answer to one of these says.
+    /// Interprets the response to any of these requests.
     fn said(response: Self::Response) -> MembershipReply;
 }
 
-/// What a server answers to a request about members.
+/// A server's response to a membership request.
 #[derive(Debug)]
 pub enum MembershipReply {
-    /// These are the members, and that is final.
+    /// The committed members.
     Members(Members),
-    /// This is who it is.
+    /// The server's own identity.
     Identity(NodeId),
-    /// Not by it, or not now: why.
+    /// The reason why this server cannot serve the request now.
     No(String),
 }
 
-/// The members, as the system's own committed state says.
+/// Returns the members in the system's committed configuration.
 ///
 /// # Errors
-/// In words, when nobody can answer for that state in time.
+/// Fails if no node returns the configuration in time.
 pub async fn members<C: ChangesMembers>(cluster: &[NodeAddress]) -> Result<BTreeSet<Name>, String> {
     let members = request_until_done::<C>(cluster, C::members).await?;
     Ok(members.keys().map(|id| Name::from(id.name())).collect())
 }
 
-/// Makes a node that runs a member, in the place of any former one of its name.
+/// Adds a running node, replacing any earlier member with the same name.
 ///
 /// # Errors
-/// In words, when that did not happen in time. It may still.
+/// Fails if the node is down, or on timeout. After a timeout the change may still take effect.
 pub async fn add<C: ChangesMembers>(cluster: &[NodeAddress], node: &NodeAddress) -> Result<(), String> {
-    // Its name says where it is; who it is since it last lost its data, only itself knows.
+    // A node gets a new identity whenever it loses its data, so the identity must come from the node.
     let id = match ask::<C>(node, C::status()).await.map(C::said) {
         Ok(MembershipReply::Identity(id)) => id,
-        Ok(other) => return Err(format!("{} must run to be added: it answered {other:?}", node.name)),
-        Err(reason) => return Err(format!("{} must run to be added: {reason}", node.name)),
+        Ok(other) => {
+            return Err(format!("{} must be running to be added: unexpected response: {other:?}", node.name));
+        }
+        Err(reason) => return Err(format!("{} must be running to be added: {reason}", node.name)),
     };
     remove_all::<C>(cluster, node, |member| *member != id).await?;
     request_until_done::<C>(cluster, || C::add(id, peer_address(node))).await.map(drop)
 }
 
-/// Makes a node a member no more, whoever it was.
+/// Removes every member with the node's name.
 ///
 /// # Errors
-/// In words, when that did not happen in time. It may still.
+/// Fails on timeout. The change may still take effect later.
 pub async fn remove<C: ChangesMembers>(cluster: &[NodeAddress], node: &NodeAddress) -> Result<(), String> {
     remove_all::<C>(cluster, node, |_| true).await
 }
 
-/// The process of a node with an empty data directory that waits to be added. Whoever adds it will call it,
-/// and tell it of the others.
+/// Makes a process with an empty data directory wait to be added. The member that adds it connects to it
+/// and sends the configuration.
 pub fn joining(mut process: ProcessSpec) -> ProcessSpec {
     process.args.push("--join".to_owned());
     process
 }
 
-/// Removes those members of the node's name that `should_remove`.
+/// Removes the members with the node's name that satisfy `should_remove`.
 async fn remove_all<C: ChangesMembers>(
     cluster: &[NodeAddress],
     node: &NodeAddress,
@@ -95,12 +97,12 @@ async fn remove_all<C: ChangesMembers>(
     Ok(())
 }
 
-/// Asks one node after the other until somebody has done it, and gives the members as of then.
+/// Tries each node in turn until one completes the request, then returns the resulting members.
 async fn request_until_done<C: ChangesMembers>(
     cluster: &[NodeAddress],
     request: impl Fn() -> C::Request,
 ) -> Result<Members, String> {
-    let mut last_error = "no node answers".to_owned();
+    let mut last_error = "no node responded".to_owned();
     let asking = async {
         loop {
             for node in cluster {
@@ -108,9 +110,9 @@ async fn request_until_done<C: ChangesMembers>(
                     Ok(MembershipReply::Members(members)) => return members,
                     Ok(MembershipReply::No(reason)) => last_error = format!("{}: {reason}", node.name),
                     Ok(MembershipReply::Identity(id)) => {
-                        last_error = format!("{}: answered that it is {id}", node.name)
+                        last_error = format!("{}: unexpected status response from {id}", node.name)
                     }
-                    // Those that are down say nothing about the cluster.
+                    // Keep the last rejection, which is more informative than a connection error.
                     Err(_) => {}
                 }
             }
@@ -118,7 +120,9 @@ async fn request_until_done<C: ChangesMembers>(
         }
     };
     let done = timeout(CHANGE_TIMEOUT, asking).await;
-    done.map_err(|_| format!("not done within {} s: {last_error}", CHANGE_TIMEOUT.as_secs()))
+    done.map_err(|_| {
+        format!("the membership request timed out after {} s: {last_error}", CHANGE_TIMEOUT.as_secs())
+    })
 }
 
 #[cfg(test)]
@@ -139,7 +143,7 @@ mod tests {
     use crate::target::{Target, TargetOptions};
     use crate::{quorum_kv::QuorumKv, raft_kv::RaftKv};
 
-    /// A server in this process, as its process specification says.
+    /// A server that runs inside the test process.
     struct Running {
         stop: oneshot::Sender<()>,
         task: JoinHandle<Result<(), ServerError>>,
@@ -162,7 +166,7 @@ mod tests {
         }
     }
 
-    /// Nodes with addresses that no other test or process of this machine uses.
+    /// Returns nodes with loopback addresses that no other test or process uses.
     fn nodes(count: u8) -> Vec<NodeAddress> {
         static FIRST: AtomicU8 = AtomicU8::new(80);
         let [.., a, b] = std::process::id().to_be_bytes();
@@ -183,12 +187,12 @@ mod tests {
         Ok(names.iter().map(|name| Name::from(*name)).collect())
     }
 
-    async fn a_node_leaves_loses_its_data_and_joins_again(target: impl Target) {
+    async fn assert_node_rejoins_after_data_loss(target: impl Target) {
         let dir = tempfile::tempdir().expect("temp dir");
         let data = |node: &NodeAddress| -> PathBuf { dir.path().join(node.name.as_str()) };
         let options = TargetOptions { op_timeout: Duration::from_secs(10), ..TargetOptions::default() };
         let cluster = nodes(3);
-        let membership = target.membership().expect("its members can change");
+        let membership = target.membership().expect("membership support");
         let process = |node| target.process(node, &cluster, &data(node), &options).unwrap();
         let mut running: Vec<Running> = cluster.iter().map(|node| Running::start(&process(node))).collect();
         assert_eq!(membership.members(&cluster).await, names(&["n1", "n2", "n3"]));
@@ -207,13 +211,13 @@ mod tests {
         let spec = membership.joining_process(lost, &cluster, &data(lost), &options).await.unwrap();
         running.push(Running::start(&spec));
         let answers = async { while target.status(lost).await.is_err() {} };
-        timeout(CHANGE_TIMEOUT, answers).await.expect("it starts in time");
+        timeout(CHANGE_TIMEOUT, answers).await.expect("the server starts in time");
         for _ in 0..2 {
             assert_eq!(membership.add(&cluster, lost).await, Ok(()));
             assert_eq!(membership.members(&cluster).await, names(&["n1", "n2", "n3"]));
         }
 
-        // It is started like any other from now on, and one of two that are needed.
+        // Restart the new member normally, then stop another node so that the quorum needs it.
         running.remove(2).stop().await;
         running.push(Running::start(&process(lost)));
         running.remove(0).stop().await;
@@ -222,7 +226,7 @@ mod tests {
                 let read = client.invoke(&Op::new("read", Value::Nil)).await;
                 match read {
                     Outcome::Ok(value) => return value,
-                    // It starts, or waits for a leader.
+                    // The server is starting or waiting for a leader.
                     _ => sleep(PAUSE).await,
                 }
             }
@@ -231,19 +235,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_of_raft_leaves_loses_its_data_and_joins_again() {
-        a_node_leaves_loses_its_data_and_joins_again(RaftKv).await;
+    async fn raft_node_rejoins_after_data_loss() {
+        assert_node_rejoins_after_data_loss(RaftKv).await;
     }
 
     #[tokio::test]
-    async fn a_node_of_quorums_leaves_loses_its_data_and_joins_again() {
-        a_node_leaves_loses_its_data_and_joins_again(QuorumKv).await;
+    async fn quorum_node_rejoins_after_data_loss() {
+        assert_node_rejoins_after_data_loss(QuorumKv).await;
     }
 
     #[tokio::test]
-    async fn who_does_not_run_cannot_be_added() {
+    async fn stopped_node_cannot_be_added() {
         let cluster = nodes(2);
         let error = add::<::raft_kv::server::RaftServer>(&cluster, &cluster[1]).await.unwrap_err();
-        assert!(error.contains("n2") && error.contains("must run"), "{error}");
+        assert!(error.contains("n2") && error.contains("must be running"), "{error}");
     }
 }

@@ -1,11 +1,12 @@
-//! A lock in a register with compare-and-set: for stores that know nothing of leases.
+//! A lock built on a compare-and-set register, for stores without leases.
 //!
-//! The register holds who has the lock, with the token and a count that each renewal raises. Nobody's
-//! wall clock matters: whoever waits takes the lock over when it has seen the same record for longer than
-//! a lease, by its own monotonic clock. The holder counts its lease from before it wrote the record, and
-//! so knows that it is over before anybody else does. After Amazon's DynamoDB Lock Client.
+//! The register holds the owner, the token and a counter that each renewal increments. A waiting client
+//! takes over once it has seen the same record for longer than a lease on its own monotonic clock, so
+//! wall clocks do not matter. The holder measures its lease from before it wrote the record, so it sees
+//! the expiry before any other client does. The design follows Amazon's DynamoDB Lock Client.
 //!
-//! The resource is a register of the same store: the largest token, and what was written with it.
+//! The protected resource is another register in the same store. It holds the last accepted token and
+//! value.
 
 use std::time::Duration;
 
@@ -17,34 +18,33 @@ use workloads::{Client, Op, Outcome};
 use super::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 use crate::clients::definite::ClientError;
 
-/// The register that it protects.
+/// The register that the lock protects.
 const RESOURCE: &str = "resource";
-/// How long a record is good for.
 const LEASE: Duration = Duration::from_secs(1);
-/// How much longer others wait: monotonic clocks of two machines may go at different speed.
+/// The extra wait before a takeover, because monotonic clocks may run at different rates.
 const DRIFT: Duration = Duration::from_millis(50);
 
-/// A lock of a store, for one client.
+/// One client's handle to a lock in a register.
 pub struct RegisterLock {
     store: Box<dyn Client>,
-    /// The register that is the lock.
+    /// The key of the lock register.
     lock: String,
-    /// Who we are: no other client process is called so.
+    /// The unique name of this client process.
     name: String,
     lease: Duration,
-    /// What we wrote into the register last.
+    /// The last record that this client wrote.
     written: Record,
-    /// What was found there last, and since when it has been there for certain.
+    /// The last record read, and when it was first seen.
     seen: Option<(Value, Instant)>,
 }
 
-/// `[token, owner, count]`.
+/// The contents of the lock register, stored as `[token, owner, count]`.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Record {
     token: i64,
-    /// Empty if nobody has the lock.
+    /// Empty if the lock is free.
     owner: String,
-    /// Raised by each writer, so that no two records are the same.
+    /// Incremented by every write, so that no two records are equal.
     count: i64,
 }
 
@@ -65,14 +65,13 @@ impl Record {
         Value::list([Value::Int(self.token), Value::from(self.owner.as_str()), Value::Int(self.count)])
     }
 
-    /// The next record, by this owner.
     fn successor(&self, owner: &str) -> Self {
         Record { owner: owner.to_owned(), count: self.count + 1, token: self.token }
     }
 }
 
 impl RegisterLock {
-    /// The lock of a name in this store, whose client must be ours alone, and whose `owner` nobody else is.
+    /// Creates a handle to the lock `name`. `store` must not be shared, and `owner` must be unique.
     pub fn new(store: Box<dyn Client>, name: &str, owner: String) -> Self {
         RegisterLock {
             store,
@@ -86,10 +85,13 @@ impl RegisterLock {
 
     async fn read(&mut self, register: &str) -> Result<Value, ClientError> {
         let found = self.ask("read", register, Value::Nil).await?;
-        found.as_pair().map(|(_, value)| value.clone()).ok_or_else(|| ClientError::refused("no register"))
+        found
+            .as_pair()
+            .map(|(_, value)| value.clone())
+            .ok_or_else(|| ClientError::refused("the read did not return a [key, value] pair"))
     }
 
-    /// Replaces what was found, and fails if it is not there any more.
+    /// Performs a compare-and-set.
     async fn replace(&mut self, register: &str, from: Value, to: Value) -> Result<(), ClientError> {
         self.ask("cas", register, Value::pair(from, to)).await.map(drop)
     }
@@ -102,7 +104,7 @@ impl RegisterLock {
         }
     }
 
-    /// Whether the lease of this record is over, as far as we can tell.
+    /// Returns whether this client has seen the record unchanged for longer than a lease.
     fn has_expired(&mut self, found: &Value) -> bool {
         match &self.seen {
             Some((seen, since)) if seen == found => since.elapsed() >= self.lease + DRIFT,
@@ -113,7 +115,7 @@ impl RegisterLock {
         }
     }
 
-    /// Replaces our record by another one of ours.
+    /// Replaces this client's record. An empty `owner` releases the lock.
     async fn update_record(&mut self, owner: &str) -> Result<(), ClientError> {
         let next = self.written.successor(owner);
         let (from, to) = (self.written.value(), next.value());
@@ -137,7 +139,8 @@ impl LockService for RegisterLock {
         self.written = Record::default();
         let lock = self.lock.clone();
         let found = self.read(&lock).await?;
-        let record = Record::read(&found).ok_or_else(|| ClientError::refused("the lock has no record"))?;
+        let record = Record::read(&found)
+            .ok_or_else(|| ClientError::refused("the lock register holds an invalid record"))?;
         if !record.owner.is_empty() && !self.has_expired(&found) {
             return Ok(None);
         }
@@ -166,7 +169,7 @@ impl LockService for RegisterLock {
         if found.as_pair().and_then(|(token, _)| token.as_int()).is_some_and(|seen| seen > write.token) {
             return Err(stale_token());
         }
-        // If somebody else has written since, this fails: it may have been with a newer token.
+        // This fails after a concurrent write, which may have used a newer token.
         self.replace(RESOURCE, found, next).await
     }
 }
@@ -186,7 +189,7 @@ mod tests {
         ResourceWrite { token, value: 7, fenced }
     }
 
-    /// Asks until the lock is given.
+    /// Retries until the lock is granted, and returns the token.
     async fn wait_for(lock: &mut RegisterLock) -> i64 {
         loop {
             if let Some(grant) = lock.acquire().await.unwrap() {
@@ -197,13 +200,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_lock_is_taken_over_when_its_record_has_not_changed_for_a_lease() {
+    async fn lock_is_taken_over_after_an_unrenewed_lease() {
         let store = MemoryKv::new();
         let [mut one, mut two] = ["one", "two"].map(|name| contender(&store, name));
         assert_eq!(wait_for(&mut one).await, 1);
         assert_eq!(two.acquire().await, Ok(None));
         assert_eq!(one.renew().await, Ok(one.lease));
-        assert_eq!(two.acquire().await, Ok(None), "this record it has never seen before");
+        assert_eq!(two.acquire().await, Ok(None), "the renewal restarts the wait");
         assert_eq!(wait_for(&mut two).await, 2);
         assert!(one.renew().await.is_err() && one.release().await.is_err());
 

@@ -1,4 +1,4 @@
-//! What a client process of the target is: follows leaders, retries within its session.
+//! The `raft-kv` client, which follows leader hints and retries within a session.
 
 use std::time::Duration;
 
@@ -14,33 +14,34 @@ use super::NO_LEADER_PAUSE;
 use crate::in_repo::{ATTEMPT_LIMIT, CONNECT_LIMIT, client_address};
 use crate::target::NodeAddress;
 
-/// The key under which the `set` workload's elements are.
+/// The key that stores the elements of the `set` workload.
 const SET_KEY: &str = "set";
 
-/// A client process: asks its home node first, every time, and follows hints to the leader. A
-/// client that remembered the leader would leave an isolated one for good, and nobody would be
-/// left to see what it does. Commands carry a session and a sequence number (thesis §6.3), so that
-/// it may retry them.
+/// The client of one process.
+///
+/// Every operation starts at the home node and follows hints to the leader. If clients remembered the
+/// leader, they would all abandon an isolated one, and the history would miss its behavior. Commands
+/// carry a session and a sequence number (Raft thesis §6.3), so retries are safe.
 pub(super) struct RaftClient {
     nodes: Vec<NodeAddress>,
     home: usize,
-    /// Whom to ask next.
+    /// The index of the node to try next.
     at: usize,
     reads_at_home: bool,
-    /// A connection to each node that was asked and answered.
+    /// The cached connection to each node.
     connections: Vec<Option<Connection>>,
     session: Option<SessionId>,
     next_seq: u64,
-    /// When to give up by itself.
+    /// The client's own timeout for one operation.
     time_limit: Duration,
 }
 
-/// What one attempt gave.
+/// The result of sending a request to one server.
 enum Attempt {
     Answer(Response),
-    /// Nothing came of it, and nothing will.
+    /// The request had no effect and never will.
     NotSent(String),
-    /// It was sent, and what came of it is not known.
+    /// The request was sent, and its outcome is unknown.
     Indeterminate(String),
 }
 
@@ -62,7 +63,7 @@ impl Client for RaftClient {
 }
 
 impl RaftClient {
-    /// A client at home on `cluster[home]`.
+    /// Creates a client whose home node is `cluster[home]`.
     pub(super) fn new(
         cluster: &[NodeAddress],
         home: usize,
@@ -82,13 +83,13 @@ impl RaftClient {
     }
 
     async fn read(&mut self, key: String, keyed: Option<Value>, deadline: Instant) -> Outcome {
-        // A read changes nothing, so however it ended it may be asked again, and fails at last.
+        // A read changes nothing, so it can always be retried and its failure is definite.
         match self.until_answered(&Request::Get { key }, deadline).await {
             (Some(Response::Value(value)), _) => {
                 let value = from_kv(&value);
                 Outcome::Ok(match keyed {
                     Some(key) => Value::pair(key, value),
-                    // The set that nothing was added to reads as nothing.
+                    // An empty set has no key yet.
                     None if value.is_nil() => Value::list([]),
                     None => value,
                 })
@@ -101,11 +102,13 @@ impl RaftClient {
     async fn command(&mut self, op: &Op, command: Command, deadline: Instant) -> Outcome {
         let session = match self.session {
             Some(session) => session,
-            // Opening a session is no part of the operation: if it fails, nothing was asked.
+            // The command has not been sent yet, so a failure to open the session is definite.
             None => match self.until_answered(&Request::RegisterClient, deadline).await {
                 (Some(Response::Registered { session }), _) => *self.session.insert(session),
                 (Some(other), _) => return Outcome::Fail(Value::from(unexpected(&other))),
-                (None, reason) => return Outcome::Fail(Value::from(format!("no session: {reason}"))),
+                (None, reason) => {
+                    return Outcome::Fail(Value::from(format!("cannot open a session: {reason}")));
+                }
             },
         };
         let seq = self.next_seq;
@@ -116,7 +119,8 @@ impl RaftClient {
             let attempt = self.attempt(&request, deadline).await;
             let reason = match attempt {
                 Attempt::Answer(Response::Value(_)) => return Outcome::Ok(op.value.clone()),
-                // Executed and refused; a repetition gets the answer of the first execution.
+                // The state machine rejected the command. A retry returns the first result, so this is
+                // definite.
                 Attempt::Answer(Response::Failed(Failure::Rejected(rejection))) => {
                     return Outcome::Fail(Value::from(rejection.to_string()));
                 }
@@ -126,11 +130,11 @@ impl RaftClient {
                         indeterminate.get_or_insert(format!("indefinite: {reason}"));
                         failure_text(reason)
                     }
-                    // No later attempt can do better.
+                    // Retrying cannot help.
                     permanent => {
                         let definite = permanent.definite() && indeterminate.is_none();
                         let text = Value::from(permanent.to_string());
-                        // The session is of no more use.
+                        // The session is no longer usable.
                         self.session = None;
                         return if definite { Outcome::Fail(text) } else { Outcome::Info(text) };
                     }
@@ -153,7 +157,7 @@ impl RaftClient {
         }
     }
 
-    /// Repeats a request that may be repeated freely until it is answered.
+    /// Retries a request that is safe to repeat, until it succeeds or the deadline passes.
     async fn until_answered(&mut self, request: &Request, deadline: Instant) -> (Option<Response>, String) {
         loop {
             let reason = match self.attempt(request, deadline).await {
@@ -167,8 +171,8 @@ impl RaftClient {
         }
     }
 
-    /// One request to one server. On anything but a final answer, [`RaftClient::at`] is whom to
-    /// ask next.
+    /// Sends one request to one server. Unless the response is final, sets [`RaftClient::at`] to the
+    /// node to try next.
     async fn attempt(&mut self, request: &Request, deadline: Instant) -> Attempt {
         let at = self.at;
         let limit = deadline.saturating_duration_since(Instant::now()).min(ATTEMPT_LIMIT);
@@ -187,7 +191,7 @@ impl RaftClient {
         match timeout(limit, connection.request(request.clone())).await {
             Err(_) => {
                 let reason =
-                    format!("no answer from {} within {} ms", self.nodes[at].name, limit.as_millis());
+                    format!("no response from {} within {} ms", self.nodes[at].name, limit.as_millis());
                 self.try_another().await;
                 Attempt::Indeterminate(reason)
             }
@@ -206,7 +210,7 @@ impl RaftClient {
                         let leader = hint.and_then(|id| self.node_named(id.name()));
                         match leader {
                             Some(leader) if leader != at => self.go_to(leader),
-                            // It knows no leader, or takes itself for none: an election is on.
+                            // Without a usable hint, an election is in progress.
                             _ => self.try_another().await,
                         }
                     }
@@ -224,8 +228,8 @@ impl RaftClient {
         self.nodes.iter().position(|node| node.name == name)
     }
 
-    /// Home first, then around the ring: a client is at home somewhere, which makes both sides of
-    /// a partition have clients.
+    /// Alternates between the home node and its successor. Returning home keeps clients on both sides of
+    /// a partition.
     async fn try_another(&mut self) {
         let next = if self.at == self.home { (self.at + 1) % self.nodes.len() } else { self.home };
         let next = if self.reads_at_home { self.home } else { next };
@@ -239,7 +243,7 @@ impl RaftClient {
 }
 
 enum Translated {
-    /// A read of this key; the value is `[key, …]` if the workload names keys.
+    /// A read of `key`. If `keyed` is set, the result is recorded as `[keyed, value]`.
     Read {
         key: String,
         keyed: Option<Value>,
@@ -247,9 +251,9 @@ enum Translated {
     Command(Command),
 }
 
-/// From a workload's operation to a request.
+/// Converts a workload operation to a request.
 fn translate(op: &Op) -> Result<Translated, String> {
-    let unsupported = || format!("raft-kv has no operation `{}` with the value {}", op.f, op.value);
+    let unsupported = || format!("raft-kv does not support `{}` with the value {}", op.f, op.value);
     let keyed = || {
         let (key, value) = op.value.as_pair().ok_or_else(unsupported)?;
         let name = key.as_str().ok_or_else(unsupported)?.to_owned();
@@ -299,7 +303,7 @@ fn from_kv(value: &KvValue) -> Value {
 }
 
 fn unexpected(response: &Response) -> String {
-    format!("unexpected answer {response:?}")
+    format!("unexpected response: {response:?}")
 }
 
 fn failure_text(reason: String) -> String {
@@ -311,7 +315,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn operations_become_requests_and_nonsense_is_a_definite_failure() {
+    fn translates_operations_and_rejects_malformed_ones() {
         let command = |f: &str, value: Value| match translate(&Op::new(f, value)) {
             Ok(Translated::Command(command)) => format!("{command:?}"),
             Ok(Translated::Read { key, keyed }) => format!("read {key} {keyed:?}"),
@@ -326,7 +330,7 @@ mod tests {
         );
         assert!(command("add", Value::Int(3)).starts_with("Append { key: \"set\""));
         for (f, value) in [("frob", Value::Nil), ("write", Value::Int(1)), ("cas", Value::pair("r1", 1))] {
-            assert!(command(f, value).contains("raft-kv has no operation"), "{f}");
+            assert!(command(f, value).contains("raft-kv does not support"), "{f}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! From servers that run to servers that belong together, and what sentinels believe.
+//! Forms a deployment from running Redis servers, and queries sentinels.
 
 use std::time::Duration;
 
@@ -11,30 +11,30 @@ use crate::clients::redis::{Redis, RespConnection, unexpected};
 use crate::clients::resp::Reply;
 use crate::target::NodeAddress;
 
-/// How long servers may take to find each other.
+/// The timeout for servers to discover each other.
 const LIMIT: Duration = Duration::from_secs(30);
-/// How often they are asked meanwhile.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// All keys of a cluster are in one of these.
+/// The number of hash slots in a Redis cluster.
 const SLOTS: usize = 16_384;
 
-/// What a sentinel believes.
+/// One sentinel's view of the deployment.
 pub(super) struct SentinelView {
-    /// The configuration's epoch: each failover has its own.
+    /// The configuration epoch, which increases with each failover.
     pub(super) epoch: u64,
-    /// Where the primary is.
+    /// The IP address of the primary.
     pub(super) primary: String,
     pub(super) is_failing_over: bool,
     others: u64,
     replicas: u64,
 }
 
-/// Asks the sentinel of a node.
+/// Queries the sentinel on a node.
 pub(super) async fn sentinel_view(node: &NodeAddress) -> Result<SentinelView, ClientError> {
     let mut connection = Redis::default().dial(&format!("{}:{SENTINEL_PORT}", node.client)).await?;
     let mut before = view(&mut connection).await?;
     loop {
-        // In the middle of a failover `MASTER` has the new epoch and the old address; this has the new one.
+        // During a failover, `SENTINEL MASTER` reports the new epoch with the old address. This command
+        // reports the new address.
         let reply = connection.call(&["SENTINEL", "GET-MASTER-ADDR-BY-NAME", PRIMARY]).await?;
         let primary = match &reply {
             Reply::List(address) => match address.first() {
@@ -44,7 +44,7 @@ pub(super) async fn sentinel_view(node: &NodeAddress) -> Result<SentinelView, Cl
             _ => return Err(unexpected(&reply)),
         };
         let after = view(&mut connection).await?;
-        // The address was that of the epoch if the epoch has not changed around it.
+        // The address belongs to the epoch only if the epoch was the same before and after.
         if after.epoch == before.epoch {
             return Ok(SentinelView { primary, ..after });
         }
@@ -73,10 +73,11 @@ async fn view(connection: &mut RespConnection) -> Result<SentinelView, ClientErr
     })
 }
 
-/// Waits until replicas follow and sentinels know each other; makes a cluster of its nodes.
+/// Creates the cluster if the topology has one, then waits until replicas are attached and sentinels
+/// know each other.
 ///
 /// # Errors
-/// What was still missing when the time was over.
+/// Fails on timeout, with the condition that is still unmet.
 pub(super) async fn assemble(topology: Topology, cluster: &[NodeAddress]) -> Result<(), String> {
     let deadline = Instant::now() + LIMIT;
     if topology == Topology::Cluster {
@@ -90,10 +91,10 @@ pub(super) async fn assemble(topology: Topology, cluster: &[NodeAddress]) -> Res
     Ok(())
 }
 
-/// Waits a moment if something is missing; gives up if the time is over.
+/// Sleeps for one poll interval, or fails with `missing` if the deadline has passed.
 async fn wait_to_retry(deadline: Instant, missing: String) -> Result<(), String> {
     if Instant::now() >= deadline {
-        return Err(format!("{missing}, {} s after the servers had started", LIMIT.as_secs()));
+        return Err(format!("{missing} ({} s after the servers started)", LIMIT.as_secs()));
     }
     sleep(POLL_INTERVAL).await;
     Ok(())
@@ -122,21 +123,23 @@ async fn is_ready(topology: Topology, cluster: &[NodeAddress], node: &NodeAddres
         && role.first() == Some(&Reply::Text("slave".to_owned()))
         && role.get(3) != Some(&Reply::Text("connected".to_owned()))
     {
-        return Err(format!("{} does not follow its primary", node.name));
+        return Err(format!("{} is not connected to its primary", node.name));
     }
     let others = cluster.len() as u64 - 1;
     match topology {
         Topology::Sentinel => {
             let view = sentinel_view(node).await.map_err(|error| node_error(node, &error))?;
             if view.others != others || view.replicas != others {
-                return Err(format!("the sentinel of {} does not know all others", node.name));
+                return Err(format!("the sentinel on {} has not discovered all other nodes", node.name));
             }
         }
         Topology::Cluster => {
             let info = ask(&mut connection, node, &["CLUSTER", "INFO"]).await?;
-            let Reply::Text(info) = &info else { return Err(format!("{} answers {info:?}", node.name)) };
+            let Reply::Text(info) = &info else {
+                return Err(format!("{}: unexpected reply: {info:?}", node.name));
+            };
             if !info.contains("cluster_state:ok") || !info.contains(&format!("known_nodes:{}", others + 1)) {
-                return Err(format!("for {} the cluster is not whole", node.name));
+                return Err(format!("{} does not see a complete cluster", node.name));
             }
         }
         Topology::Single | Topology::Replicas => {}
@@ -144,14 +147,15 @@ async fn is_ready(topology: Topology, cluster: &[NodeAddress], node: &NodeAddres
     Ok(())
 }
 
-/// Makes a cluster: the first half are primaries with equal shares of the slots, the others their replicas.
+/// Creates a cluster. The first half of the nodes become primaries with equal shares of the slots, and
+/// the rest become their replicas.
 async fn join(cluster: &[NodeAddress], deadline: Instant) -> Result<(), String> {
     let (primaries, replicas) = cluster.split_at(cluster.len() / 2);
     let Some(first) = cluster.first() else { return Ok(()) };
     let mut names = Vec::new();
     for (number, node) in cluster.iter().enumerate() {
         let mut connection = connect(node).await?;
-        // No two may begin with the same epoch.
+        // Each node must start with a distinct epoch.
         ask(&mut connection, node, &["CLUSTER", "SET-CONFIG-EPOCH", &(number + 1).to_string()]).await?;
         if number < primaries.len() {
             let share = |n: usize| SLOTS * n / primaries.len();
@@ -168,7 +172,7 @@ async fn join(cluster: &[NodeAddress], deadline: Instant) -> Result<(), String> 
     }
     for (node, of) in replicas.iter().zip(names.iter().take(primaries.len()).cycle()) {
         let mut connection = connect(node).await?;
-        // It must have heard of its primary.
+        // This fails until the replica has learned about its primary.
         while let Err(missing) = ask(&mut connection, node, &["CLUSTER", "REPLICATE", of]).await {
             wait_to_retry(deadline, missing).await?;
         }

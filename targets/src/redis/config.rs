@@ -1,4 +1,4 @@
-//! What `--opt` says of Redis, and the configuration files that follow.
+//! Parses the options of the Redis target and generates its configuration files.
 
 use std::path::Path;
 use std::time::Duration;
@@ -10,10 +10,9 @@ use crate::target::{FileContent, NodeAddress, NodeFile, OptionError, TargetOptio
 
 /// The name by which sentinels know the primary.
 pub(super) const PRIMARY: &str = "main";
-/// Three primaries, and a replica for each.
+/// Three primaries with one replica each.
 const MIN_CLUSTER_NODES: usize = 6;
 
-/// How servers belong together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Topology {
     Single,
@@ -29,23 +28,22 @@ const TOPOLOGIES: &[(&str, Topology)] = &[
     ("cluster", Topology::Cluster),
 ];
 
-/// Whom reads are asked of.
+/// The node that serves reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reads {
     Primary,
     Home,
 }
 
-/// What is left when a server dies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Persistence {
-    /// The append-only file, fsynced as `appendfsync` says.
+    /// An append-only file with this `appendfsync` policy.
     Log(&'static str),
     Snapshots,
     None,
 }
 
-/// The options, understood.
+/// The parsed options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Settings {
     pub(super) topology: Topology,
@@ -67,21 +65,22 @@ impl Settings {
         let topology = choice("topology", given("topology"), TOPOLOGIES, default)?;
         match topology {
             Topology::Single if nodes > 1 => {
-                return reject(format!("--opt topology=single is one server, not {nodes}; say --nodes 1"));
+                return reject(format!("--opt topology=single needs one node, not {nodes}; use --nodes 1"));
             }
             Topology::Replicas if nodes < 2 => {
                 return reject(
-                    "--opt topology=replicas: a primary and replicas are two nodes or more".to_owned(),
+                    "--opt topology=replicas needs at least two nodes; use --nodes 2 or more".to_owned(),
                 );
             }
             Topology::Sentinel if nodes < 3 => {
                 return reject(
-                    "--opt topology=sentinel: most sentinels must agree, so say --nodes 3 or more".into(),
+                    "--opt topology=sentinel needs a majority to fail over; use --nodes 3 or more".into(),
                 );
             }
             Topology::Cluster if nodes < MIN_CLUSTER_NODES => {
                 return reject(format!(
-                    "--opt topology=cluster has three primaries and a replica for each; say --nodes {MIN_CLUSTER_NODES}"
+                    "--opt topology=cluster needs three primaries with one replica each; use --nodes \
+                     {MIN_CLUSTER_NODES}"
                 ));
             }
             _ => {}
@@ -89,7 +88,9 @@ impl Settings {
         let all = [("primary", Reads::Primary), ("home", Reads::Home)];
         let reads = choice("reads", given("reads"), &all, Reads::Primary)?;
         if reads == Reads::Home && topology == Topology::Cluster {
-            return reject("--opt reads=home: servers of a cluster send clients to the primary".to_owned());
+            return reject(
+                "--opt reads=home: a cluster redirects reads to the primary; omit the option".to_owned(),
+            );
         }
         let all = [
             ("always", Persistence::Log("always")),
@@ -101,7 +102,7 @@ impl Settings {
         let persistence = choice("appendfsync", given("appendfsync"), &all, Persistence::Log("always"))?;
         let min_replicas = given("min-replicas").unwrap_or("0").parse().map_err(|_| OptionError {
             reason: format!(
-                "--opt min-replicas={}: write a number",
+                "--opt min-replicas={}: expected a number",
                 given("min-replicas").unwrap_or_default()
             ),
         })?;
@@ -116,10 +117,11 @@ fn choice<T: Copy>(name: &str, given: Option<&str>, all: &[(&str, T)], default: 
     let Some(given) = given else { return Ok(default) };
     let known = || all.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
     let found = all.iter().find(|(name, _)| *name == given).map(|(_, value)| *value);
-    found.ok_or_else(|| OptionError { reason: format!("--opt {name}={given}: there are {}", known()) })
+    found.ok_or_else(|| OptionError { reason: format!("--opt {name}={given}: expected one of: {}", known()) })
 }
 
-/// The files that a node's servers want. They write into them whom they follow, and must find that again.
+/// Returns a node's configuration files. They are written only once, because Redis records the current
+/// primary in them.
 pub(super) fn files(
     settings: &Settings,
     node: &NodeAddress,
@@ -136,7 +138,7 @@ pub(super) fn files(
     files
 }
 
-/// Nobody can listen twice at one address.
+/// Returns the `bind` directive. Redis cannot bind the same address twice.
 fn listen(node: &NodeAddress) -> String {
     let NodeAddress { client, peer, .. } = node;
     if client == peer { format!("bind {client}") } else { format!("bind {client} {peer}") }
@@ -151,7 +153,7 @@ fn server(settings: &Settings, node: &NodeAddress, first: &NodeAddress, data: &P
         "protected-mode no".to_owned(),
         format!("dir {}", data.display()),
         format!("replica-announce-ip {peer}"),
-        // A replica that waits for others to synchronise with it waits in vain.
+        // Start a full sync at once instead of waiting for more replicas.
         "repl-diskless-sync-delay 0".to_owned(),
         "repl-timeout 5".to_owned(),
         "repl-ping-replica-period 1".to_owned(),
@@ -160,7 +162,7 @@ fn server(settings: &Settings, node: &NodeAddress, first: &NodeAddress, data: &P
     ];
     let (save, log) = match persistence {
         Persistence::Log(when) => ("\"\"", format!("appendonly yes\nappendfsync {when}")),
-        // Every second in which something was written.
+        // Save every second if any key has changed.
         Persistence::Snapshots => ("1 1", "appendonly no".to_owned()),
         Persistence::None => ("\"\"", "appendonly no".to_owned()),
     };
@@ -205,13 +207,13 @@ mod tests {
     }
 
     #[test]
-    fn the_topology_follows_from_the_number_of_nodes() {
+    fn default_topology_depends_on_node_count() {
         assert_eq!(settings(1, &[]).unwrap().topology, Topology::Single);
         assert_eq!(settings(5, &[]).unwrap().topology, Topology::Sentinel);
     }
 
     #[test]
-    fn options_that_make_no_sense_are_refused_with_what_would() {
+    fn rejects_invalid_options_with_a_remedy() {
         for (nodes, option, value, expected) in [
             (5, "topology", "ring", "sentinel"),
             (5, "topology", "single", "--nodes 1"),

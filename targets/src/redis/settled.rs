@@ -1,4 +1,4 @@
-//! Whether a failover is complete: all agree on the primaries, and replicas have their data.
+//! Checks that a failover is complete: all nodes agree on the primaries, and replicas have caught up.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use super::config::Topology;
 use crate::clients::resp::Reply;
 use crate::target::NodeAddress;
 
-/// Asks each node once. The error says what is still in progress.
+/// Queries each node once. The error says what is still in progress.
 pub(super) async fn check(topology: Topology, nodes: &[NodeAddress]) -> Result<(), String> {
     if topology == Topology::Single {
         return Ok(());
@@ -20,7 +20,7 @@ pub(super) async fn check(topology: Topology, nodes: &[NodeAddress]) -> Result<(
     }
 }
 
-/// The addresses of the primaries, if every replica has caught up with one.
+/// Returns the addresses of the primaries, if every replica has caught up with one.
 async fn replication(nodes: &[NodeAddress]) -> Result<Vec<String>, String> {
     let offset = |info: &str| field(info, "master_repl_offset").and_then(|bytes| bytes.parse::<u64>().ok());
     let (mut primaries, mut replicas) = (Vec::new(), Vec::new());
@@ -81,7 +81,7 @@ async fn slots(nodes: &[NodeAddress]) -> Result<(), String> {
 async fn text(node: &NodeAddress, args: &[&str]) -> Result<String, String> {
     match ask(&mut connect(node).await?, node, args).await? {
         Reply::Text(text) => Ok(text),
-        other => Err(format!("{} answers {} with {other:?}", node.name, args.join(" "))),
+        other => Err(format!("{}: unexpected reply to {}: {other:?}", node.name, args.join(" "))),
     }
 }
 

@@ -1,25 +1,25 @@
-//! The ways in which a client of a lock can be wrong, as `--bug` switches them on.
+//! The seeded bugs of the lock client, enabled with `--bug`.
 
 use serving::bugs::BugInfo;
 
-/// A seeded bug. It is the client's: the servers are as they always are.
+/// A seeded bug in the client. The Redis servers are unmodified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockBug {
-    /// Whoever lets go deletes the lock, whosever it is.
+    /// A release deletes the lock regardless of its owner.
     ReleasesWithoutOwnerCheck,
     /// The resource accepts any token.
     ResourceIgnoresTokens,
-    /// The lock is set without a time to live, which a second command sets later.
+    /// The lock is created without a TTL, and a second command sets it later.
     ExpirySetLater,
-    /// The lease is counted from the answer, and nothing is left for clocks that go too fast.
+    /// The lease is measured from the response, with no allowance for clock drift.
     NoDriftAllowance,
-    /// One server is enough.
+    /// A grant from a single server counts as success.
     MajorityNotChecked,
-    /// Whoever renews prolongs the lock, whosever it is.
+    /// A renewal extends the lock regardless of its owner.
     RenewsWithoutOwnerCheck,
 }
 
-/// The bugs that are switched on.
+/// The set of enabled bugs.
 pub type Bugs = serving::bugs::Bugs<LockBug>;
 
 impl serving::bugs::Bug for LockBug {
@@ -27,62 +27,64 @@ impl serving::bugs::Bug for LockBug {
         BugInfo {
             bug: LockBug::ReleasesWithoutOwnerCheck,
             name: "lock.releases-without-owner-check",
-            summary: "whoever lets go deletes the lock, also when its own lease was over and somebody else has it",
-            precedent: "Redis, Distributed locks, \"Correct implementation with a single instance\" warns of it",
+            summary: "a release deletes the lock even if the lease has expired and another client holds it",
+            precedent: "Redis, Distributed locks, \"Correct implementation with a single instance\"",
             workload: "lock",
             faults: "none",
             run: "--workload lock --faults none --time-limit 15s",
-            anomaly: "two-holders: a third client gets the lock from under the second",
+            anomaly: "two-holders: a third client acquires the lock while the second still holds it",
         },
         BugInfo {
             bug: LockBug::ResourceIgnoresTokens,
             name: "lock.resource-ignores-tokens",
-            summary: "the resource accepts whatever a client writes that once had the lock",
-            precedent: "M. Kleppmann, How to do distributed locking (2016); HBase had it",
+            summary: "the resource accepts writes from former lock holders",
+            precedent: "M. Kleppmann, How to do distributed locking (2016); HBase had this bug",
             workload: "lock",
             faults: "none",
             run: "--workload lock --faults none --time-limit 15s --opt stall-one-in=4",
-            anomaly: "stale-token-accepted: a holder that stood still overwrites what came after it",
+            anomaly: "stale-token-accepted: a stalled holder overwrites a later holder's write",
         },
         BugInfo {
             bug: LockBug::ExpirySetLater,
             name: "lock.expiry-set-later",
-            summary: "SETNX takes the lock, and its time to live is set by a second command when the holder begins to work",
-            precedent: "Redis, SETNX, \"Design pattern: locking with SETNX\": clients that crash in between",
+            summary: "the client acquires with SETNX and sets the TTL later, in a second command",
+            precedent: "Redis, SETNX, \"Design pattern: locking with SETNX\": a client crashes between the \
+                 commands",
             workload: "lock",
             faults: "none",
             run: "--workload lock --faults none --time-limit 15s --recovery-limit 6s --opt crash-one-in=10",
-            anomaly: "deadlock: nobody has the lock again after a holder that crashed in between",
+            anomaly: "deadlock: the lock never expires if its holder crashes before setting the TTL",
         },
         BugInfo {
             bug: LockBug::NoDriftAllowance,
             name: "lock.no-drift-allowance",
-            summary: "a holder counts its lease from the answer, and leaves nothing for servers whose clocks go faster",
+            summary: "a holder measures its lease from the response and does not allow for fast server clocks",
             precedent: "Redis, Distributed locks, \"Is the algorithm asynchronous?\": MIN_VALIDITY",
             workload: "lock",
             faults: "clock:drift=30000ppm@all",
             run: "--workload lock --faults clock:drift=30000ppm@all --fault-interval 1s --time-limit 20s --opt stall-one-in=4",
-            anomaly: "two-holders: in the last moments of a lease",
+            anomaly: "two-holders: holds overlap at the end of a lease",
         },
         BugInfo {
             bug: LockBug::MajorityNotChecked,
             name: "lock.majority-not-checked",
-            summary: "a client believes to hold the lock when a single server of five gave it",
+            summary: "a client treats a grant from a single server as holding the lock",
             precedent: "Redis, Distributed locks, \"The Redlock algorithm\", step 3",
             workload: "lock",
             faults: "none",
             run: "--workload lock --faults none --time-limit 15s",
-            anomaly: "two-holders: each got one server of five",
+            anomaly: "two-holders: each client locks a different server",
         },
         BugInfo {
             bug: LockBug::RenewsWithoutOwnerCheck,
             name: "lock.renews-without-owner-check",
-            summary: "a watchdog prolongs the lock without looking whose it is, and its client goes on as the holder",
-            precedent: "watchdogs that only PEXPIRE; Redisson's compares the owner for this reason",
+            summary: "a watchdog renews the lock without checking the owner, so a former holder continues \
+                 to use it",
+            precedent: "watchdogs that only call PEXPIRE; Redisson checks the owner to avoid this",
             workload: "lock",
             faults: "none",
             run: "--workload lock --faults none --time-limit 15s",
-            anomaly: "two-holders: one that stood still renews what another one has",
+            anomaly: "two-holders: a stalled client renews another client's lock",
         },
     ];
 }

@@ -1,8 +1,9 @@
-//! What the lock protects: a Redis server of its own, beside the clients, that no fault touches.
+//! The protected resource: a separate Redis server on the clients' machine. No fault affects it, so the
+//! verdict reflects only the lock.
 //!
-//! So the verdict is about the lock. It also hands out the tokens, since the lock's servers have nothing
-//! that only grows: they forget, and none of them knows what the others have. Whoever has the lock takes
-//! a number, and has it for certain if its lease is not over then.
+//! It also issues the fencing tokens, because the lock servers are independent and volatile and so
+//! cannot keep a monotonic counter. A client takes a token after acquiring the lock. The token is valid
+//! if the lease has not expired by then.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::process::Stdio;
@@ -14,28 +15,24 @@ use tokio::time::{Instant, sleep};
 use crate::clients::redis::Redis;
 use crate::subprocess::Subprocess;
 
-/// How long it may take to start.
 const START_LIMIT: Duration = Duration::from_secs(10);
-/// How often it is asked while it starts.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A server that lives as long as this.
+/// The resource's server, which is killed on drop.
 pub struct Resource {
-    /// Where clients reach it.
     pub address: String,
     _server: Subprocess,
 }
 
 impl Resource {
-    /// Starts it, and waits until it answers.
-    ///
-    /// # Errors
-    /// In words, when it does not.
+    /// Starts the server and waits until it responds.
     pub async fn start() -> Result<Self, String> {
         let deadline = Instant::now() + START_LIMIT;
-        let failed = |reason: &dyn std::fmt::Display| format!("the resource behind the lock: {reason}");
+        let failed = |reason: &dyn std::fmt::Display| {
+            format!("cannot start the resource that the lock protects: {reason}")
+        };
         loop {
-            // Free a moment ago; if somebody else has taken it since, the server ends, and we try again.
+            // Another process may take the port first. The server then exits, and the loop retries.
             let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| socket.local_addr());
             let address = free.map_err(|error| failed(&error))?;
             let mut command = Command::new("redis-server");
@@ -57,7 +54,7 @@ impl Resource {
                 }
             }
             if Instant::now() >= deadline {
-                return Err(failed(&"redis-server ends as soon as it is started"));
+                return Err(failed(&"redis-server exits immediately"));
             }
         }
     }

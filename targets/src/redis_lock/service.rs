@@ -1,4 +1,4 @@
-//! How a client locks: one server, or a majority of several.
+//! The locking algorithm, on one Redis server or on a majority of several (Redlock).
 //!
 //! <https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/>
 
@@ -13,52 +13,51 @@ use crate::clients::redis::{Redis, RespConnection, unexpected};
 use crate::clients::resp::Reply;
 use crate::locks::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 
-/// The key that is the lock, on each of its servers.
+/// The key of the lock on each server.
 const LOCK: &str = "lock";
-/// The keys of the resource: the next token, and what was written.
+/// The key on the resource's server that issues fencing tokens.
 const TOKEN_COUNTER: &str = "tickets";
 const RESOURCE: &str = "resource";
-/// How long the resource may take to answer.
+/// The timeout for a request to the resource.
 const RESOURCE_LIMIT: Duration = Duration::from_millis(500);
 
 const RELEASE_OWN: &str =
     "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0";
 const RENEW_OWN: &str = "if redis.call('GET', KEYS[1]) == ARGV[1] then \
                          return redis.call('PEXPIRE', KEYS[1], ARGV[2]) end return 0";
-/// Nothing in it can fail after its only write, on which the meaning of errors rests.
+/// Nothing in this script can fail after its only write. Error classification depends on that.
 const WRITE_FENCED: &str = "local seen = redis.call('HGET', KEYS[1], 'token') \
                             if tonumber(seen or '0') > tonumber(ARGV[1]) then return 0 end \
                             redis.call('HSET', KEYS[1], 'token', ARGV[1], 'value', ARGV[2]) return 1";
 
-/// What is agreed between all clients of a lock.
+/// The parameters that all clients of a lock share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rules {
-    /// How long a server keeps the lock for a client that says nothing.
+    /// The time after which a server expires a lock that is not renewed.
     pub ttl: Duration,
-    /// How much of that a holder leaves to clocks that go at different speed.
+    /// The part of `ttl` that a holder reserves for clock drift.
     pub drift: Duration,
-    /// Whether a client looks whose lock it deletes.
+    /// Whether a release checks the owner first.
     pub checks_owner: bool,
-    /// What is wrong.
     pub bugs: Bugs,
 }
 
-/// A lock on Redis servers that know nothing of each other, for one client.
+/// One client's handle to a lock on independent Redis servers.
 pub struct RedisLockService {
     servers: Vec<Server>,
     resource: Server,
     rules: Rules,
-    /// Who we are: no other client process is called so.
+    /// The unique name of this client process.
     name: String,
-    /// How often the lock was asked for.
+    /// The number of attempts to acquire so far.
     asked: u64,
-    /// What the lock holds while it is ours: no two acquires have the same.
+    /// The value stored in the lock key, unique to each attempt.
     owner: String,
-    /// Whether the servers were not told yet when it ends.
+    /// Whether the TTL has yet to be set on the servers.
     expiry_pending: bool,
 }
 
-/// What the servers said.
+/// The tally of the servers' replies.
 #[derive(Default)]
 struct Votes {
     yes: usize,
@@ -67,7 +66,7 @@ struct Votes {
 }
 
 impl RedisLockService {
-    /// A lock on all `servers`, with the resource at `resource`.
+    /// Creates a handle to the lock on `servers`. `resource` is the address of the protected resource.
     pub fn new(servers: Vec<String>, resource: &str, rules: Rules, name: String) -> Self {
         let servers = servers.into_iter().map(Server::new).collect();
         let resource = Server::new(resource.to_owned());
@@ -79,14 +78,14 @@ impl RedisLockService {
         self.rules.bugs.has(bug)
     }
 
-    /// How many servers must agree.
+    /// Returns how many servers must agree.
     fn quorum(&self) -> usize {
-        // BUG lock.majority-not-checked: any one will do.
+        // BUG lock.majority-not-checked: one server counts as a quorum.
         if self.has(LockBug::MajorityNotChecked) { 1 } else { self.servers.len() / 2 + 1 }
     }
 
-    /// Asks one server after the other, in the same order as everybody, so that two who ask at the same
-    /// time do not take half of them each. None of them gets long, or the lease would be over.
+    /// Sends a command to each server in turn. All clients use the same order, which avoids split votes.
+    /// The per-server timeout is short, so that a slow server cannot use up the lease.
     async fn call_all(&mut self, args: &[&str]) -> Votes {
         let limit = self.rules.ttl / 20;
         let mut votes = Votes::default();
@@ -100,22 +99,22 @@ impl RedisLockService {
         votes
     }
 
-    /// What is left of a lease that was asked for at `began`, counted from then.
+    /// Returns the usable duration of a lease, measured from the request at `began`.
     fn lease(&self, began: Instant) -> Duration {
-        // BUG lock.no-drift-allowance: it counts from the answer, and in full.
+        // BUG lock.no-drift-allowance: the full TTL is counted from the response.
         if self.has(LockBug::NoDriftAllowance) {
             return began.elapsed() + self.rules.ttl;
         }
         self.rules.ttl.saturating_sub(self.rules.drift)
     }
 
-    /// Deletes what is ours.
+    /// Deletes the lock on the servers where this client owns it.
     async fn release_owned(&mut self) -> Votes {
         let owner = self.owner.clone();
         self.call_all(&["EVAL", RELEASE_OWN, "1", LOCK, &owner]).await
     }
 
-    /// Tells the servers at last when the lock ends.
+    /// Sets the TTL if that is still pending.
     async fn set_expiry(&mut self) {
         if std::mem::take(&mut self.expiry_pending) {
             let ttl = self.rules.ttl.as_millis().to_string();
@@ -123,12 +122,12 @@ impl RedisLockService {
         }
     }
 
-    /// Whether a majority did what only the holder can have done.
+    /// Succeeds if a quorum accepted a command that only the holder may run.
     fn require_quorum(&self, votes: Votes) -> Result<(), ClientError> {
         let majority = self.servers.len() / 2 + 1;
         match votes.error {
             _ if votes.yes >= self.quorum() => Ok(()),
-            // However the others would have answered.
+            // The lock is certainly lost only if a majority rejected the command.
             Some(error) if votes.no < majority => Err(error),
             _ => Err(lock_lost()),
         }
@@ -140,7 +139,7 @@ impl LockService for RedisLockService {
     async fn acquire(&mut self) -> Result<Option<Grant>, ClientError> {
         self.asked += 1;
         self.owner = format!("{}-{}", self.name, self.asked);
-        // BUG lock.expiry-set-later: the time to live comes with the next thing that the holder does.
+        // BUG lock.expiry-set-later: the TTL is set only by the holder's next operation.
         self.expiry_pending = self.has(LockBug::ExpirySetLater);
         let (owner, ttl) = (self.owner.clone(), self.rules.ttl.as_millis().to_string());
         let args = ["SET", LOCK, &owner, "NX", "PX", &ttl];
@@ -152,7 +151,7 @@ impl LockService for RedisLockService {
                 Reply::Int(token) => token,
                 other => return Err(unexpected(&other)),
             };
-            // If it is over by now, somebody else may have taken a number before us.
+            // If the lease has expired, the next holder may have received a smaller token.
             if began.elapsed() < lease {
                 return Ok(Some(Grant { token, lease, kept: None }));
             }
@@ -170,7 +169,7 @@ impl LockService for RedisLockService {
         self.set_expiry().await;
         let (owner, ttl) = (self.owner.clone(), self.rules.ttl.as_millis().to_string());
         let began = Instant::now();
-        // BUG lock.renews-without-owner-check: whosever it is.
+        // BUG lock.renews-without-owner-check: this extends any client's lock.
         let votes = if self.has(LockBug::RenewsWithoutOwnerCheck) {
             self.call_all(&["PEXPIRE", LOCK, &ttl]).await
         } else {
@@ -182,7 +181,7 @@ impl LockService for RedisLockService {
 
     async fn release(&mut self) -> Result<(), ClientError> {
         self.set_expiry().await;
-        // BUG lock.releases-without-owner-check: whosever it is. The algorithm `naive` does the same.
+        // BUG lock.releases-without-owner-check: this deletes any client's lock, as `naive` does.
         let votes = if self.rules.checks_owner && !self.has(LockBug::ReleasesWithoutOwnerCheck) {
             self.release_owned().await
         } else {
@@ -194,7 +193,7 @@ impl LockService for RedisLockService {
     async fn write(&mut self, write: ResourceWrite) -> Result<(), ClientError> {
         self.set_expiry().await;
         let (token, value) = (write.token.to_string(), write.value.to_string());
-        // BUG lock.resource-ignores-tokens: they are written down, and that is all.
+        // BUG lock.resource-ignores-tokens: the token is stored but never compared.
         let answer = if write.fenced && !self.has(LockBug::ResourceIgnoresTokens) {
             let args = ["EVAL", WRITE_FENCED, "1", RESOURCE, &token, &value];
             self.resource.call(&args, RESOURCE_LIMIT).await?
@@ -211,10 +210,9 @@ impl LockService for RedisLockService {
     }
 }
 
-/// A server, as one client sees it.
 struct Server {
     address: String,
-    /// Taken out while a request is under way, so that one that is given up takes it along.
+    /// `None` during a request, so that cancelling the request drops the connection.
     connection: Option<RespConnection>,
 }
 
@@ -236,8 +234,9 @@ impl Server {
             }
             reply
         };
-        let late =
-            |_| ClientError::unanswered(format!("no answer from {address} within {} ms", limit.as_millis()));
+        let late = |_| {
+            ClientError::unanswered(format!("no response from {address} within {} ms", limit.as_millis()))
+        };
         timeout(limit, asked).await.unwrap_or_else(|elapsed| Err(late(elapsed)))
     }
 }

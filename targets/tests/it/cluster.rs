@@ -1,4 +1,4 @@
-//! A cluster of real servers on loopback, as a target file describes it.
+//! Runs the real servers of a target on loopback addresses.
 
 use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr};
@@ -15,15 +15,14 @@ use targets::{NodeAddress, NodeStatus, ProcessSpec, Program, Target, TargetOptio
 use tokio::time::Instant;
 use workloads::{Client, Op, Outcome};
 
-/// Longer takes no server, unless it hangs.
+/// Only a hung server takes longer than this to become ready.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// The folder of the examples.
 pub fn examples() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("examples")
 }
 
-/// Whether a program is there; if not, the test is skipped, and says so.
+/// Returns whether a program is installed. If not, the caller skips its test.
 pub fn have(program: &str, package: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = program.contains('/') && Path::new(program).exists()
@@ -34,7 +33,7 @@ pub fn have(program: &str, package: &str) -> bool {
     found
 }
 
-/// Whether PostgreSQL is there, and can have the user that it wants; if not, the test is skipped.
+/// Returns whether PostgreSQL is installed and can run as a non-root user.
 pub fn postgres_can_run() -> bool {
     if !have("/usr/lib/postgresql/15/bin/postgres", "postgresql-15") {
         return false;
@@ -47,7 +46,7 @@ pub fn postgres_can_run() -> bool {
     can
 }
 
-/// Servers of a target; killed when dropped.
+/// The servers of a target, which are killed on drop.
 pub struct Cluster<T = FileTarget> {
     pub target: T,
     pub options: TargetOptions,
@@ -57,12 +56,12 @@ pub struct Cluster<T = FileTarget> {
 }
 
 impl<T: Target> Cluster<T> {
-    /// Nodes with an address of their own each, so that every one has its ports to itself.
+    /// Gives each node its own loopback address, so that ports never conflict.
     pub fn new(target: T, nodes: usize, options: &[(&str, &str)]) -> Self {
         static CLUSTERS: AtomicU8 = AtomicU8::new(1);
         let [_, _, high, low] = std::process::id().to_be_bytes();
         let cluster = CLUSTERS.fetch_add(1, Ordering::Relaxed);
-        let dir = tempfile::tempdir().expect("a temporary folder");
+        let dir = tempfile::tempdir().expect("a temporary directory");
         let address = |number: usize| {
             let address = IpAddr::V4(Ipv4Addr::new(127, 64 | high, low, cluster * 8 + number as u8));
             let name = format!("n{number}");
@@ -76,7 +75,7 @@ impl<T: Target> Cluster<T> {
             op_timeout: Duration::from_secs(20),
             ..TargetOptions::default()
         };
-        target.validate(&options).expect("a file that is right");
+        target.validate(&options).expect("valid options");
         let nodes: Vec<_> = (1..=nodes).map(address).collect();
         Cluster { target, options, servers: nodes.iter().map(|_| None).collect(), nodes, dir }
     }
@@ -88,17 +87,17 @@ impl<T: Target> Cluster<T> {
         self.run(node, spec.expect("a process"));
     }
 
-    /// Starts the server of a node that has no data, and joins the others.
+    /// Starts a node without data so that it joins the running cluster.
     pub async fn join(&mut self, node: usize) {
         let data = self.node_dir(node).join("data");
-        let membership = self.target.membership().expect("its members can change");
+        let membership = self.target.membership().expect("membership support");
         let spec = membership.joining_process(&self.nodes[node], &self.nodes, &data, &self.options).await;
         self.run(node, spec.expect("a process"));
     }
 
-    /// Takes the data of a node whose server is down.
+    /// Deletes the data of a stopped node.
     pub fn wipe(&self, node: usize) {
-        std::fs::remove_dir_all(self.node_dir(node).join("data")).expect("a data folder");
+        std::fs::remove_dir_all(self.node_dir(node).join("data")).expect("a data directory");
     }
 
     fn node_dir(&self, node: usize) -> PathBuf {
@@ -107,11 +106,11 @@ impl<T: Target> Cluster<T> {
 
     fn run(&mut self, node: usize, spec: ProcessSpec) {
         let node_dir = self.node_dir(node);
-        std::fs::create_dir_all(node_dir.join("data")).expect("a data folder");
+        std::fs::create_dir_all(node_dir.join("data")).expect("a data directory");
         for file in &spec.files {
             file.write(&node_dir).expect("a file");
         }
-        let Program::Path(program) = &spec.program else { panic!("a program of ours") };
+        let Program::Path(program) = &spec.program else { panic!("expected an installed program") };
         let log = File::options().create(true).append(true).open(node_dir.join("server.log")).expect("a log");
         let server = Command::new(program)
             .args(&spec.args)
@@ -124,7 +123,7 @@ impl<T: Target> Cluster<T> {
         self.servers[node] = Some(server.expect("a server"));
     }
 
-    /// Starts all, and waits until each answers and, where there is such a thing, one is primary.
+    /// Starts all nodes and waits until they respond and, if applicable, have a primary.
     pub async fn start_all(&mut self) {
         (0..self.nodes.len()).for_each(|node| self.start(node));
         for node in 0..self.nodes.len() {
@@ -139,7 +138,7 @@ impl<T: Target> Cluster<T> {
         }
     }
 
-    /// Waits until a node answers.
+    /// Waits until a node responds.
     pub async fn ready(&mut self, node: usize) -> NodeStatus {
         let began = Instant::now();
         loop {
@@ -154,7 +153,7 @@ impl<T: Target> Cluster<T> {
         }
     }
 
-    /// Who says that it is primary.
+    /// Returns the first node that claims to be primary.
     pub async fn primary(&self) -> Option<usize> {
         for (at, node) in self.nodes.iter().enumerate() {
             if self.target.status(node).await.is_ok_and(|status| status.primary) {
@@ -164,7 +163,7 @@ impl<T: Target> Cluster<T> {
         None
     }
 
-    /// A client at home on a node.
+    /// Opens a client with the given home node.
     pub async fn client(&self, home: usize, op_timeout: Duration) -> Box<dyn Client> {
         let options = TargetOptions { op_timeout, ..self.options.clone() };
         static PROCESSES: AtomicU8 = AtomicU8::new(0);
@@ -174,23 +173,23 @@ impl<T: Target> Cluster<T> {
 }
 
 impl<T> Cluster<T> {
-    /// Sends a signal to the server of a node and whatever it started. Waits until they stand still if
-    /// that is what it tells them: a signal that was sent is not yet a thread that stopped.
+    /// Signals a node's server and its descendants. After SIGSTOP, waits until all threads have stopped,
+    /// because signals are delivered asynchronously.
     pub fn signal(&self, node: usize, signal: Signal) {
-        let server = self.servers[node].as_ref().expect("a server that runs");
+        let server = self.servers[node].as_ref().expect("a running server");
         let processes = process_tree(server.id());
         for &process in &processes {
-            // One of them may have ended by itself.
+            // The process may already have exited.
             let _ = kill(Pid::from_raw(process as i32), signal);
         }
         let deadline = Instant::now() + Duration::from_secs(10);
         while signal == Signal::SIGSTOP && !processes.iter().all(|&process| is_stopped(process)) {
-            assert!(Instant::now() < deadline, "servers that do not stop");
+            assert!(Instant::now() < deadline, "the server did not stop");
             std::thread::sleep(Duration::from_millis(1));
         }
     }
 
-    /// Kills the server of a node, and waits for its end.
+    /// Kills a node's server and waits for it to exit.
     pub fn kill(&mut self, node: usize) {
         if self.servers[node].is_some() {
             self.signal(node, Signal::SIGKILL);
@@ -207,14 +206,15 @@ impl<T> Drop for Cluster<T> {
     }
 }
 
-/// A process and its descendants. Those of PostgreSQL are in process groups of their own.
+/// Returns a process and its descendants. A process group would miss PostgreSQL's children, which create
+/// their own.
 fn process_tree(pid: u32) -> Vec<u32> {
     let children = std::fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap_or_default();
     let children = children.split_whitespace().filter_map(|child| child.parse().ok());
     std::iter::once(pid).chain(children.flat_map(process_tree)).collect()
 }
 
-/// Whether every thread of a process is stopped, or there is none left.
+/// Returns whether every thread of a process has stopped or exited.
 fn is_stopped(pid: u32) -> bool {
     let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     threads.into_iter().all(|thread| {
@@ -223,12 +223,12 @@ fn is_stopped(pid: u32) -> bool {
     })
 }
 
-/// What becomes of an operation on a register.
+/// Invokes an operation on the register `r1`.
 pub async fn register(client: &mut dyn Client, f: &str, value: impl Into<Value>) -> Outcome {
     client.invoke(&Op::new(f, Value::pair("r1", value))).await
 }
 
-/// What a register holds.
+/// Returns the `ok` outcome with this value for the register `r1`.
 #[track_caller]
 pub fn holds(value: impl Into<Value>) -> Outcome {
     Outcome::Ok(Value::pair("r1", value))

@@ -1,4 +1,4 @@
-//! Servers that are there already: what they ask for, and that nothing of ours stays with them.
+//! Existing servers: authentication, TLS and key cleanup.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -12,7 +12,7 @@ use workloads::{Client, Op, Outcome};
 
 use crate::cluster::{Cluster, examples, have};
 
-/// Endpoints, as a run sees them.
+/// The target, options and nodes of a run against one endpoint.
 struct EndpointRun {
     target: Endpoints,
     options: TargetOptions,
@@ -53,10 +53,10 @@ fn write() -> Op {
     Op::new("write", Value::pair("r1", 1))
 }
 
-/// Works there, refuses to be where somebody is, and leaves what is not its own.
+/// Checks that a run can write, rejects a prefix in use, and deletes only its own keys.
 async fn assert_cleans_up_only_its_keys(kind: Kind, address: &str, options: &[(&str, &str)]) {
     let with = |prefix| EndpointRun::new(kind, address, &[options, &[("prefix", prefix)]].concat());
-    // `a[b` is a pattern for Redis, and must not be taken for one.
+    // `[` is special in Redis patterns and must be escaped.
     let (neighbour, subject) = (with("a[b/theirs/"), with("a[b/ours/"));
     for run in [&neighbour, &subject] {
         assert_eq!(run.preflight().await, Ok(()));
@@ -65,13 +65,13 @@ async fn assert_cleans_up_only_its_keys(kind: Kind, address: &str, options: &[(&
     let occupied = subject.preflight().await.unwrap_err();
     assert!(occupied.contains("a[b/ours/") && occupied.contains("--opt prefix"), "{occupied}");
     assert_eq!(subject.leave().await, Ok(()));
-    assert_eq!(subject.preflight().await, Ok(()), "nothing is left");
-    assert!(neighbour.preflight().await.is_err(), "what others have is still there");
+    assert_eq!(subject.preflight().await, Ok(()), "no keys remain");
+    assert!(neighbour.preflight().await.is_err(), "other prefixes are untouched");
     assert_eq!(neighbour.leave().await, Ok(()));
 }
 
 #[tokio::test]
-async fn a_redis_with_a_password_is_visited() {
+async fn redis_endpoint_authenticates_and_cleans_up() {
     if !have("redis-server", "redis-server") {
         return;
     }
@@ -92,7 +92,7 @@ async fn a_redis_with_a_password_is_visited() {
 }
 
 #[tokio::test]
-async fn an_etcd_is_visited() {
+async fn etcd_endpoint_cleans_up() {
     if !have("etcd", "etcd-server") {
         return;
     }
@@ -104,7 +104,6 @@ async fn an_etcd_is_visited() {
     assert!(rejected.contains(&address), "{rejected}");
 }
 
-/// A server that does not outlive its test.
 struct KillOnDrop(std::process::Child);
 
 impl Drop for KillOnDrop {
@@ -114,7 +113,7 @@ impl Drop for KillOnDrop {
     }
 }
 
-/// Writes an authority, and a certificate of it for loopback.
+/// Writes a CA certificate and a certificate for 127.0.0.1 signed by it.
 fn certificates(dir: &Path) {
     let authority_key = rcgen::KeyPair::generate().unwrap();
     let mut authority = rcgen::CertificateParams::new(Vec::new()).unwrap();
@@ -131,7 +130,7 @@ fn certificates(dir: &Path) {
 }
 
 #[tokio::test]
-async fn a_redis_behind_tls_is_visited_by_whoever_trusts_it() {
+async fn tls_endpoint_requires_a_trusted_certificate() {
     if !have("redis-server", "redis-server") {
         return;
     }
@@ -157,9 +156,6 @@ async fn a_redis_behind_tls_is_visited_by_whoever_trusts_it() {
     assert_cleans_up_only_its_keys(Kind::Redis, &address, &known).await;
     let untrusting = EndpointRun::new(Kind::Redis, &address, &[("tls", "true"), ("tls-ca", &certificate)]);
     let rejected = untrusting.preflight().await.unwrap_err();
-    assert!(rejected.contains("no TLS with"), "{rejected}");
-    assert!(
-        EndpointRun::new(Kind::Redis, &address, &[]).preflight().await.is_err(),
-        "without TLS nobody is heard"
-    );
+    assert!(rejected.contains("TLS handshake with"), "{rejected}");
+    assert!(EndpointRun::new(Kind::Redis, &address, &[]).preflight().await.is_err(), "plain TCP must fail");
 }

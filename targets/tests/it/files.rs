@@ -1,4 +1,4 @@
-//! What is wrong in a target file is told with its line, its field, and what would be right.
+//! Errors in target files name the line, the field and the remedy.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use targets::{NodeAddress, Target, TargetOptions};
 
 use crate::cluster::examples;
 
-/// A file in which nothing is wrong. Lines are counted from its first.
+/// A valid file. The expected errors refer to its line numbers.
 const VALID: &str = r#"name = "my-store"
 max_nodes = 5
 [ports]
@@ -31,7 +31,7 @@ protocol = "redis"
 address = "{{ node.client_ip }}:{{ ports.client }}"
 "#;
 
-/// What is said of a file for a cluster of three.
+/// Validates a file for three nodes. Returns the error message, or `"nothing"`.
 fn error_of(text: &str) -> String {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("my-store.toml");
@@ -48,108 +48,119 @@ fn error_of(text: &str) -> String {
 }
 
 #[test]
-fn a_file_that_is_right_is_accepted() {
+fn accepts_valid_file() {
     assert_eq!(error_of(VALID), "nothing");
 }
 
 #[test]
-fn each_mistake_is_told_with_its_line_and_what_would_be_right() {
+fn errors_name_the_line_and_the_remedy() {
     for (right, wrong, expected) in [
         (
             "max_nodes = 5",
             "max_nods = 5",
-            "my-store.toml:2: max_nods: there is no such field here; there are: name, summary, workloads, min_nodes, max_nodes, independent_servers, ports, options, peers, node, nodes, client, primary, membership, packages",
+            "my-store.toml:2: max_nods: unknown field; expected one of: name, summary, workloads, \
+             min_nodes, max_nodes, independent_servers, ports, options, peers, node, nodes, client, \
+             primary, membership, packages",
         ),
         (
             "command = \"./",
             "comand = \"./",
-            "my-store.toml:11: node.comand: there is no such field here; there are: command, args, env, files, logs, ready, stop",
+            "my-store.toml:11: node.comand: unknown field; expected one of: command, args, env, files, \
+             logs, ready, stop",
         ),
         (
             "= 7000",
             "= \"7000\"",
-            "my-store.toml:4: ports.client: `\"7000\"` is no port; write a number from 1 to 65535",
+            "my-store.toml:4: ports.client: `\"7000\"` is not a valid port; expected a number from 1 to \
+             65535",
         ),
         (
             "= 7000",
             "= 70000",
-            "my-store.toml:4: ports.client: `70000` is no port; write a number from 1 to 65535",
+            "my-store.toml:4: ports.client: `70000` is not a valid port; expected a number from 1 to 65535",
         ),
         (
             "\"redis\"",
             "\"reddis\"",
-            "my-store.toml:20: client.protocol: `\"reddis\"` is no choice here; there are: redis, etcd, postgres, zookeeper, http, json-lines",
+            "my-store.toml:20: client.protocol: `\"reddis\"` is not a valid value; expected one of: \
+             redis, etcd, postgres, zookeeper, http, json-lines",
         ),
         (
             "{{ node.data }}",
             "{{ node.dir }}",
-            "my-store.toml:17: node.files.conf/my.conf: `node.dir` is undefined; there are: client_ip, data, index, ip, joins, name",
+            "my-store.toml:17: node.files.conf/my.conf: `node.dir` is undefined; expected one of: \
+             client_ip, data, index, ip, joins, name",
         ),
         (
             "{{ opt.mode }}",
             "{{ opt.mod }}",
-            "my-store.toml:12: node.args: `opt.mod` is undefined; there are: mode",
+            "my-store.toml:12: node.args: `opt.mod` is undefined; expected one of: mode",
         ),
         (
             "{{ opt.mode }}",
             "{{ opt.mode }",
-            "my-store.toml:12: node.args: the template is wrong: unexpected `}`, expected end of variable block",
+            "my-store.toml:12: node.args: invalid template: unexpected `}`, expected end of variable block",
         ),
         (
             "[peers]\neach = \"{{ peer.name }}={{ peer.ip }}:7001\"",
             "",
-            "my-store.toml:11: node.args: `peers` is undefined; say how each looks: [peers] each = \"{{ peer.ip }}:7000\"",
+            "my-store.toml:11: node.args: `peers` is undefined; define its format, for example [peers] \
+             each = \"{{ peer.ip }}:7000\"",
         ),
         (
             "address = \"{{ node.client_ip }}",
             "address = \"127.0.0.1",
-            "my-store.toml:21: client.address: n1 and n2 have one address, `127.0.0.1:7000`; use {{ node.client_ip }} in it",
+            "my-store.toml:21: client.address: n1 and n2 have the same address `127.0.0.1:7000`; use {{ \
+             node.client_ip }} in it",
         ),
         (
             "max_nodes = 5",
             "max_nodes = 1",
-            "my-store.toml:2: max_nodes: this system runs on 1 node, not on 3; say --nodes 1",
+            "my-store.toml:2: max_nodes: this target supports 1 node, not 3; use --nodes 1",
         ),
         (
             "\"conf/my.conf\"",
             "\"../my.conf\"",
-            "my-store.toml:15: node.files.../my.conf: `../my.conf` is no path below the node's folder",
+            "my-store.toml:15: node.files.../my.conf: `../my.conf` is not a path inside the node's \
+             directory",
         ),
         (
             "{ tcp",
             "{ udp",
-            "my-store.toml:13: node.ready.udp: there is no such field here; there are: tcp, http, contains, log, command, within",
+            "my-store.toml:13: node.ready.udp: unknown field; expected one of: tcp, http, contains, \
+             log, command, within",
         ),
         (
             "default = \"fast\"",
             "default = \"slow\"",
-            "my-store.toml:6: options.mode.default: `slow` is none of its own values",
+            "my-store.toml:6: options.mode.default: the default `slow` is not listed in `values`",
         ),
         (
             "name = \"my-store\"",
             "name = \"My store\"",
-            "my-store.toml:1: name: `My store` is no name for a target; write up to 40 small letters, digits, - and _",
+            "my-store.toml:1: name: `My store` is not a valid target name; use up to 40 lowercase \
+             letters, digits, - and _",
         ),
         (
             "command = \"./my-store\"\n",
             "",
-            "my-store.toml:10: node: `command` is missing: the program that a node runs",
+            "my-store.toml:10: node: `command` is missing; set it to the server program",
         ),
         (
             "[peers]",
             "[nodes.first]\nstop = \"SIGINT\"\n[peers]",
-            "my-store.toml:8: nodes.first: this is no node; they are called n1, n2, and so on",
+            "my-store.toml:8: nodes.first: invalid node name; expected n1, n2, and so on",
         ),
         (
             "[client]",
             "[membership]\npeer = \"http://{{ node.ip }}:1\"\n[client]",
-            "my-store.toml:19: membership: members can come and go only where clients speak the protocol `etcd`",
+            "my-store.toml:19: membership: membership changes require protocol = \"etcd\" in [client]",
         ),
         (
             "protocol = \"redis\"",
             "protocol = \"http\"\nread = { path = \"/\" }\nwrite = { path = \"/\", absent = [404] }",
-            "my-store.toml:22: client.write.absent: only `read` and `elements` can find nothing; if a change is \
-             refused with this status, write it in `fail`",
+            "my-store.toml:22: client.write.absent: `absent` is only allowed for `read` and `elements`; \
+             if this status means that the write was rejected, list it in `fail`",
         ),
         ("[ports]", "[ports", "my-store.toml:3: unclosed table, expected `]`"),
     ] {
@@ -159,11 +170,12 @@ fn each_mistake_is_told_with_its_line_and_what_would_be_right() {
 }
 
 #[test]
-fn members_that_come_and_go_have_an_address_each_and_other_arguments_when_they_join() {
+fn validates_peer_urls_and_joining_arguments() {
     let etcd = VALID.replace("\"redis\"", "\"etcd\"");
     let with = |peer: &str| error_of(&format!("{etcd}[membership]\npeer = \"{peer}\"\n"));
     assert_eq!(with("http://{{ node.ip }}:1"), "nothing");
-    let shared = "my-store.toml:23: membership.peer: n1 and n2 have one address, `http://a:1`; use {{ node.ip }} in it";
+    let shared = "my-store.toml:23: membership.peer: n1 and n2 have the same address `http://a:1`; use {{ \
+         node.ip }} in it";
     assert_eq!(with("http://a:1"), shared);
     let joining = "{% if node.joins %}{{ node.nonsense }}{% endif %}";
     let etcd = etcd.replace("--mode=", &format!("{joining}--mode="));
@@ -172,7 +184,7 @@ fn members_that_come_and_go_have_an_address_each_and_other_arguments_when_they_j
 }
 
 #[test]
-fn a_log_that_cannot_be_read_is_no_way_to_be_ready() {
+fn rejects_log_probe_without_a_readable_log() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("my-store.toml");
     fs::write(
@@ -195,21 +207,21 @@ fn a_log_that_cannot_be_read_is_no_way_to_be_ready() {
 }
 
 #[test]
-fn the_documentation_is_right_about_files() {
+fn docs_have_valid_examples_and_cover_every_field() {
     let docs = fs::read_to_string(examples().join("../../docs/targets.md")).unwrap();
     let blocks: Vec<&str> =
         docs.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     assert_eq!(error_of(blocks[0]), "nothing");
-    // The others are parts of a file.
+    // The other blocks are fragments.
     let http = "protocol = \"http\"\nwrite = { path = \"/\" }";
     let http = VALID.replace("protocol = \"redis\"", http);
     assert_eq!(error_of(&format!("{http}{}{}", blocks[1], blocks[2])), "nothing");
-    // Each field that a complaint lists is explained.
+    // Every field that an "unknown field" error lists must be documented.
     let http = format!("{http}[client.read]\npath = \"/\"\n");
     let http = format!("{http}[membership]\npeer = \"\"\n");
     for table in ["", "[peers]\n", "[node]\n", "[client]\n", "[client.read]\n", "[membership]\n"] {
         let message = error_of(&http.replacen(table, &format!("{table}nonsense = 1\n"), 1));
-        let fields = message.split("there are: ").nth(1).unwrap_or_else(|| panic!("{message}"));
+        let fields = message.split("expected one of: ").nth(1).unwrap_or_else(|| panic!("{message}"));
         for field in fields.split(", ") {
             let explained = docs.contains(&format!("`{field}")) || docs.contains(&format!("`[{field}"));
             assert!(explained, "{field}: {message}");
@@ -218,18 +230,18 @@ fn the_documentation_is_right_about_files() {
 }
 
 #[test]
-fn a_file_that_is_not_there_and_a_value_that_is_no_choice() {
+fn rejects_missing_file_and_unknown_option_value() {
     let missing = load("no/such.toml".as_ref()).map(|_| ()).unwrap_err().to_string();
-    assert!(missing.starts_with("no/such.toml: cannot be read: "), "{missing}");
+    assert!(missing.starts_with("no/such.toml: cannot read the file: "), "{missing}");
     let redis = load(&examples().join("redis.toml")).unwrap();
     let options = vec![("appendfsync".to_owned(), "maybe".to_owned())];
     let rejected =
         redis.validate(&TargetOptions { options, nodes: 1, ..TargetOptions::default() }).unwrap_err();
-    assert_eq!(rejected.to_string(), "--opt appendfsync=maybe: there are always, everysec, no");
+    assert_eq!(rejected.to_string(), "--opt appendfsync=maybe: expected one of: always, everysec, no");
 }
 
 #[test]
-fn servers_that_may_replicate_are_not_taken_for_independent() {
+fn servers_that_may_replicate_are_not_independent() {
     const PROGRAM: &str = "protocol = 'json-lines'\ncommand = ['client']";
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("store.toml");

@@ -1,4 +1,4 @@
-//! Locks on the servers that keep them.
+//! Lock clients against real servers.
 
 use std::time::{Duration, Instant};
 
@@ -10,14 +10,14 @@ use workloads::{Client, Op, Outcome};
 
 use crate::cluster::{Cluster, examples, have, postgres_can_run};
 
-/// Longer takes no lease of others.
+/// Longer than any lease that a test waits out.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 async fn ask(client: &mut dyn Client, f: &str) -> Outcome {
     client.invoke(&Op::new(f, Value::Nil)).await
 }
 
-/// The token of a client that asks until it has the lock.
+/// Retries until the lock is granted, and returns the token.
 async fn acquire(client: &mut dyn Client) -> i64 {
     let began = Instant::now();
     loop {
@@ -42,19 +42,18 @@ fn is_ok(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Ok(_))
 }
 
-/// Lets go of what may be held.
+/// Releases the lock if it is held, and checks that a second release fails.
 async fn release(client: &mut dyn Client) {
     ask(client, "release").await;
     let again = ask(client, "release").await;
-    assert!(matches!(again, Outcome::Fail(_)), "there is nothing left to let go: {again:?}");
+    assert!(matches!(again, Outcome::Fail(_)), "a second release must fail: {again:?}");
 }
 
-/// What a lock and the resource behind it owe two clients.
 async fn assert_exclusion_and_fencing(one: &mut dyn Client, two: &mut dyn Client) {
     let first = acquire(one).await;
     let taken = ask(two, "acquire").await;
     let kept = ask(one, "renew").await;
-    // A slow machine may have taken longer than the lease.
+    // On a slow machine the lease may expire, so either call may succeed, but never both.
     assert!(!(is_ok(&taken) && is_ok(&kept)), "{taken:?} {kept:?}");
     release(one).await;
     release(two).await;
@@ -63,12 +62,12 @@ async fn assert_exclusion_and_fencing(one: &mut dyn Client, two: &mut dyn Client
     assert!(is_ok(&write(one, second, true).await));
     let stale = write(two, first, true).await;
     assert!(matches!(stale, Outcome::Fail(_)), "{stale:?}");
-    assert!(is_ok(&write(two, first, false).await), "a resource that does not look at tokens takes any");
+    assert!(is_ok(&write(two, first, false).await), "an unfenced write accepts any token");
     ask(one, "release").await;
 }
 
 #[tokio::test]
-async fn a_majority_of_redis_servers_is_a_lock() {
+async fn redlock_needs_a_majority() {
     if !have("redis-server", "redis-server") {
         return;
     }
@@ -80,21 +79,20 @@ async fn a_majority_of_redis_servers_is_a_lock() {
 
     cluster.kill(2);
     acquire(&mut *one).await;
-    let Outcome::Fail(reason) = ask(&mut *two, "acquire").await else { panic!("held by two") };
-    assert_eq!(reason, "held by somebody", "one of three need not answer");
+    let Outcome::Fail(reason) = ask(&mut *two, "acquire").await else { panic!("two clients hold the lock") };
+    assert_eq!(reason, "held by another client", "two of three servers suffice");
     assert!(is_ok(&ask(&mut *one, "release").await));
     cluster.kill(1);
     let alone = ask(&mut *two, "acquire").await;
     assert!(matches!(alone, Outcome::Fail(_)), "one of three is not enough: {alone:?}");
 }
 
-/// Clients elect one of themselves, and all know whom.
 async fn assert_elects_one_leader(cluster: &Cluster) {
     let (mut one, mut two) = (cluster.client(0, TIMEOUT).await, cluster.client(0, TIMEOUT).await);
     let began = Instant::now();
     loop {
         let (first, second) = (ask(&mut *one, "leader").await, ask(&mut *two, "leader").await);
-        // It may be over between the two.
+        // The term may end between the two calls.
         if is_ok(&first) && first == second {
             return;
         }
@@ -102,7 +100,7 @@ async fn assert_elects_one_leader(cluster: &Cluster) {
     }
 }
 
-/// A lock of a system that a file describes: held by one, and by somebody else after a crash.
+/// Checks that a target's lock is exclusive and becomes available after its holder crashes.
 async fn assert_lock_survives_crash(file: &str) {
     let mut cluster = Cluster::new(load(&examples().join(file)).unwrap(), 1, &[]);
     cluster.start_all().await;
@@ -111,7 +109,7 @@ async fn assert_lock_survives_crash(file: &str) {
     }
     let (mut one, mut two) = (cluster.client(0, TIMEOUT).await, cluster.client(0, TIMEOUT).await);
     assert_exclusion_and_fencing(&mut *one, &mut *two).await;
-    // Nobody lets go: it ends by itself.
+    // The holder never releases, so the lease must expire.
     let crashed = acquire(&mut *one).await;
     drop(one);
     let mut next = cluster.client(0, TIMEOUT).await;
@@ -119,21 +117,21 @@ async fn assert_lock_survives_crash(file: &str) {
 }
 
 #[tokio::test]
-async fn a_lease_of_etcd_is_a_lock() {
+async fn etcd_lock_is_exclusive_and_expires() {
     if have("etcd", "etcd-server") {
         assert_lock_survives_crash("etcd.toml").await;
     }
 }
 
 #[tokio::test]
-async fn a_znode_of_a_session_is_a_lock() {
+async fn zookeeper_lock_is_exclusive_and_expires() {
     if have("java", "default-jre-headless") && have("/usr/share/java/zookeeper.jar", "libzookeeper-java") {
         assert_lock_survives_crash("zookeeper.toml").await;
     }
 }
 
 #[tokio::test]
-async fn a_row_of_postgres_is_a_lock() {
+async fn postgres_lock_is_exclusive_and_expires() {
     if postgres_can_run() {
         assert_lock_survives_crash("postgres.toml").await;
     }

@@ -1,16 +1,16 @@
-//! Target files, and clients against the real systems that the examples describe.
+//! Tests of target files, and of clients against real servers.
 //!
-//! | file | claims about |
+//! | Module | Subject |
 //! |---|---|
-//! | [`cluster`] | starts the servers of a target file on loopback |
-//! | `files` | what is wrong in a file is told with its line and what would be right |
-//! | `stores` | each client against its system: answers, refusals, silence, restarts |
+//! | [`cluster`] | the fixture that starts servers on loopback |
+//! | `files` | error messages for target files |
+//! | `stores` | each client against its system: results, rejections, timeouts, restarts |
 //! | `locks` | locks on real servers: exclusion, tokens, majorities |
-//! | `redis` | servers of Redis that belong together |
-//! | `endpoints` | servers that are there already |
+//! | `redis` | Redis Sentinel and Redis Cluster |
+//! | `endpoints` | existing servers |
 //! | `primary_reads` | clients that read from the primary only |
 //! | `program_workloads` | every workload through a client program |
-//! | `programs` | clients that are programs of the user's |
+//! | `programs` | the lifecycle of client programs |
 
 mod cluster;
 mod endpoints;

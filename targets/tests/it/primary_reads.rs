@@ -12,7 +12,7 @@ use workloads::Outcome;
 use crate::cluster::{Cluster, examples, have, holds, postgres_can_run, register};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// The primary is the node that has a file of its name.
+/// A node is primary if a file with its name exists.
 const PRIMARY: &str = "[primary]\ncommand = ['test', '-e', '{{ node.name }}']\n";
 /// Each node serves its own number as the value of `r1`.
 const SERVER: &str = "[node]\ncommand = '/usr/bin/python3'\nfiles = { r1 = '{{ node.index }}' }\n\
@@ -52,7 +52,7 @@ async fn reads_follow_the_primary_and_final_reads_stay_at_the_home_node() {
 }
 
 #[test]
-fn a_file_must_say_how_to_find_the_primary() {
+fn primary_reads_over_http_require_a_primary_probe() {
     let dir = tempfile::tempdir().unwrap();
     let options = TargetOptions { nodes: 2, ..TargetOptions::default() };
     let error = target(dir.path(), &format!("{SERVER}{HTTP}")).validate(&options).unwrap_err();

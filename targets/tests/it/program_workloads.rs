@@ -13,8 +13,8 @@ use crate::cluster::have;
 
 const STORE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/serial_store.py");
 
-/// A workload with its settings, against the store with `bug`. `client` is added to `[client]`.
-/// Returns the verdict, and all evidence as text.
+/// Runs a workload (a name followed by settings) against the store with `bug`. `client` is appended to
+/// `[client]`. Returns the verdict and all evidence as text.
 fn run_and_check(workload: &str, bug: &str, client: &str) -> (Verdict, String) {
     let mut words = workload.split(' ');
     let mut workload = (workloads::by_name(words.next().unwrap()).unwrap().build)();
@@ -87,7 +87,7 @@ fn every_workload_accepts_the_correct_store_and_names_the_anomaly_of_a_faulty_on
 }
 
 #[test]
-fn a_store_is_judged_by_the_promise_that_is_stated() {
+fn verdict_depends_on_the_configured_guarantee() {
     if !have("/usr/bin/python3", "python3") {
         return;
     }

@@ -1,4 +1,4 @@
-//! Clients that are programs of the user's: the example's, and some that misbehave.
+//! Client programs: the example client, and clients that misbehave.
 
 use std::fs;
 use std::path::PathBuf;
@@ -13,13 +13,13 @@ use crate::cluster::{Cluster, examples, have, holds, register};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What the example of somebody else's project has for us.
+/// Returns the directory with the example project's Stormglass files.
 fn tiny_store() -> PathBuf {
     examples().join("../../examples/tiny-store/stormglass")
 }
 
 #[tokio::test]
-async fn a_store_that_nobody_knows_with_a_client_of_its_own() {
+async fn example_store_works_with_its_client_program() {
     if !have("python3", "python3") {
         return;
     }
@@ -34,18 +34,15 @@ async fn a_store_that_nobody_knows_with_a_client_of_its_own() {
 
     cluster.kill(0);
     let indeterminate = register(&mut *client, "write", 5).await;
-    assert!(
-        matches!(indeterminate, Outcome::Info(_)),
-        "it went into a connection that was dead: {indeterminate:?}"
-    );
+    assert!(matches!(indeterminate, Outcome::Info(_)), "sent on a dead connection: {indeterminate:?}");
     let unsent = register(&mut *client, "write", 6).await;
-    assert!(matches!(unsent, Outcome::Fail(_)), "there was no connection to go into: {unsent:?}");
+    assert!(matches!(unsent, Outcome::Fail(_)), "never sent: {unsent:?}");
     cluster.start(0);
     cluster.ready(0).await;
     assert_eq!(register(&mut *client, "read", Value::Nil).await, holds(2));
 }
 
-/// A target whose client is this shell script.
+/// Returns a target whose client is this shell script.
 fn scripted(script: &str) -> (FileTarget, tempfile::TempDir) {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("client.sh"), script).unwrap();
@@ -68,11 +65,11 @@ async fn open(target: &FileTarget, dir: &tempfile::TempDir) -> Box<dyn Client> {
 }
 
 #[tokio::test]
-async fn a_client_that_is_not_ready_is_told_with_its_last_words() {
+async fn failed_handshake_reports_the_cause() {
     for (script, expected) in [
         (
             "echo starting >&2; echo no such module >&2; exit 3",
-            "the client ended (exit status: 3): no such module",
+            "the client exited (exit status: 3): no such module",
         ),
         (
             r#"read hello; echo '{"id":0,"type":"fail","error":"wrong version"}'; sleep 600"#,
@@ -80,19 +77,19 @@ async fn a_client_that_is_not_ready_is_told_with_its_last_words() {
         ),
         (
             "read hello; echo hello; sleep 600",
-            "the client answered `hello`, which is no answer: expected value at line 1 column 1",
+            "the client sent an invalid answer `hello`: expected value at line 1 column 1",
         ),
     ] {
         let (target, dir) = scripted(script);
         let outcome = register(&mut *open(&target, &dir).await, "write", 1).await;
-        assert_eq!(outcome, Outcome::Fail(Value::from(expected)), "nothing was asked of it");
+        assert_eq!(outcome, Outcome::Fail(Value::from(expected)), "the operation was never sent");
         let log = fs::read_to_string(dir.path().join("client.log")).unwrap();
-        assert_eq!(log.contains("no such module"), script.contains(">&2"), "beside the server's log: {log}");
+        assert_eq!(log.contains("no such module"), script.contains(">&2"), "client.log: {log}");
     }
 }
 
 #[tokio::test]
-async fn a_server_that_says_it_is_primary_is_ready_when_clients_can_connect() {
+async fn primary_is_ready_only_if_clients_can_connect() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("primary.toml");
     let text = "[node]\ncommand = \"true\"\n[primary]\ncommand = [\"true\"]\n[client]\nprotocol = \"http\"\n\
@@ -110,20 +107,20 @@ async fn a_server_that_says_it_is_primary_is_ready_when_clients_can_connect() {
 }
 
 #[tokio::test]
-async fn a_client_that_is_not_there_is_not_looked_for_all_the_time() {
+async fn missing_client_program_fails_after_a_pause() {
     let (target, dir) = scripted("");
     let path = dir.path().join("scripted.toml");
     fs::write(&path, fs::read_to_string(&path).unwrap().replace("\"sh\"", "\"./nothing\"")).unwrap();
     drop(target);
     let mut client = open(&load(&path).unwrap(), &dir).await;
     let began = Instant::now();
-    let Outcome::Fail(reason) = register(&mut *client, "write", 1).await else { panic!("it was not sent") };
+    let Outcome::Fail(reason) = register(&mut *client, "write", 1).await else { panic!("expected `fail`") };
     assert!(reason.as_str().unwrap().contains("cannot start the client `./nothing`"), "{reason}");
     assert!(began.elapsed() >= Duration::from_millis(50));
 }
 
 #[tokio::test]
-async fn a_client_that_is_slow_to_start_is_ready_for_a_later_operation() {
+async fn slow_starting_client_serves_a_later_operation() {
     let (target, dir) = scripted(
         r#"read hello; while ! test -e go; do sleep 0.01; done
         printf '{"id":0,'; echo '"type":"ok"}'; read request; echo '{"id":1,"type":"ok"}'; sleep 600"#,
@@ -145,13 +142,13 @@ async fn a_client_that_is_slow_to_start_is_ready_for_a_later_operation() {
 }
 
 #[tokio::test]
-async fn whatever_a_client_does_to_an_operation_but_answer_it_leaves_it_in_doubt() {
+async fn client_exit_or_invalid_answer_is_indeterminate() {
     let ready = r#"read hello; echo '{"id":0,"type":"ok"}'; read request;"#;
     for (then, expected) in [
-        ("exit 0", "the client ended (exit status: 0)"),
-        ("kill -9 $$", "the client ended (signal: 9 (SIGKILL))"),
-        ("echo garbage", "the client answered `garbage`, which is no answer"),
-        (r#"echo '{"id":7,"type":"ok"}'"#, "to the request 1"),
+        ("exit 0", "the client exited (exit status: 0)"),
+        ("kill -9 $$", "the client exited (signal: 9 (SIGKILL))"),
+        ("echo garbage", "the client sent an invalid answer `garbage`"),
+        (r#"echo '{"id":7,"type":"ok"}'"#, "has the wrong id; expected 1"),
         (
             r#"echo '{"id":1,"type":"maybe"}'"#,
             "unknown variant `maybe`, expected one of `ok`, `fail`, `info`",
@@ -165,7 +162,7 @@ async fn whatever_a_client_does_to_an_operation_but_answer_it_leaves_it_in_doubt
 }
 
 #[tokio::test]
-async fn what_a_client_says_of_a_change_beside_its_success_changes_nothing() {
+async fn value_in_a_write_answer_is_ignored() {
     let (target, dir) = scripted(
         r#"read hello; echo '{"id":0,"type":"ok"}'; read request; echo '{"id":1,"type":"ok","value":["r1","OK"]}'"#,
     );
@@ -173,11 +170,11 @@ async fn what_a_client_says_of_a_change_beside_its_success_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_client_that_cannot_start_is_told_before_the_load_begins() {
+async fn startup_failure_is_reported_before_the_workload() {
     let options = TargetOptions { nodes: 1, op_timeout: TIMEOUT, ..TargetOptions::default() };
     for (script, expected) in [
-        ("echo no such module >&2; exit 3", Err("the client ended (exit status: 3): no such module")),
-        // It may need another attempt.
+        ("echo no such module >&2; exit 3", Err("the client exited (exit status: 3): no such module")),
+        // A failed first start is retried.
         (
             r#"read hello; test -e once || { touch once; exit 1; }; echo '{"id":0,"type":"ok"}'; sleep 600"#,
             Ok(()),
@@ -189,7 +186,7 @@ async fn a_client_that_cannot_start_is_told_before_the_load_begins() {
     }
 }
 
-/// Waits for the end of the process whose number is in the file `pid`.
+/// Waits for the process whose PID is in the file `pid` to exit.
 async fn wait_for_exit(dir: &tempfile::TempDir) {
     let pid = fs::read_to_string(dir.path().join("pid")).unwrap();
     for _ in 0..2000 {
@@ -199,11 +196,11 @@ async fn wait_for_exit(dir: &tempfile::TempDir) {
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    panic!("it lives on");
+    panic!("the process is still running");
 }
 
 #[tokio::test]
-async fn a_client_dies_with_everything_that_it_started() {
+async fn dropping_a_client_kills_its_descendants() {
     let ready =
         r#"sleep 600 2>&- >&- & echo $! > pid; read hello; echo '{"id":0,"type":"ok"}'; read request;"#;
     let (target, dir) = scripted(&format!(r#"{ready} echo '{{"id":1,"type":"ok"}}'; wait"#));
@@ -212,7 +209,7 @@ async fn a_client_dies_with_everything_that_it_started() {
     drop(client);
     wait_for_exit(&dir).await;
 
-    // Also if it has ended before them.
+    // The same holds if the client exits before its descendants.
     let (target, dir) = scripted(&format!("{ready} exit 0"));
     let mut client = open(&target, &dir).await;
     assert!(matches!(register(&mut *client, "write", 1).await, Outcome::Info(_)));
@@ -221,20 +218,20 @@ async fn a_client_dies_with_everything_that_it_started() {
 }
 
 #[tokio::test]
-async fn a_client_does_not_outlive_us() {
+async fn client_dies_with_the_harness() {
     const DIR_VARIABLE: &str = "STORMGLASS_TEST_FOLDER";
     let script = format!(
         r#"read hello; echo $$ > "${DIR_VARIABLE}/new"; mv "${DIR_VARIABLE}/new" "${DIR_VARIABLE}/pid"; exec sleep 600"#
     );
     if std::env::var_os(DIR_VARIABLE).is_some() {
-        // We are the one who is killed.
+        // This is the re-executed test process, which will be killed.
         let (target, dir) = scripted(&script);
         register(&mut *open(&target, &dir).await, "write", 1).await;
         return;
     }
     let dir = tempfile::tempdir().unwrap();
     let mut parent = std::process::Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "programs::a_client_does_not_outlive_us"])
+        .args(["--exact", "programs::client_dies_with_the_harness"])
         .env(DIR_VARIABLE, dir.path())
         .stdout(std::process::Stdio::null())
         .spawn()
@@ -251,9 +248,9 @@ async fn a_client_does_not_outlive_us() {
 }
 
 #[test]
-fn the_client_in_the_documentation_is_the_one_that_runs() {
+fn documented_client_matches_the_example() {
     let docs = examples().join("../../docs/client-protocol.md");
     let client = fs::read_to_string(tiny_store().join("client.py")).unwrap();
-    assert!(fs::read_to_string(docs).unwrap().contains(&client), "copy it again");
+    assert!(fs::read_to_string(docs).unwrap().contains(&client), "copy client.py into the page");
     assert!(client.lines().count() < 60);
 }

@@ -1,4 +1,4 @@
-//! Redis servers that belong together.
+//! Redis Sentinel and Redis Cluster.
 
 use std::time::{Duration, Instant};
 
@@ -26,7 +26,7 @@ async fn assembled(nodes: usize, options: &[(&str, &str)]) -> Cluster<Redis> {
 }
 
 #[tokio::test]
-async fn sentinels_replace_a_primary_that_is_gone_and_clients_follow() {
+async fn clients_follow_a_sentinel_failover() {
     if !have("redis-server", "redis-server") {
         return;
     }
@@ -39,9 +39,9 @@ async fn sentinels_replace_a_primary_that_is_gone_and_clients_follow() {
     cluster.kill(0);
     let began = Instant::now();
     while !matches!(cluster.client(2, TIMEOUT).await.invoke(&write(2)).await, Outcome::Ok(_)) {
-        assert!(began.elapsed() < Duration::from_secs(60), "nobody takes over");
+        assert!(began.elapsed() < Duration::from_secs(60), "no replica was promoted");
     }
-    // The sentinels say so when the replicas follow.
+    // Sentinels report the new epoch once the replicas are reconfigured.
     loop {
         let after = cluster.target.status(&cluster.nodes[1]).await.unwrap();
         if after.term > before.term {
@@ -54,7 +54,7 @@ async fn sentinels_replace_a_primary_that_is_gone_and_clients_follow() {
 }
 
 #[tokio::test]
-async fn a_cluster_has_every_key_at_the_primary_of_its_slot() {
+async fn cluster_keys_are_served_by_their_slot_owners() {
     if !have("redis-server", "redis-server") {
         return;
     }

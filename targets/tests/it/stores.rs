@@ -10,11 +10,10 @@ use workloads::{Client, Op, Outcome};
 
 use crate::cluster::{Cluster, examples, have, holds, postgres_can_run, register};
 
-/// Long enough for any answer, short enough to wait for none.
+/// Long enough for any response from a running server.
 const TIMEOUT: Duration = Duration::from_secs(10);
 const SHORT_TIMEOUT: Duration = Duration::from_millis(400);
 
-/// A store does what the workloads think that it does.
 async fn assert_registers_and_set(client: &mut dyn Client) {
     assert_eq!(register(client, "read", Value::Nil).await, holds(Value::Nil));
     assert_eq!(register(client, "write", 1).await, holds(1));
@@ -36,17 +35,17 @@ async fn assert_registers_and_set(client: &mut dyn Client) {
     assert_eq!(found, [Value::Int(5), Value::Int(70)]);
 }
 
-/// What becomes of operations while the server is stopped, while it is dead, and after its return.
+/// Checks outcomes while the server is paused, while it is down, and after it restarts.
 async fn assert_fail_and_info_outcomes(cluster: &mut Cluster) {
     let mut client = cluster.client(0, SHORT_TIMEOUT).await;
-    // So that the connection is there, however slow the machine.
+    // Establish the connection first, even on a slow machine.
     for _ in 0..50 {
         if matches!(register(&mut *client, "read", Value::Nil).await, Outcome::Ok(_)) {
             break;
         }
     }
     cluster.signal(0, Signal::SIGSTOP);
-    // To a register of its own: what is in doubt may yet happen, also after what comes later.
+    // Use a separate register, because an indeterminate write may take effect after later ones.
     let write = client.invoke(&Op::new("write", Value::pair("doubtful", 8))).await;
     let read = register(&mut *client, "read", Value::Nil).await;
     cluster.signal(0, Signal::SIGCONT);
@@ -58,11 +57,11 @@ async fn assert_fail_and_info_outcomes(cluster: &mut Cluster) {
     cluster.kill(0);
     let mut other = cluster.client(0, TIMEOUT).await;
     let unsent = register(&mut *other, "write", 10).await;
-    assert!(matches!(unsent, Outcome::Fail(_)), "nobody was there to do it: {unsent:?}");
+    assert!(matches!(unsent, Outcome::Fail(_)), "the server is down: {unsent:?}");
 
     cluster.start(0);
     cluster.ready(0).await;
-    assert_eq!(register(&mut *other, "read", Value::Nil).await, holds(9), "what was acknowledged is kept");
+    assert_eq!(register(&mut *other, "read", Value::Nil).await, holds(9), "acknowledged writes survive");
 }
 
 #[tokio::test]
@@ -80,7 +79,7 @@ async fn redis() {
     assert_eq!(cluster.primary().await, Some(0));
 }
 
-/// A counter that nobody has touched holds nothing, and then the sum.
+/// Checks that a counter reads as nil at first, and then as the sum of its increments.
 async fn assert_counters(client: &mut dyn Client) {
     let counter = |f: &str, value: Value| Op::new(f, Value::pair("c1", value));
     let read = counter("read", Value::Nil);
@@ -92,7 +91,7 @@ async fn assert_counters(client: &mut dyn Client) {
     assert_eq!(client.invoke(&read).await, Outcome::Ok(Value::pair("c1", 7)));
 }
 
-/// A transaction sees what was there before it, and what it has done itself.
+/// Checks that a transaction sees earlier transactions and its own appends.
 async fn assert_transactions(client: &mut dyn Client) {
     let step = |f: &str, key: &str, value: Value| Value::list([Value::from(f), Value::from(key), value]);
     let list = |items: &[i64]| Value::list(items.iter().map(|item| Value::Int(*item)));
@@ -115,7 +114,7 @@ async fn assert_queue(client: &mut dyn Client) {
     assert_eq!(client.invoke(&dequeue).await, Outcome::Ok(Value::Nil));
 }
 
-/// Whoever watches from a revision on is told every change since, also if it asks again.
+/// Checks that a watch returns every change since its start revision, even when it is repeated.
 async fn assert_watch(client: &mut dyn Client) {
     let mut written = Vec::new();
     for value in [5, 6, 7] {
@@ -156,8 +155,7 @@ async fn zookeeper() {
     assert_fail_and_info_outcomes(&mut cluster).await;
 }
 
-/// A primary and its replica, each with arguments and a way to be ready of its own, and somebody else
-/// who tells which is which.
+/// A primary and a replica with different arguments and readiness probes, plus a `[primary]` probe.
 const REPLICATED: &str = r#"
 [node]
 command = "redis-server"
@@ -175,7 +173,7 @@ address = "{{ node.ip }}:6379"
 "#;
 
 #[tokio::test]
-async fn a_replica_refuses_to_write_and_whoever_may_goes_to_the_primary() {
+async fn replica_rejects_writes_and_anywhere_finds_the_primary() {
     if !have("redis-server", "redis-server") {
         return;
     }
@@ -208,7 +206,7 @@ async fn etcd() {
     assert_transactions(&mut *cluster.client(0, TIMEOUT).await).await;
     assert_watch(&mut *cluster.client(0, TIMEOUT).await).await;
     assert_fail_and_info_outcomes(&mut cluster).await;
-    let digests = cluster.target.digests(&cluster.nodes).await.expect("etcd tells what it holds");
+    let digests = cluster.target.digests(&cluster.nodes).await.expect("etcd supports digests");
     assert!(
         digests.values().all(|digest| digest.as_ref().is_ok_and(|text| text.contains("hash"))),
         "{digests:?}"
@@ -218,7 +216,7 @@ async fn etcd() {
 }
 
 #[tokio::test]
-async fn a_member_of_etcd_leaves_loses_its_data_and_joins_again() {
+async fn etcd_member_rejoins_after_data_loss() {
     if !have("etcd", "etcd-server") {
         return;
     }
@@ -239,7 +237,7 @@ async fn a_member_of_etcd_leaves_loses_its_data_and_joins_again() {
     assert_eq!(members(&cluster).joining_order(), JoiningOrder::AddThenStart);
     for _ in 0..2 {
         assert_eq!(members(&cluster).add(&nodes, &lost).await, Ok(()));
-        assert_eq!(members(&cluster).members(&nodes).await, names(&["n1", "n2"]), "it has no vote yet");
+        assert_eq!(members(&cluster).members(&nodes).await, names(&["n1", "n2"]), "n3 is still a learner");
     }
     cluster.join(2).await;
     cluster.ready(2).await;
@@ -247,7 +245,7 @@ async fn a_member_of_etcd_leaves_loses_its_data_and_joins_again() {
         assert_eq!(members(&cluster).add(&nodes, &lost).await, Ok(()));
         assert_eq!(members(&cluster).members(&nodes).await, names(&["n1", "n2", "n3"]));
     }
-    // It is started like any other from now on, and one of two that are needed.
+    // Restart the new member normally, then kill another node so that the quorum needs it.
     cluster.kill(2);
     cluster.start(2);
     cluster.kill(0);
@@ -255,7 +253,7 @@ async fn a_member_of_etcd_leaves_loses_its_data_and_joins_again() {
     let mut client = cluster.client(2, TIMEOUT).await;
     let mut read = register(&mut *client, "read", Value::Nil).await;
     for _ in 0..100 {
-        // There may be nobody to lead yet.
+        // There may be no leader yet.
         if matches!(read, Outcome::Ok(_)) {
             break;
         }
@@ -265,18 +263,18 @@ async fn a_member_of_etcd_leaves_loses_its_data_and_joins_again() {
 }
 
 fn members(cluster: &Cluster) -> &dyn Membership {
-    cluster.target.membership().expect("its members can change")
+    cluster.target.membership().expect("membership support")
 }
 
 #[tokio::test]
-async fn etcd_through_http_as_the_file_describes_it() {
+async fn etcd_v2_works_through_the_http_protocol() {
     if !have("etcd", "etcd-server") {
         return;
     }
     let mut cluster = Cluster::new(load(&examples().join("etcd-v2.toml")).unwrap(), 3, &[]);
     cluster.start_all().await;
     assert_registers_and_set(&mut *cluster.client(1, TIMEOUT).await).await;
-    // Others see it too, and one of them is primary.
+    // The write is visible on other nodes too.
     assert_eq!(register(&mut *cluster.client(2, TIMEOUT).await, "read", Value::Nil).await, holds(2));
     assert!(cluster.primary().await.is_some());
 }

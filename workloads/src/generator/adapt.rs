@@ -1,4 +1,4 @@
-//! Operations changed, left out, or looked at on their way.
+//! Combinators that transform, filter or observe operations.
 
 use checkers::Event;
 
@@ -31,9 +31,9 @@ impl<G: Generator, F: FnMut(Op) -> Op + Send> Generator for Map<G, F> {
     }
 }
 
-/// How many operations in a row a filter drops before it lets the caller go on.
+/// The number of consecutive operations that a filter drops before it yields to the caller.
 const MAX_DROPS: u32 = 10_000;
-/// How long it then waits, in nanoseconds.
+/// The pause after [`MAX_DROPS`] drops, in nanoseconds.
 const DROP_PAUSE: u64 = 1_000_000;
 
 /// See [`filter`](super::GeneratorExt::filter).
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn filter_leaves_out_and_counts_what_it_leaves_out() {
+    fn filtered_operations_count_towards_inner_limits() {
         let even = |op: &Op| op.value.as_int().is_some_and(|n| n % 2 == 0);
         assert_eq!(calls(1, count("a").filter(even).limit(2)), ["0ms 0 a 2", "10ms 0 a 4"]);
         assert_eq!(calls(1, count("a").limit(2).filter(even)), ["0ms 0 a 2"]);
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn inspect_shows_what_goes_by() {
+    fn inspect_sees_every_operation() {
         let (send, seen) = std::sync::mpsc::channel();
         let generator = count("a").inspect(move |time, thread, op| {
             send.send(format!("{time} {thread:?} {}", op.value)).unwrap();

@@ -1,10 +1,10 @@
-//! Ends by number and by time.
+//! Combinators that stop after a number of operations or a duration.
 
 use checkers::Event;
 
 use super::{Context, Generator, Next, Thread, earlier};
 
-/// At most so many operations. See [`limit`](super::GeneratorExt::limit).
+/// See [`limit`](super::GeneratorExt::limit).
 #[derive(Clone, Debug)]
 pub struct Limit<G> {
     generator: G,
@@ -34,7 +34,7 @@ impl<G: Generator> Generator for Limit<G> {
     }
 }
 
-/// Ends at a time. See [`time_limit`](super::GeneratorExt::time_limit).
+/// See [`time_limit`](super::GeneratorExt::time_limit).
 #[derive(Clone, Debug)]
 pub struct TimeLimit<G> {
     generator: G,
@@ -55,7 +55,7 @@ impl<G: Generator> Generator for TimeLimit<G> {
             return Next::Done;
         }
         match self.generator.next(ctx) {
-            // Whoever waits for the end must be told when it comes.
+            // Wake the caller no later than the time limit.
             Next::Pending(at) => Next::Pending(earlier(at, Some(end))),
             next => next,
         }
@@ -82,13 +82,13 @@ mod tests {
     }
 
     #[test]
-    fn a_time_limit_counts_from_the_first_ask() {
+    fn time_limit_starts_at_the_first_poll() {
         let late = sleep(Duration::from_millis(50)).then(count("a").time_limit(Duration::from_millis(20)));
         assert_eq!(calls(1, late), ["50ms 0 a 1", "60ms 0 a 2"]);
     }
 
     #[test]
-    fn a_time_limit_ends_on_the_dot_though_its_generator_waits() {
+    fn time_limit_interrupts_a_pending_generator() {
         let waits = sleep(Duration::from_secs(100)).time_limit(Duration::from_millis(30));
         assert_eq!(calls(1, waits.then(count("a").once())), ["30ms 0 a 1"]);
         let waits_for_an_event = nothing().synchronize().time_limit(Duration::from_millis(3));

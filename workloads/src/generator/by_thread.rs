@@ -1,10 +1,10 @@
-//! Something for each thread, found in one step, and whose operation a thread is busy with.
+//! Per-thread state with constant-time lookup.
 
 use checkers::{Event, EventType};
 
 use super::Thread;
 
-/// A value for each thread; the default until one is set.
+/// A map from threads to values, which start at their default.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ByThread<T> {
     nemesis: T,
@@ -12,7 +12,6 @@ pub(super) struct ByThread<T> {
 }
 
 impl<T: Default> ByThread<T> {
-    /// The value of a thread, if any was set.
     pub(super) fn get(&self, thread: Thread) -> Option<&T> {
         match thread {
             Thread::Nemesis => Some(&self.nemesis),
@@ -20,7 +19,6 @@ impl<T: Default> ByThread<T> {
         }
     }
 
-    /// The value of a thread if any was set, to be changed.
     pub(super) fn get_mut(&mut self, thread: Thread) -> Option<&mut T> {
         match thread {
             Thread::Nemesis => Some(&mut self.nemesis),
@@ -28,7 +26,7 @@ impl<T: Default> ByThread<T> {
         }
     }
 
-    /// The value of a thread, made when it is not there.
+    /// Returns the value of a thread, inserting the default if needed.
     pub(super) fn entry(&mut self, thread: Thread) -> &mut T {
         match thread {
             Thread::Nemesis => &mut self.nemesis,
@@ -43,7 +41,7 @@ impl<T: Default> ByThread<T> {
     }
 }
 
-/// How far the operation that a thread was given has come.
+/// The state of the operation assigned to a thread.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Progress {
     #[default]
@@ -52,21 +50,21 @@ enum Progress {
     Invoked,
 }
 
-/// The operations that one generator emitted and that have not completed yet: a thread may also
-/// be busy with somebody else's.
+/// Tracks the incomplete operations of one generator, since a thread may also run operations from
+/// others.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Outstanding(ByThread<Progress>);
 
 impl Outstanding {
-    /// The generator gave `thread` an operation.
+    /// Records that the generator assigned an operation to `thread`.
     pub(super) fn emitted(&mut self, thread: Thread) {
         *self.0.entry(thread) = Progress::Emitted;
     }
 
-    /// Whether this event completes an operation of the generator's own.
+    /// Returns whether this event completes one of the generator's operations.
     ///
-    /// A nemesis may announce the beginning of a fault by an `info`, as Jepsen's does: the first
-    /// event after an emission is the invocation, whatever its type.
+    /// The first event after an emission counts as the invocation regardless of its type, because a
+    /// nemesis may record the start of a fault as `info`, as Jepsen's does.
     pub(super) fn completes(&mut self, thread: Thread, event: &Event) -> bool {
         let Some(progress) = self.0.get_mut(thread) else { return false };
         match (*progress, event.event_type) {

@@ -1,14 +1,14 @@
-//! One of several generators, operation by operation.
+//! Combinators that choose among several generators for each operation.
 
 use checkers::Event;
 use rand::Rng;
 
 use super::{Context, Generator, Next, Thread, earlier};
 
-/// Chooses at random for each operation, in proportion to the weights.
+/// Chooses a generator at random for each operation, in proportion to the weights.
 ///
-/// A generator that waits is passed over, and one that is done drops out; done when all are.
-/// (Jepsen's blocks as long as the one that it chose waits.) Events go to all.
+/// Pending generators are skipped, whereas Jepsen's `mix` waits for the chosen one. The mix ends when
+/// all generators are done. Every generator receives every event.
 pub fn mix<G: Generator>(weighted: Vec<(u32, G)>) -> Mix<G> {
     let children: Vec<_> = weighted.into_iter().filter(|(weight, _)| *weight > 0).collect();
     let total = children.iter().map(|(weight, _)| u64::from(*weight)).sum();
@@ -21,12 +21,12 @@ pub fn mix<G: Generator>(weighted: Vec<(u32, G)>) -> Mix<G> {
 pub struct Mix<G> {
     children: Vec<(u32, G)>,
     total: u64,
-    /// Which children waited in this ask; kept to spare the allocation.
+    /// The children that were pending in this poll. The buffer is reused.
     tried: Vec<bool>,
 }
 
 impl<G: Generator> Mix<G> {
-    /// The child in whose share of the untried weights `point` falls.
+    /// Returns the child whose share of the untried weights contains `point`.
     fn child_at(&self, mut point: u64) -> usize {
         for (index, (weight, _)) in self.children.iter().enumerate() {
             if self.tried[index] {
@@ -38,7 +38,7 @@ impl<G: Generator> Mix<G> {
             }
             point -= weight;
         }
-        unreachable!("a point below the sum of the untried weights lies in one of them")
+        unreachable!("`point` is below the sum of the untried weights")
     }
 
     fn remove(&mut self, index: usize) {
@@ -83,9 +83,9 @@ impl<G: Generator> Generator for Mix<G> {
     }
 }
 
-/// Whatever any of them has to give now; done when all are. Events go to all.
+/// Emits from whichever generator is ready, until all are done. Every generator receives every event.
 ///
-/// Where several could emit, they take turns, so that none starves under a common pace.
+/// Ready generators take turns, so that none starves under a shared rate limit.
 pub fn any<G: Generator>(generators: Vec<G>) -> Any<G> {
     Any { children: generators, first: 0 }
 }
@@ -94,7 +94,7 @@ pub fn any<G: Generator>(generators: Vec<G>) -> Any<G> {
 #[derive(Clone, Debug)]
 pub struct Any<G> {
     children: Vec<G>,
-    /// Whose turn it is to be asked first.
+    /// The index of the child to poll first.
     first: usize,
 }
 
@@ -135,8 +135,8 @@ impl<G: Generator> Generator for Any<G> {
     }
 }
 
-/// An operation of the one, then an operation of the other, in turn: a fault and its end. Done
-/// when the one whose turn it is, is done. Events go to both.
+/// Alternates between two generators, for example to inject and heal a fault. Ends when the generator
+/// whose turn it is has ended. Both receive every event.
 pub fn flip_flop<A: Generator, B: Generator>(flip: A, flop: B) -> FlipFlop<A, B> {
     FlipFlop { flip, flop, turn: Turn::Flip }
 }
@@ -188,7 +188,7 @@ mod tests {
     use crate::client::Op;
 
     #[test]
-    fn mix_keeps_to_the_weights() {
+    fn mix_follows_the_weights() {
         let trace = run(
             5,
             mix(vec![
@@ -204,13 +204,13 @@ mod tests {
     }
 
     #[test]
-    fn mix_goes_on_until_all_are_done() {
+    fn mix_continues_until_all_are_done() {
         let trace = run(1, mix(vec![(9, count_to("a", 3)), (1, count_to("b", 2)), (1, nothing().boxed())]));
         assert_eq!((number_of(&trace, "a"), number_of(&trace, "b"), trace.end), (3, 2, End::Done));
     }
 
     #[test]
-    fn mix_is_not_held_up_by_one_that_waits() {
+    fn mix_skips_pending_generators() {
         let slow = count("slow").delay(Duration::from_secs(1)).boxed();
         let trace =
             run(1, mix(vec![(100, slow), (1, count("fast").boxed())]).time_limit(Duration::from_secs(3)));
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn weights_of_the_others_hold_while_one_waits() {
+    fn mix_keeps_proportions_while_one_generator_is_pending() {
         let waits = count("never").synchronize().boxed();
         let rest = mix(vec![(4, waits), (3, count("b").boxed()), (1, count("c").boxed())]).limit(4_001);
         // The barrier never opens: a first operation keeps a thread busy.
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn any_starves_nobody_under_a_common_pace() {
+    fn any_is_fair_under_a_shared_rate_limit() {
         let all = (0..5).map(|_| count("x")).map(GeneratorExt::boxed);
         let named = all
             .zip(["a", "b", "c", "d", "e"])

@@ -1,14 +1,14 @@
-//! A generator of its own for each thread or process.
+//! Combinators that give each thread or process its own generator.
 
 use checkers::{Event, Process};
 
 use super::by_thread::ByThread;
 use super::{Context, Generator, Next, Thread, earlier};
 
-/// A generator made by `make` for each thread, which alone uses it; it stays with the thread when
-/// a process crashes. Done when all are.
+/// Calls `make` to create one generator per thread. A thread keeps its generator when its process
+/// crashes. Ends when all generators are done.
 ///
-/// An ask costs a step for each free thread whose generator waits.
+/// A poll takes time proportional to the number of free threads whose generators are pending.
 pub fn each_thread<G, F>(mut make: F) -> Each<G>
 where
     G: Generator,
@@ -17,8 +17,8 @@ where
     Each::new(Scope::Thread, Box::new(move |thread, _| make(thread)))
 }
 
-/// A generator made by `make` for each process: as [`each_thread`], but a process that follows a
-/// crashed one begins anew. Done when those of all present processes are.
+/// Like [`each_thread`], but creates a new generator after each crash. Ends when the generators of all
+/// current processes are done.
 pub fn each_process<G, F>(mut make: F) -> Each<G>
 where
     G: Generator,
@@ -46,7 +46,7 @@ pub struct Each<G> {
     scope: Scope,
     make: Box<dyn FnMut(Thread, Process) -> G + Send>,
     slots: ByThread<Slot<G>>,
-    /// Kept, since a process that crashes later would seem to begin anew.
+    /// Latched, because a later crash would otherwise start a new generator.
     done: bool,
 }
 
@@ -79,7 +79,7 @@ impl<G: Generator> Generator for Each<G> {
                 Next::Done => *slot = Slot::Done(process),
             }
         }
-        // A generator is only found done while its thread is idle: no operation of it is open.
+        // A generator is marked done only while its thread is idle, so it has no operation in flight.
         let done = |thread: &Thread| match self.slots.get(*thread) {
             Some(Slot::Done(of)) => self.scope == Scope::Thread || *of == (ctx.process_of)(*thread),
             _ => false,
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_thread_has_its_own() {
+    fn each_thread_has_a_separate_generator() {
         assert_eq!(
             calls(2, each_thread(|_| count("a").limit(2))),
             ["0ms 0 a 1", "0ms 1 a 1", "10ms 0 a 2", "10ms 1 a 2"]
@@ -115,14 +115,14 @@ mod tests {
     }
 
     #[test]
-    fn the_maker_is_told_the_thread() {
+    fn factory_receives_the_thread() {
         let generator =
             each_thread(|thread| count("a").limit(if thread == Thread::Client(1) { 2 } else { 0 }));
         assert_eq!(calls(3, generator), ["0ms 1 a 1", "10ms 1 a 2"]);
     }
 
     #[test]
-    fn a_crash_begins_anew_for_a_process_but_not_for_a_thread() {
+    fn crash_restarts_each_process_but_not_each_thread() {
         // The first operation of each thread times out.
         let respond = |call: &super::super::simulate::Call<'_>| match call.process.number() {
             Some(0 | 1) => Response::info_after_ms(10),
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_of_processes_grow_by_the_concurrency() {
+    fn process_numbers_grow_by_the_concurrency() {
         let mut generator = count("a").limit(7);
         let trace = Simulation::with_clients(3).run(&mut generator, |call, _| match call.thread {
             Thread::Client(1) => Response::info_after_ms(10),
@@ -149,11 +149,11 @@ mod tests {
         });
         let processes: Vec<_> = trace.invocations().filter_map(|event| event.process.number()).collect();
         assert_eq!(processes, [0, 1, 2, 0, 4, 2, 0]);
-        assert!(trace.history().is_ok(), "no process speaks after its info");
+        assert!(trace.history().is_ok(), "no process is reused after `info`");
     }
 
     #[test]
-    fn a_barrier_after_it_waits_for_all_threads() {
+    fn following_barrier_waits_for_all_threads() {
         let each = each_thread(|_| count("a").until_ok()).boxed();
         let mut generator = phases(vec![each, count("b").once().boxed()]);
         let trace = Simulation::with_clients(2).run(&mut generator, |call, _| {
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn threads_that_wait_do_not_hold_up_others() {
+    fn pending_threads_do_not_block_others() {
         let generator = each_thread(|thread| match thread {
             Thread::Client(0) => count("slow").delay(Duration::from_millis(50)).limit(2).boxed(),
             _ => count("fast").limit(2).boxed(),

@@ -1,4 +1,4 @@
-//! The combinators of one generator, as methods.
+//! Generator combinators as methods.
 
 use std::time::Duration;
 
@@ -11,91 +11,91 @@ use super::until::{UntilFailing, UntilOk};
 use super::{Generator, Thread, nanoseconds};
 use crate::client::Op;
 
-/// What can be made of any generator. Read from left to right: what is applied later is outside.
+/// Combinators for any generator. Each method wraps the generator on its left.
 pub trait GeneratorExt: Generator + Sized {
-    /// At most so many operations.
+    /// Emits at most `operations` operations.
     fn limit(self, operations: u64) -> Limit<Self> {
         Limit::new(self, operations)
     }
 
-    /// One operation.
+    /// Emits at most one operation.
     fn once(self) -> Limit<Self> {
         self.limit(1)
     }
 
-    /// Ends when this time has passed since it was first asked. What is outstanding then is not
-    /// waited for.
+    /// Ends `duration` after the first poll, without waiting for operations in flight.
     fn time_limit(self, duration: Duration) -> TimeLimit<Self> {
         TimeLimit::new(self, nanoseconds(duration))
     }
 
-    /// Operations at random intervals, uniform from 0 to twice `mean`, over all threads together.
-    /// See [`pace`](super::pace) for what happens when it falls behind.
+    /// Spaces operations by random intervals, uniform from 0 to twice `mean`, across all threads. See
+    /// [`pace`](super::pace) for how it catches up after a stall.
     fn stagger(self, mean: Duration) -> Paced<Self> {
         Paced::stagger(self, mean)
     }
 
-    /// Operations at this interval, over all threads together. See [`pace`](super::pace) for what
-    /// happens when it falls behind.
+    /// Spaces operations by `interval` across all threads. See [`pace`](super::pace) for how it catches
+    /// up after a stall.
     fn delay(self, interval: Duration) -> Paced<Self> {
         Paced::delay(self, interval)
     }
 
-    /// And `next` when this is done. There is no barrier (Jepsen's `then` has one): say
-    /// `.then(next.synchronize())` or [`phases`](super::phases) for that.
+    /// Continues with `next` when this generator is done. Unlike Jepsen's `then`, it has no barrier. Use
+    /// `.then(next.synchronize())` or [`phases`](super::phases) to add one.
     fn then<B: Generator>(self, next: B) -> Then<Self, B> {
         Then::new(self, next)
     }
 
-    /// Begins when all threads are idle.
+    /// Waits until all threads are idle before it starts.
     fn synchronize(self) -> Synchronize<Self> {
         Synchronize::new(self)
     }
 
-    /// Ends when one of its own operations is `ok`. With several threads it goes on emitting
-    /// until then; `.limit(n).until_ok()` bounds the tries.
+    /// Ends when one of this generator's operations is `ok`. Until then it keeps emitting on all free
+    /// threads. Use `.limit(n).until_ok()` to bound the attempts.
     fn until_ok(self) -> UntilOk<Self> {
         UntilOk::new(self)
     }
 
-    /// Ends when `limit` of its own operations in a row were not `ok`: gives up.
+    /// Ends after `limit` consecutive operations of this generator were not `ok`.
     fn until_failing(self, limit: u32) -> UntilFailing<Self> {
         UntilFailing::new(self, limit)
     }
 
-    /// Each operation changed. Events are not changed back.
+    /// Transforms each operation. The inner generator receives the events of the transformed operations.
     fn map<F: FnMut(Op) -> Op + Send>(self, change: F) -> Map<Self, F> {
         Map::new(self, change)
     }
 
-    /// Only the operations of which `keep` is true. For the generator beneath, one that is left
-    /// out counts as invoked all the same. A filter that keeps nothing does not hang the caller:
-    /// it pauses for a millisecond after 10,000 operations.
+    /// Emits only the operations that satisfy `keep`. The inner generator counts dropped operations as
+    /// invoked. After 10,000 consecutive drops the filter pauses for a millisecond, so it never hangs
+    /// the caller.
     fn filter<F: FnMut(&Op) -> bool + Send>(self, keep: F) -> Filter<Self, F> {
         Filter::new(self, keep)
     }
 
-    /// Shows each operation, with its time and thread, to `observe`.
+    /// Calls `observe` for each operation, with its time and thread.
     fn inspect<F: FnMut(u64, Thread, &Op) + Send>(self, observe: F) -> Inspect<Self, F> {
         Inspect::new(self, observe)
     }
 
-    /// Only on the clients' threads.
+    /// Restricts the generator to client threads.
     fn on_clients(self) -> On<Self> {
         On::clients(self)
     }
 
-    /// Only on the nemesis' thread.
+    /// Restricts the generator to the nemesis thread.
     fn on_nemesis(self) -> On<Self> {
         On::nemesis(self)
     }
 
-    /// Only on the threads of which `predicate` is true; it must always say the same of a thread.
+    /// Restricts the generator to the threads that satisfy `predicate`, whose result for a thread must
+    /// never change.
     fn on_threads(self, predicate: impl Fn(Thread) -> bool + Send + 'static) -> On<Self> {
         On::threads(self, predicate)
     }
 
-    /// Of no particular type, so that it can stand in a list with others.
+    /// Erases the type, so that different generators fit in one list.
     fn boxed(self) -> Box<dyn Generator>
     where
         Self: 'static,

@@ -1,10 +1,9 @@
-//! Restriction to some of the threads.
+//! Restricts a generator to a subset of the threads.
 
 use checkers::Event;
 
 use super::{Context, Generator, Next, Thread};
 
-/// Which threads.
 enum ThreadFilter {
     Clients,
     Nemesis,
@@ -20,12 +19,12 @@ impl ThreadFilter {
         }
     }
 
-    /// Those of `threads` that are among these, in the same order; copied to `copy` only where
-    /// they are not a part of the slice as they stand.
+    /// Returns the matching threads in their original order. Borrows from `threads` in the common cases,
+    /// and otherwise fills `copy`.
     fn select<'a>(&self, threads: &'a [Thread], copy: &'a mut Vec<Thread>) -> &'a [Thread] {
         let nemesis = || threads.iter().position(|thread| *thread == Thread::Nemesis);
         match (self, threads) {
-            // The nemesis rests for seconds between faults, so it is usually idle longest.
+            // The nemesis waits for seconds between faults, so it is usually the longest idle.
             (ThreadFilter::Clients, [Thread::Nemesis, clients @ ..]) => return clients,
             (ThreadFilter::Clients, [clients @ .., Thread::Nemesis]) => return clients,
             (ThreadFilter::Clients, _) if nemesis().is_none() => return threads,
@@ -47,7 +46,7 @@ pub struct On<G> {
     generator: G,
     among: ThreadFilter,
     threads: Option<Vec<Thread>>,
-    /// Kept to spare the allocation.
+    /// A buffer reused between polls.
     free: Vec<Thread>,
 }
 
@@ -96,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_and_nemesis_each_keep_to_their_threads() {
+    fn clients_and_nemesis_use_separate_threads() {
         let load = count("a").delay(Duration::from_millis(10)).limit(4).on_clients().boxed();
         let faults = count("kill").delay(Duration::from_millis(15)).limit(2).on_nemesis().boxed();
         let simulation = Simulation { nemesis: true, ..Simulation::with_clients(2) };
@@ -121,13 +120,13 @@ mod tests {
     }
 
     #[test]
-    fn any_threads_can_be_chosen() {
+    fn on_threads_applies_the_predicate() {
         let odd = |thread| matches!(thread, Thread::Client(n) if n % 2 == 1);
         assert_eq!(calls(4, count("a").on_threads(odd).limit(3)), ["0ms 1 a 1", "0ms 3 a 2", "10ms 1 a 3"]);
     }
 
     #[test]
-    fn a_barrier_within_sees_only_its_threads() {
+    fn inner_barrier_ignores_other_threads() {
         let first = |thread| thread == Thread::Client(0);
         let within = super::super::phases(vec![count_to("a", 1), count_to("b", 1)]).on_threads(first).boxed();
         let mut generator =
@@ -139,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn selection_keeps_the_order_wherever_the_nemesis_stands() {
+    fn selection_preserves_order_for_any_nemesis_position() {
         let (a, b, n) = (Thread::Client(1), Thread::Client(0), Thread::Nemesis);
         for free in [vec![n, a, b], vec![a, n, b], vec![a, b, n], vec![a, b]] {
             let mut copy = Vec::new();

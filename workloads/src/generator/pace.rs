@@ -1,12 +1,12 @@
-//! When: operations at a global rate, whatever the number of threads.
+//! Limits the overall rate of operations, regardless of the number of threads.
 //!
-//! Both paces keep a *timetable*, which begins at the first ask: an operation is due one gap after
-//! the one before **was due**, not after it was emitted. Lateness of the caller therefore does
-//! not add up, and the rate holds over any length of time.
+//! The schedule starts at the first poll. Each operation is due one gap after the previous one **was
+//! due**, not after it was emitted. Late polls therefore do not accumulate, and the rate holds over any
+//! duration.
 //!
-//! The rule for falling behind (no thread was free, or the generator beneath waited): the
-//! timetable lags at most [`CATCH_UP`]; operations that were due longer ago are forgone. So after
-//! an outage of any length, what comes at once is at most what was due in the last 100 ms.
+//! The schedule falls behind if no thread is free or the inner generator is pending. It lags by at most
+//! [`CATCH_UP`], and older operations are skipped. The burst after an outage is therefore limited to the
+//! operations due in the last 100 ms.
 
 use std::time::Duration;
 
@@ -15,23 +15,22 @@ use rand::Rng;
 
 use super::{Context, Generator, Next, Thread, earlier, nanoseconds};
 
-/// How far a timetable may lag behind the clock; see the module.
+/// How far the schedule may lag behind the clock.
 pub const CATCH_UP: Duration = Duration::from_millis(100);
 
-/// The mean interval between operations at this rate: `.stagger(per_second(1_000.0))`.
+/// Converts a rate to the mean interval between operations, as in `.stagger(per_second(1_000.0))`.
 ///
-/// A rate that is not above zero never comes to its second operation.
+/// A rate of zero or less gives [`Duration::MAX`], so the second operation is never due.
 pub fn per_second(rate: f64) -> Duration {
     Duration::try_from_secs_f64(1.0 / rate).unwrap_or(Duration::MAX)
 }
 
-/// How long until the next operation is due, in nanoseconds.
+/// The interval between operations, in nanoseconds.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Gap {
-    /// Always this.
     Fixed(u64),
-    /// Uniform from 0 to twice this, as Jepsen's `stagger`: irregular enough to meet races, and
-    /// without the long silences of an exponential.
+    /// Uniform from 0 to twice this mean, as in Jepsen's `stagger`. That is irregular enough to trigger
+    /// races, without the long pauses of an exponential distribution.
     UniformAround(u64),
 }
 
@@ -57,7 +56,7 @@ impl<G: Generator> Generator for Paced<G> {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
         let due = *self.due.get_or_insert(ctx.time);
         if ctx.time < due {
-            // The end must not wait for an operation that will never be.
+            // If the inner generator is done, end now instead of at the next due time.
             return match self.generator.next(&mut ctx.without_free_threads()) {
                 Next::Done => Next::Done,
                 Next::Pending(at) => Next::Pending(earlier(at, Some(due))),
@@ -90,7 +89,7 @@ mod tests {
 
     const TEN_MINUTES: Duration = Duration::from_secs(600);
 
-    /// Ten minutes at 1,000 operations a second, with a runner that wakes up to 2 ms too late.
+    /// Simulates a runner that wakes up to 2 ms late.
     fn ten_minutes(mut generator: impl Generator) -> Trace {
         let simulation = Simulation {
             max_operations: u64::MAX,
@@ -109,13 +108,13 @@ mod tests {
     }
 
     #[test]
-    fn delay_does_not_drift_in_ten_minutes_of_late_asks() {
+    fn delay_does_not_drift_with_late_polls() {
         let trace = ten_minutes(count("a").delay(per_second(1_000.0)).time_limit(TEN_MINUTES));
         assert_eq!(trace.invocations().count(), 600_000);
     }
 
     #[test]
-    fn stagger_keeps_its_rate_over_ten_minutes_of_late_asks() {
+    fn stagger_keeps_its_rate_with_late_polls() {
         let trace = ten_minutes(count("a").stagger(per_second(1_000.0)).time_limit(TEN_MINUTES));
         let operations = trace.invocations().count();
         // The sum of 600,000 uniform gaps has a standard deviation of 447 gaps.
@@ -133,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn after_an_outage_no_more_comes_at_once_than_was_due_in_the_last_tenth_of_a_second() {
+    fn burst_after_an_outage_is_limited() {
         let mut generator = count("a").delay(Duration::from_millis(10)).time_limit(Duration::from_secs(20));
         // All 50 threads hang from the fifth second to the tenth.
         let trace = Simulation::with_clients(50).run(&mut generator, |call, _| {
@@ -146,13 +145,13 @@ mod tests {
             trace.invocations().filter(|e| (from..to).contains(&(e.time / 1_000_000))).count()
         };
         assert_eq!(between(0, 5_000), 500);
-        assert_eq!(between(5_000, 10_000), 50, "as many as there are threads");
-        assert_eq!(between(10_000, 10_001), 11, "ten to catch up with, and the one that is due");
+        assert_eq!(between(5_000, 10_000), 50, "one operation per thread");
+        assert_eq!(between(10_000, 10_001), 11, "ten overdue operations and the current one");
         assert_eq!(between(10_001, 20_000), 999);
     }
 
     #[test]
-    fn the_end_does_not_wait_for_an_operation_that_will_never_be() {
+    fn ends_without_waiting_for_the_next_due_time() {
         let generator = ops([crate::Op::new("a", 1)]).delay(Duration::from_secs(60)).then(count("b").once());
         assert_eq!(calls(2, generator), ["0ms 0 a 1", "0ms 1 b 1"]);
         let limited =
@@ -161,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_of_nothing_never_comes_to_its_second_operation() {
+    fn zero_rate_emits_one_operation() {
         assert_eq!(per_second(0.0), Duration::MAX);
         assert_eq!(per_second(-1.0), Duration::MAX);
         let generator = count("a").delay(per_second(0.0)).time_limit(TEN_MINUTES);

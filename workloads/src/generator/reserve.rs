@@ -1,16 +1,15 @@
-//! Threads set apart for generators of their own.
+//! Reserves groups of threads for different generators.
 
 use checkers::Event;
 
 use super::by_thread::ByThread;
 use super::{Context, Generator, Next, Thread, earlier};
 
-/// The first `n` client threads for the first generator, the next for the second and so on; the
-/// others, and the nemesis where it is not excluded, for `rest`. Done when all are.
+/// Assigns the given number of client threads to each generator, in order. `rest` gets the remaining
+/// threads, including the nemesis if the context has it. Ends when all generators are done.
 ///
-/// Whoever has the longest idle thread is asked first, so that under a common pace each gets a
-/// share by the number of its threads. A generator that is left without any thread is passed over
-/// as done.
+/// The generator with the longest-idle thread is polled first, so under a shared rate limit each gets a
+/// share proportional to its threads. A generator without threads counts as done.
 pub fn reserve<G: Generator>(reserved: Vec<(u32, G)>, rest: G) -> Reserve<G> {
     let mut groups = Vec::with_capacity(reserved.len() + 1);
     let mut sizes = Vec::with_capacity(reserved.len());
@@ -26,7 +25,7 @@ pub fn reserve<G: Generator>(reserved: Vec<(u32, G)>, rest: G) -> Reserve<G> {
 struct Group<G> {
     generator: Option<G>,
     threads: Vec<Thread>,
-    /// Which of them are free in this ask.
+    /// The group's free threads in the current poll.
     free: Vec<Thread>,
 }
 
@@ -41,9 +40,9 @@ impl<G> Group<G> {
 pub struct Reserve<G> {
     sizes: Vec<u32>,
     groups: Vec<Group<G>>,
-    /// Dealt out at the first ask.
+    /// The group of each thread, assigned at the first poll.
     group_of: Option<ByThread<usize>>,
-    /// In which order the groups are asked; kept to spare the allocation.
+    /// The order in which to poll the groups. The buffer is reused.
     order: Vec<usize>,
 }
 
@@ -89,7 +88,7 @@ impl<G: Generator> Generator for Reserve<G> {
             free.push(thread);
         }
         self.group_of = Some(group_of);
-        // The others cannot emit, but may say that they are done, or when to ask again.
+        // Groups without a free thread cannot emit, but they may finish or request a wake-up.
         let busy = (0..self.groups.len()).filter(|index| self.groups[*index].free.is_empty());
         self.order.extend(busy);
 
@@ -147,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_threads_of_one_do_not_slow_the_other() {
+    fn slow_group_does_not_delay_others() {
         let mut generator = reserve(vec![(3, count("slow").boxed())], count("fast").boxed())
             .time_limit(Duration::from_secs(1));
         let trace = Simulation::with_clients(5)
@@ -156,14 +155,14 @@ mod tests {
     }
 
     #[test]
-    fn under_a_common_pace_shares_go_by_threads() {
+    fn shared_rate_is_split_by_thread_count() {
         let generator = reserve(vec![(3, count("a").boxed())], count("b").boxed());
         let trace = run(4, generator.stagger(Duration::from_millis(20)).limit(1_000));
         assert_eq!((number_of(&trace, "a"), number_of(&trace, "b")), (750, 250));
     }
 
     #[test]
-    fn a_generator_without_threads_is_passed_over() {
+    fn generator_without_threads_is_skipped() {
         let trace = run(2, reserve(vec![(2, count_to("a", 2)), (3, count_to("b", 1))], count_to("c", 1)));
         assert_eq!((trace.calls(), trace.end), (vec!["0ms 0 a 1".into(), "0ms 1 a 2".into()], End::Done));
     }

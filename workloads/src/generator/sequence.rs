@@ -1,10 +1,10 @@
-//! One generator after the other.
+//! Combinators that run generators in sequence.
 
 use checkers::Event;
 
 use super::{Context, Generator, Next, Thread};
 
-/// Each of these until it is done, without waiting for its operations to complete.
+/// Runs each generator until it is done, without waiting for its operations to complete.
 pub fn concat<G: Generator>(generators: Vec<G>) -> Concat<G> {
     let mut rest = generators;
     rest.reverse();
@@ -15,7 +15,7 @@ pub fn concat<G: Generator>(generators: Vec<G>) -> Concat<G> {
 #[derive(Clone, Debug)]
 pub struct Concat<G> {
     current: Option<G>,
-    /// Those to come, the next one last.
+    /// The remaining generators, in reverse order.
     rest: Vec<G>,
 }
 
@@ -37,7 +37,7 @@ impl<G: Generator> Generator for Concat<G> {
     }
 }
 
-/// One generator, and another when it is done. See [`then`](super::GeneratorExt::then).
+/// See [`then`](super::GeneratorExt::then).
 #[derive(Clone, Debug)]
 pub struct Then<A, B> {
     first: Option<A>,
@@ -69,8 +69,8 @@ impl<A: Generator, B: Generator> Generator for Then<A, B> {
     }
 }
 
-/// Each of these until it is done, with a barrier between: a phase begins when all threads are
-/// idle, that is when every operation of the phase before has completed.
+/// Runs each generator until it is done, with barriers in between: a phase starts only after every
+/// operation of the previous phase has completed.
 pub fn phases<G: Generator>(generators: Vec<G>) -> Concat<Synchronize<G>> {
     concat(
         generators
@@ -113,9 +113,9 @@ impl<G: Generator> Generator for Synchronize<G> {
     }
 }
 
-/// A generator made by `make`, another when that is done, and so on for ever.
+/// Runs generators created by `make`, one after another, forever.
 ///
-/// One that is done at its first ask ends the cycle: it would be so for ever.
+/// The cycle ends if a new generator is done at its first poll, which prevents an infinite loop.
 pub fn cycle<G, F>(make: F) -> Cycle<G, F>
 where
     G: Generator,
@@ -129,12 +129,12 @@ where
 pub struct Cycle<G, F> {
     make: F,
     current: Option<G>,
-    /// How many more may be made, if that is bounded.
+    /// The number of remaining rounds, if limited.
     left: Option<u64>,
 }
 
 impl<G, F> Cycle<G, F> {
-    /// Only this many rounds.
+    /// Limits the number of rounds.
     #[must_use]
     pub fn times(mut self, rounds: u64) -> Self {
         self.left = Some(rounds);
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_phase_waits_for_the_slowest_operation_of_the_one_before() {
+    fn phase_waits_for_the_previous_phase_to_complete() {
         let mut generator = phases(vec![count_to("a", 3), count_to("b", 2), count_to("c", 1)]);
         let trace = Simulation::with_clients(2).run(&mut generator, |call, _| {
             Response::ok_after_ms(if call.op == &Op::new("a", 2) { 100 } else { 10 })
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_limit_of_a_phase_is_counted_from_its_beginning() {
+    fn phase_time_limit_starts_with_the_phase() {
         let phase =
             |name| count(name).delay(Duration::from_millis(10)).time_limit(Duration::from_millis(25)).boxed();
         assert_eq!(
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cycle_begins_anew() {
+    fn cycle_restarts_its_generator() {
         let generator = cycle(|| ops([Op::new("w", 1), Op::new("w", 2)])).limit(5);
         assert_eq!(
             calls(1, generator),
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cycle_of_nothing_ends() {
+    fn empty_cycle_ends() {
         assert_eq!(run(1, cycle(nothing)).end, End::Done);
     }
 }

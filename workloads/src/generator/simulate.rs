@@ -1,4 +1,4 @@
-//! Runs a generator in virtual time: no threads, no I/O, and the same events for the same seed.
+//! Runs a generator in virtual time, without threads or I/O. The same seed gives the same events.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -12,7 +12,7 @@ use super::by_thread::ByThread;
 use super::{Generator, Next, Thread, Workers, nanoseconds};
 use crate::client::{Op, Outcome};
 
-/// A run in virtual time, with its bounds.
+/// The configuration of a run in virtual time.
 ///
 /// ```
 /// use std::time::Duration;
@@ -29,22 +29,22 @@ use crate::client::{Op, Outcome};
 /// ```
 #[derive(Clone, Copy, Debug)]
 pub struct Simulation {
-    /// Number of client threads.
+    /// The number of client threads.
     pub clients: u32,
-    /// Whether there is a thread of the nemesis.
+    /// Whether the run has a nemesis thread.
     pub nemesis: bool,
-    /// Seeds the generator's chance and, apart from it, that of the responses.
+    /// The seed of two independent random streams, one for the generator and one for the responses.
     pub seed: u64,
-    /// No more operations than this.
+    /// The maximum number of operations to invoke.
     pub max_operations: u64,
-    /// Stops here, and leaves open what is outstanding.
+    /// The time at which the run stops. Operations in flight remain incomplete.
     pub time_limit: Duration,
-    /// A runner does not wake on the dot: a wait ends up to this much too late, at random.
+    /// The maximum random delay added to each wake-up, which models an imprecise timer.
     pub wakes_late_by: Duration,
 }
 
 impl Simulation {
-    /// This many clients and no nemesis; at most 10,000 operations and an hour.
+    /// Creates a simulation without a nemesis, limited to 10,000 operations and one hour.
     pub fn with_clients(clients: u32) -> Self {
         Simulation {
             clients,
@@ -56,12 +56,11 @@ impl Simulation {
         }
     }
 
-    /// Runs `generator` until it is done or a bound is met. `respond` says of each operation, when
-    /// it is invoked, how it ends and when; its rng is not the generator's.
+    /// Runs `generator` until it is done or a limit is reached. At each invocation, `respond` decides
+    /// the outcome and the latency. Its RNG is separate from the generator's.
     ///
     /// # Panics
-    /// When the generator breaks its contract: chooses a thread that is not free, or asks to be
-    /// asked again at a time that is not later.
+    /// Panics if the generator chooses a busy thread or requests a wake-up that is not in the future.
     pub fn run(
         &self,
         generator: &mut (impl Generator + ?Sized),
@@ -92,32 +91,32 @@ impl Simulation {
 pub struct Call<'a> {
     /// Nanoseconds since the run began.
     pub time: u64,
-    /// On which thread.
+    /// The invoking thread.
     pub thread: Thread,
-    /// By which process.
+    /// The invoking process.
     pub process: Process,
-    /// What.
+    /// The invoked operation.
     pub op: &'a Op,
 }
 
-/// How an operation ends.
+/// The simulated completion of an operation.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Response {
-    /// How long it takes.
+    /// The time from invocation to completion.
     pub latency: Duration,
-    /// What becomes of it.
+    /// The outcome to record.
     pub outcome: Outcome,
-    /// An `ok` whose result is the argument, as of a write.
+    /// Whether to return `ok` with the operation's argument, as a write does.
     echo: bool,
 }
 
 impl Response {
-    /// This outcome after this time.
+    /// Completes with `outcome` after `latency`.
     pub fn new(latency: Duration, outcome: Outcome) -> Self {
         Response { latency, outcome, echo: false }
     }
 
-    /// `ok`, with the argument as result, after so many milliseconds.
+    /// Completes with `ok` and returns the operation's argument.
     pub fn ok_after_ms(milliseconds: u64) -> Self {
         Response {
             latency: Duration::from_millis(milliseconds),
@@ -126,12 +125,12 @@ impl Response {
         }
     }
 
-    /// `fail` after so many milliseconds.
+    /// Completes with `fail` after the given latency.
     pub fn fail_after_ms(milliseconds: u64) -> Self {
         Self::new(Duration::from_millis(milliseconds), Outcome::Fail(Value::from("refused")))
     }
 
-    /// `info` after so many milliseconds.
+    /// Completes with `info` after the given latency.
     pub fn info_after_ms(milliseconds: u64) -> Self {
         Self::new(Duration::from_millis(milliseconds), Outcome::Info(Value::from("timeout")))
     }
@@ -140,49 +139,49 @@ impl Response {
 /// Why a run in virtual time ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
-    /// The generator was done, and everything completed.
+    /// The generator was done, and all operations completed.
     Done,
-    /// The largest number of operations was reached, and everything completed.
+    /// The operation limit was reached, and all operations completed.
     OperationLimit,
-    /// The time was up.
+    /// The time limit was reached.
     TimeLimit,
-    /// The generator waits for an event, and there is none to come: it would wait for ever.
+    /// The generator was waiting for an event with no operation in flight, so it would wait forever.
     Stuck,
 }
 
-/// What happened in virtual time.
+/// The record of a simulated run.
 #[derive(Clone, Debug)]
 pub struct Trace {
-    /// Every event. Those of the nemesis are `info` at both ends, as Jepsen's.
+    /// All events. As in Jepsen, nemesis operations both start and end with `info`.
     pub events: Vec<Event>,
-    /// Why it ended.
+    /// Why the run ended.
     pub end: End,
-    /// How often the generator was asked.
+    /// The number of times that the generator was polled.
     pub asks: u64,
     /// The virtual time at the end, in nanoseconds.
     pub time: u64,
 }
 
 impl Trace {
-    /// As a history.
+    /// Converts the events to a history.
     ///
     /// # Errors
-    /// What makes it none; a simulation records none such.
+    /// Fails if the events are not a valid history. A simulation never produces such events.
     pub fn history(&self) -> Result<History, HistoryError> {
         History::new(self.events.clone())
     }
 
-    /// The invocations of clients.
+    /// Returns the client invocations.
     pub fn invocations(&self) -> impl Iterator<Item = &Event> {
         self.events.iter().filter(|event| event.is_invoke())
     }
 
-    /// Every event in a line: `5ms 1 invoke write 7`.
+    /// Formats each event as a line such as `5ms 1 invoke write 7`.
     pub fn timeline(&self) -> Vec<String> {
         self.events.iter().map(line).collect()
     }
 
-    /// Every invocation in a line: `5ms 1 write 7`.
+    /// Formats each invocation as a line such as `5ms 1 write 7`.
     pub fn calls(&self) -> Vec<String> {
         self.invocations().map(|e| format!("{}ms {} {} {}", ms(e.time), e.process, &*e.f, e.value)).collect()
     }
@@ -210,7 +209,7 @@ struct Run<'g, G: ?Sized, R> {
     generator_rng: ChaCha8Rng,
     responses: ChaCha8Rng,
     time: u64,
-    /// When, in which order of invocation, and who completes.
+    /// The pending completions, as (time, invocation number, thread).
     due: BinaryHeap<Reverse<(u64, u64, Thread)>>,
     open: ByThread<Option<(Op, Outcome)>>,
     events: Vec<Event>,
@@ -291,10 +290,10 @@ where
         self.record(thread, event);
     }
 
-    /// Lets time pass until something can change.
+    /// Advances time to the next wake-up or completion.
     fn wait(&mut self, at: Option<u64>) -> Option<End> {
         if let Some(at) = at {
-            assert!(at > self.time, "asked at {}, the generator wants to be asked again at {at}", self.time);
+            assert!(at > self.time, "polled at {}, the generator requested a wake-up at {at}", self.time);
         }
         let late = nanoseconds(self.simulation.wakes_late_by);
         let wake = at.map(|at| at.saturating_add(self.responses.random_range(0..=late)));
@@ -305,7 +304,7 @@ where
         (next > limit).then_some(End::TimeLimit)
     }
 
-    /// Everything outstanding completes, as far as there is time.
+    /// Completes the operations in flight, up to the time limit.
     fn drain(&mut self, end: End) -> End {
         let limit = nanoseconds(self.simulation.time_limit);
         while let Some(&Reverse((at, _, thread))) = self.due.peek() {
@@ -328,7 +327,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_fixes_everything() {
+    fn same_seed_gives_same_events() {
         let trace = |seed| {
             let simulation = Simulation { seed, ..Simulation::with_clients(3) };
             let mut generator = count("a").stagger(Duration::from_millis(1)).limit(500);
@@ -352,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_generator_that_waits_for_nothing_is_found_out() {
+    fn detects_a_stuck_generator() {
         struct Waits;
         impl Generator for Waits {
             fn next(&mut self, _ctx: &mut Context<'_>) -> Next {
@@ -364,7 +363,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "which is not free")]
-    fn a_generator_that_takes_a_busy_thread_is_found_out() {
+    fn panics_if_generator_uses_a_busy_thread() {
         struct Greedy;
         impl Generator for Greedy {
             fn next(&mut self, _ctx: &mut Context<'_>) -> Next {
@@ -375,8 +374,8 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "wants to be asked again at 0")]
-    fn a_generator_that_would_spin_is_found_out() {
+    #[should_panic(expected = "requested a wake-up at 0")]
+    fn panics_if_generator_would_spin() {
         struct Spins;
         impl Generator for Spins {
             fn next(&mut self, ctx: &mut Context<'_>) -> Next {

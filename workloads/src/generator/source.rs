@@ -1,4 +1,4 @@
-//! Where operations begin.
+//! Basic generators, which wrap no other generator.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::{Context, Generator, Next, nanoseconds};
 use crate::client::Op;
 
-/// Ends at once.
+/// Returns a generator that is done immediately.
 pub fn nothing() -> Nothing {
     Nothing
 }
@@ -21,7 +21,7 @@ impl Generator for Nothing {
     }
 }
 
-/// The same operation, for ever; bounded by [`limit`](super::GeneratorExt::limit).
+/// Repeats an operation forever. Use [`limit`](super::GeneratorExt::limit) to bound it.
 pub fn repeat(op: Op) -> Repeat {
     Repeat(op)
 }
@@ -36,7 +36,7 @@ impl Generator for Repeat {
     }
 }
 
-/// These operations, each once, in this order, on whichever threads are free.
+/// Emits each operation once, in order, on any free thread.
 pub fn ops(operations: impl IntoIterator<Item = Op>) -> Ops {
     Ops(operations.into_iter().collect())
 }
@@ -47,7 +47,7 @@ pub struct Ops(VecDeque<Op>);
 
 impl Generator for Ops {
     fn next(&mut self, ctx: &mut Context<'_>) -> Next {
-        // Done is said before a thread is free, so that whoever waits for it need not.
+        // Report `Done` even if no thread is free, so that the next generator can start.
         match (self.0.is_empty(), ctx.free.first()) {
             (true, _) => Next::Done,
             (false, None) => Next::Pending(None),
@@ -56,8 +56,8 @@ impl Generator for Ops {
     }
 }
 
-/// An operation made by `make` whenever one is wanted, for ever. It goes to the thread that has
-/// been idle longest, `ctx.free[0]`.
+/// Calls `make` for each operation, forever. The operation goes to the longest-idle thread,
+/// `ctx.free[0]`.
 pub fn from_fn<F>(make: F) -> FromFn<F>
 where
     F: FnMut(&mut Context<'_>) -> Op + Send,
@@ -77,7 +77,7 @@ where
     }
 }
 
-/// As [`from_fn`], until `make` has no more.
+/// Like [`from_fn`], but ends when `make` returns `None`.
 pub fn from_fn_while<F>(make: F) -> FromFnWhile<F>
 where
     F: FnMut(&mut Context<'_>) -> Option<Op> + Send,
@@ -110,7 +110,7 @@ where
     }
 }
 
-/// Nothing for this long, counted from the first ask, and then the end.
+/// Emits nothing and ends `duration` after the first poll.
 pub fn sleep(duration: Duration) -> Sleep {
     Sleep { duration: nanoseconds(duration), until: None }
 }
@@ -129,8 +129,8 @@ impl Generator for Sleep {
     }
 }
 
-/// Says `message` with the time (ns since the run began) when its turn has come, emits nothing,
-/// and ends. `sink` is the caller's, since a generator writes nowhere itself.
+/// Passes the time (nanoseconds since the run began) and `message` to `sink` at the first poll, then
+/// ends. The caller supplies `sink` because generators do no I/O.
 pub fn log<F>(message: impl Into<String>, sink: F) -> Log<F>
 where
     F: FnOnce(u64, &str) + Send,
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn repeat_keeps_all_threads_busy_in_the_order_in_which_they_become_idle() {
+    fn repeat_keeps_all_threads_busy() {
         assert_eq!(calls(2, repeat(op(1)).limit(4)), ["0ms 0 w 1", "0ms 1 w 1", "10ms 0 w 1", "10ms 1 w 1"]);
     }
 
@@ -186,18 +186,18 @@ mod tests {
     }
 
     #[test]
-    fn ops_are_given_once_each_in_order() {
+    fn ops_emits_each_operation_once_in_order() {
         assert_eq!(calls(2, ops([op(1), op(2), op(3)])), ["0ms 0 w 1", "0ms 1 w 2", "10ms 0 w 3"]);
     }
 
     #[test]
-    fn a_function_sees_the_moment() {
+    fn from_fn_receives_the_current_time() {
         let generator = from_fn(|ctx| Op::new("at", i64::try_from(ctx.time).unwrap())).limit(2);
         assert_eq!(calls(1, generator), ["0ms 0 at 0", "10ms 0 at 10000000"]);
     }
 
     #[test]
-    fn a_function_may_end() {
+    fn from_fn_while_ends_on_none() {
         let mut left = vec![2, 1];
         assert_eq!(calls(1, from_fn_while(move |_| left.pop().map(op))), ["0ms 0 w 1", "10ms 0 w 2"]);
     }
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn log_speaks_once_when_its_turn_has_come() {
+    fn log_fires_once_when_reached() {
         let (sink, logged) = std::sync::mpsc::channel();
         let message = log("healed", move |time, text| sink.send(format!("{time} {text}")).unwrap());
         let generator =

@@ -1,11 +1,11 @@
-//! Ends that depend on what came back.
+//! Combinators that stop depending on outcomes.
 
 use checkers::{Event, EventType};
 
 use super::by_thread::Outstanding;
 use super::{Context, Generator, Next, Thread};
 
-/// Until one of its own operations is `ok`. See [`until_ok`](super::GeneratorExt::until_ok).
+/// See [`until_ok`](super::GeneratorExt::until_ok).
 #[derive(Clone, Debug)]
 pub struct UntilOk<G> {
     generator: G,
@@ -39,8 +39,7 @@ impl<G: Generator> Generator for UntilOk<G> {
     }
 }
 
-/// Until so many of its own operations in a row were not `ok`. See
-/// [`until_failing`](super::GeneratorExt::until_failing).
+/// See [`until_failing`](super::GeneratorExt::until_failing).
 #[derive(Clone, Debug)]
 pub struct UntilFailing<G> {
     generator: G,
@@ -68,7 +67,7 @@ impl<G: Generator> Generator for UntilFailing<G> {
     }
 
     fn update(&mut self, thread: Thread, event: &Event) {
-        // Once the limit is reached, a late `ok` of another thread must not begin it anew.
+        // Once the limit is reached, a late `ok` from another thread must not reset the count.
         if self.outstanding.completes(thread, event) && self.in_a_row < self.limit {
             self.in_a_row = if event.event_type == EventType::Ok { 0 } else { self.in_a_row + 1 };
         }
@@ -84,7 +83,7 @@ mod tests {
     use super::super::testing::count;
     use super::super::{GeneratorExt, any};
 
-    /// Ok from the third operation on.
+    /// Succeeds from the third operation on.
     fn third_time(call: &super::super::simulate::Call<'_>) -> Response {
         match call.op.value.as_int() {
             Some(1) => Response::fail_after_ms(10),
@@ -94,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn until_ok_goes_on_through_fail_and_info() {
+    fn until_ok_continues_after_fail_and_info() {
         let trace =
             Simulation::with_clients(1).run(&mut count("read").until_ok(), |call, _| third_time(call));
         assert_eq!(trace.calls(), ["0ms 0 read 1", "10ms 0 read 2", "20ms 1 read 3"]);
@@ -108,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn until_ok_is_not_ended_by_an_ok_of_somebody_else() {
+    fn until_ok_ignores_other_generators() {
         let tries = count("try").delay(Duration::from_millis(30)).until_ok().limit(3).boxed();
         let others =
             count("other").delay(Duration::from_millis(1)).time_limit(Duration::from_millis(90)).boxed();

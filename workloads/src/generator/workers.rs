@@ -1,4 +1,4 @@
-//! The threads of a run: who is idle, and which process each one runs.
+//! Tracks which threads are idle and which process each one runs.
 
 use checkers::Process;
 use rand_chacha::ChaCha8Rng;
@@ -9,22 +9,21 @@ use super::{Context, Generator, Next, Thread};
 #[doc(hidden)]
 pub use crate::compat::workers::*;
 
-/// Keeps what a [`Context`] shows of threads, for whoever runs a generator.
+/// The thread state that a runner needs to build a [`Context`].
 ///
-/// A client thread `t` of `concurrency` runs the processes `t`, `t + concurrency`, and so on: the
-/// next one after each crash.
+/// Client thread `t` starts as process `t`. Each crash adds `concurrency` to its process number.
 #[derive(Clone, Debug)]
 pub struct Workers {
     threads: Vec<Thread>,
     processes: ByThread<u64>,
     concurrency: u32,
-    /// Idle threads from `first` on, the longest idle first. What stands before has been taken.
+    /// `free[first..]` holds the idle threads, longest idle first. Earlier entries are stale.
     free: Vec<Thread>,
     first: usize,
 }
 
 impl Workers {
-    /// All threads idle, the nemesis (if there is one) after the clients.
+    /// Creates idle client threads, followed by the nemesis thread if `nemesis` is true.
     pub fn new(concurrency: u32, nemesis: bool) -> Self {
         let threads: Vec<_> =
             (0..concurrency).map(Thread::Client).chain(nemesis.then_some(Thread::Nemesis)).collect();
@@ -35,25 +34,25 @@ impl Workers {
         Workers { free: threads.clone(), threads, processes, concurrency, first: 0 }
     }
 
-    /// All threads.
+    /// Returns all threads, idle or not.
     pub fn threads(&self) -> &[Thread] {
         &self.threads
     }
 
-    /// Idle threads, the longest idle first.
+    /// Returns the idle threads, longest idle first.
     pub fn free(&self) -> &[Thread] {
         &self.free[self.first..]
     }
 
-    /// Whether no thread is busy.
+    /// Returns whether no thread is busy.
     pub fn all_idle(&self) -> bool {
         self.free().len() == self.threads.len()
     }
 
-    /// The process that a thread runs now.
+    /// Returns the current process of a thread.
     ///
     /// # Panics
-    /// After four thousand million crashes, when numbers of processes end.
+    /// Panics if the process number exceeds the limit of about four billion.
     pub fn process_of(&self, thread: Thread) -> Process {
         match thread {
             Thread::Nemesis => Process::NEMESIS,
@@ -64,8 +63,7 @@ impl Workers {
         }
     }
 
-    /// Asks a generator what comes next. An operation that it returns is yet to be taken note of
-    /// with [`Workers::begin`].
+    /// Polls a generator. If it returns an operation, the caller must call [`Workers::begin`].
     pub fn ask(&self, generator: &mut (impl Generator + ?Sized), time: u64, rng: &mut ChaCha8Rng) -> Next {
         generator.next(&mut Context {
             time,
@@ -76,11 +74,12 @@ impl Workers {
         })
     }
 
-    /// The thread is busy from now on. `false` if it was not idle: whoever chose it is wrong.
+    /// Marks a thread as busy. Returns `false` if it was not idle, which indicates a bug in the
+    /// generator.
     #[must_use]
     pub fn begin(&mut self, thread: Thread) -> bool {
         let Some(position) = self.free().iter().position(|free| *free == thread) else { return false };
-        // Nearly always the first is taken; moving the others up would cost more than all else.
+        // The first thread is almost always chosen, and shifting the rest would dominate the cost.
         if position == 0 {
             self.first += 1;
         } else {
@@ -93,13 +92,14 @@ impl Workers {
         true
     }
 
-    /// The thread is idle again, as the same process: `ok` or `fail`.
+    /// Marks a thread as idle after `ok` or `fail`. It keeps its process.
     pub fn end(&mut self, thread: Thread) {
         debug_assert!(!self.free().contains(&thread), "{thread:?} ended an operation that it had not begun");
         self.free.push(thread);
     }
 
-    /// The thread is idle again, as a new process: `info`. The nemesis stays what it is.
+    /// Marks a thread as idle after `info`. A client thread gets a new process, but the nemesis does
+    /// not.
     pub fn end_crashed(&mut self, thread: Thread) {
         if let Thread::Client(_) = thread {
             *self.processes.entry(thread) += u64::from(self.concurrency);
@@ -117,12 +117,12 @@ mod tests {
     use crate::client::Op;
 
     #[test]
-    fn a_thread_is_taken_once_and_goes_to_the_end_of_the_line() {
+    fn finished_thread_moves_to_the_back_of_the_queue() {
         let (a, b, c, n) = (Thread::Client(0), Thread::Client(1), Thread::Client(2), Thread::Nemesis);
         let mut workers = Workers::new(3, true);
         assert_eq!(workers.free(), [a, b, c, n]);
         assert!(workers.begin(b) && workers.begin(a));
-        assert!(!workers.begin(a), "it is busy");
+        assert!(!workers.begin(a), "the thread is already busy");
         assert_eq!(workers.free(), [c, n]);
         workers.end(a);
         workers.end_crashed(b);
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nemesis_stays_what_it_is() {
+    fn nemesis_keeps_its_process_after_info() {
         let mut workers = Workers::new(1, true);
         assert!(workers.begin(Thread::Nemesis));
         workers.end_crashed(Thread::Nemesis);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn the_list_of_idle_threads_stays_short_for_ever() {
+    fn idle_list_stays_bounded() {
         let mut workers = Workers::new(5, false);
         let mut rng = ChaCha8Rng::seed_from_u64(0);
         for time in 0..10_000 {

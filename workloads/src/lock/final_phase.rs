@@ -1,4 +1,4 @@
-//! The final phase of the lock workloads: holders release, then a client of each node acquires once more.
+//! The final phase of the lock workloads: holders release, then one client per node acquires once more.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,10 +12,10 @@ use crate::generator::{
 };
 use crate::workload::WorkloadOptions;
 
-/// How often a client tries to acquire.
+/// The maximum number of attempts to acquire per client.
 const TRIES: u32 = 50;
-/// The least time from one attempt to the next. Without it, a client that does not block would use up
-/// its attempts within the lease of a crashed holder.
+/// The minimum time between attempts. Without it, a non-blocking client would use up its attempts within
+/// the lease of a crashed holder.
 const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The locks that clients acquired and have not released, each as the argument of its `release`.
@@ -49,8 +49,9 @@ impl Holders {
         }
     }
 
-    /// The final phase, in which `lock` is the argument of `acquire`. The main phase stops clients in
-    /// the middle of their work, and a lock that renews itself stays held until they release it.
+    /// Returns the final phase, in which `lock` is the argument of `acquire`. It starts with releases
+    /// because the main phase stops clients mid-hold, and a self-renewing lock stays held until it is
+    /// released.
     pub(crate) fn final_generator(&self, lock: Value, options: &WorkloadOptions) -> Box<dyn Generator> {
         let holders = self.clone();
         let releases = each_thread(move |thread| {

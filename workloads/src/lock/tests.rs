@@ -7,10 +7,10 @@ use crate::generator::simulate::{Call, Response, Simulation};
 
 const LEASE_MS: u64 = 500;
 
-/// A lock in memory, as right as it is told to be.
+/// An in-memory lock with configurable bugs.
 #[derive(Clone, Copy)]
 struct Memory {
-    /// Who holds it, and until when.
+    /// The holder and the end of its lease.
     holder: Option<(u32, u64)>,
     token: i64,
     largest_written: i64,
@@ -62,7 +62,8 @@ impl Memory {
     }
 }
 
-/// What the checkers say of a minute of ten clients, and how often each thing was done.
+/// Simulates ten clients. Returns the check results and the counts of successful acquires, renewals,
+/// writes and releases.
 fn run_one_minute(options: LockOptions, mut lock: Memory) -> (Vec<CheckResult>, [usize; 4]) {
     let workload = Lock::new(options);
     let run = WorkloadOptions { concurrency: 10, nodes: 5, compare_and_set: true };
@@ -91,39 +92,39 @@ fn problems(result: &CheckResult) -> Vec<&str> {
 }
 
 #[test]
-fn a_sound_lock_with_fencing_is_valid_whoever_stalls_or_crashes() {
+fn correct_fenced_lock_is_valid_despite_stalls_and_crashes() {
     let (results, [acquired, renewed, written, released]) = run_one_minute(LockOptions::default(), CORRECT);
     for result in results {
         assert_eq!(result.verdict, Verdict::Valid, "{}", result.reason);
     }
     assert!(acquired > 200 && renewed > 50 && written > 300, "{acquired} {renewed} {written}");
-    assert!(released < acquired, "some did not live to let go, or had lost it");
+    assert!(released < acquired, "some holders must crash or lose the lock");
 }
 
 #[test]
-fn without_fencing_those_who_stood_still_write_with_old_tokens() {
+fn stalled_holders_write_stale_tokens_without_fencing() {
     let unfenced = LockOptions { fencing: false, ..LockOptions::default() };
     let (results, _) = run_one_minute(unfenced.clone(), CORRECT);
     assert_eq!(problems(&results[0]), ["stale-token-accepted"]);
     let (results, _) = run_one_minute(LockOptions { stall_one_in: 0, ..unfenced }, CORRECT);
-    assert_eq!(results[0].verdict, Verdict::Valid, "nobody came too late: {}", results[0].reason);
+    assert_eq!(results[0].verdict, Verdict::Valid, "no holder stalled: {}", results[0].reason);
 }
 
 #[test]
-fn a_lock_that_anybody_can_let_go_is_held_twice() {
+fn release_without_owner_check_causes_two_holders() {
     let naive = Memory { checks_owner: false, ..CORRECT };
     let (results, _) = run_one_minute(LockOptions::default(), naive);
     assert_eq!(problems(&results[0]), ["two-holders"]);
 }
 
 #[test]
-fn a_lock_that_never_expires_dies_with_its_holder() {
+fn lock_without_expiry_deadlocks_after_a_crash() {
     let (results, _) = run_one_minute(LockOptions::default(), Memory { expires: false, ..CORRECT });
     assert_eq!((results[0].verdict, problems(&results[1])), (Verdict::Valid, vec!["deadlock"]));
 }
 
 #[test]
-fn the_final_phase_releases_what_is_held_and_nothing_else() {
+fn final_phase_releases_only_held_locks() {
     let workload = Lock::default();
     let run = WorkloadOptions { concurrency: 3, nodes: 1, compare_and_set: true };
     let process = checkers::Process::client(2).unwrap();
@@ -139,7 +140,7 @@ fn the_final_phase_releases_what_is_held_and_nothing_else() {
 }
 
 #[test]
-fn settings_are_what_can_be_set() {
+fn applies_valid_settings_and_rejects_others() {
     let mut lock = Lock::default();
     for (setting, value) in lock.settings().iter().zip(["false", "0", "7"]) {
         assert_eq!(lock.set(setting.name, value), Ok(()));

@@ -10,9 +10,9 @@ mod system;
 
 use system::{Step, history, record};
 
-/// No workload writes this.
+/// A value that no workload writes.
 const FOREIGN: i64 = 987_654_321;
-/// How many operations of each function are mutated.
+/// The number of operations to mutate per function.
 const PER_FUNCTION: usize = 8;
 
 struct Case {
@@ -34,7 +34,7 @@ impl Case {
         })
     }
 
-    /// Why the history is not valid.
+    /// Returns why the history is not valid, or `None` if it is.
     fn rejection_reason(&self, steps: &[Step], initial: &Initial) -> Option<String> {
         let history = history(steps);
         let mut all =
@@ -42,7 +42,8 @@ impl Case {
         all.find(|result| result.verdict != Verdict::Valid).map(|result| result.reason)
     }
 
-    /// Applies `mutate` to one successful operation at a time, given its place and answer; `None` skips it.
+    /// Mutates one successful operation at a time. `mutate` receives its index and answer, and returns
+    /// `None` to skip it.
     fn assert_detected(&self, mutate: impl Fn(&mut Vec<Step>, usize, &Value) -> Option<()>) {
         let mut tried: BTreeMap<&str, usize> = BTreeMap::new();
         for (at, step) in self.steps.iter().enumerate() {
@@ -62,7 +63,7 @@ impl Case {
     }
 }
 
-/// The value with another last scalar; of a map, with another leader or token.
+/// Replaces the last scalar of a value, or the leader and token of a map.
 fn changed(value: &Value) -> Value {
     match value {
         Value::List(items) => match items.split_last() {
@@ -82,7 +83,7 @@ fn changed(value: &Value) -> Value {
     }
 }
 
-/// The value with an unused key in the place of each of its keys; `None` if it has none.
+/// Replaces each key in a value with an unused one. Returns `None` if the value has no keys.
 fn with_other_key(value: &Value) -> Option<Value> {
     match value.as_list()? {
         [Value::Str(_), value] => Some(Value::pair("other", value.clone())),
@@ -98,7 +99,7 @@ fn numbers(value: &Value) -> Vec<i64> {
     }
 }
 
-/// Whether the answer shows the effect of an earlier operation, in a way that the workload's promise covers.
+/// Returns whether the answer shows an earlier operation's effect that the workload's guarantee covers.
 fn depends_on_earlier_op(workload: &str, op: &Op, answer: &Value) -> bool {
     match op.f.as_str() {
         "read" if workload == "convergence" => false,
@@ -111,7 +112,7 @@ fn depends_on_earlier_op(workload: &str, op: &Op, answer: &Value) -> bool {
 }
 
 #[test]
-fn a_correct_answer_fits_its_request() {
+fn correct_answer_matches_its_request() {
     for case in Case::all() {
         for Step { op, outcome, .. } in &case.steps {
             if let Outcome::Ok(answer) = outcome {
@@ -142,7 +143,7 @@ fn a_changed_key_is_never_valid() {
         case.assert_detected(|steps, at, answer| {
             with_other_key(answer).map(|other| steps[at].outcome = Outcome::Ok(other))
         });
-        // In the request as well, so that only the checker's verdict can show it.
+        // Change the request too, so that comparing request and answer cannot detect it.
         case.assert_detected(|steps, at, answer| {
             let step = &mut steps[at];
             (step.op.value, step.outcome) =

@@ -1,4 +1,5 @@
-//! A correct system for every workload. It answers at once, so no two operations overlap and only one order fits.
+//! A correct system for every workload. It responds instantly, so operations never overlap and only one
+//! order is possible.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -24,7 +25,7 @@ pub struct Step {
 
 #[derive(Default)]
 struct Lock {
-    /// With the end of its lease.
+    /// The holder and the end of its lease.
     holder: Option<(Process, u64)>,
     token: i64,
 }
@@ -57,7 +58,7 @@ impl Lock {
     }
 }
 
-/// The workload's load and final operations, on a store that has performed `setup` before.
+/// Runs the workload's main and final phases on a store initialized with `setup`.
 pub fn record(workload: &dyn Workload, setup: &[Op]) -> Vec<Step> {
     let (store, mut locks, mut steps) = (MemoryKv::new(), HashMap::<Value, Lock>::new(), Vec::new());
     for op in setup {

@@ -1,9 +1,10 @@
-//! What members hold, in short: a hash over all keys as they were at one revision, which each member reads from what
-//! it has itself.
+//! Digests of the members' data: a hash of all keys at one revision, read from each member's local
+//! state.
 //!
-//! etcd's own `HashKV` is the same in principle, but cannot be had through the JSON interface of all versions: there
-//! its path leads to a hash of the whole file, leases included, which differs between members that are well. Members
-//! that differ here have diverged for good, as those of 3.5.0 to 3.5.2 can
+//! etcd's `HashKV` computes the same thing, but in some versions the JSON gateway routes that path to a
+//! hash of the whole database file. That hash includes leases, so it differs between healthy members.
+//!
+//! Members with different digests have diverged permanently, as etcd 3.5.0 to 3.5.2 can
 //! (<https://github.com/etcd-io/etcd/issues/13766>).
 
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -18,14 +19,12 @@ use crate::clients::definite::ClientError;
 
 /// How long members may take to catch up with each other.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often they are asked meanwhile.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How many keys are read at once.
+/// The number of keys to read per request.
 const PAGE: usize = 5_000;
-/// How long one may take to answer.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The hash of each member at one revision, which all of them have.
+/// Returns the digest of each member at a common revision.
 pub(super) async fn collect(config: &Etcd, addresses: &[String]) -> Vec<Result<String, String>> {
     let deadline = Instant::now() + CATCH_UP_TIMEOUT;
     let mut wanted = Progress::default();
@@ -43,15 +42,15 @@ pub(super) async fn collect(config: &Etcd, addresses: &[String]) -> Vec<Result<S
                 Ok(current) if current.revision >= wanted.revision => {
                     hash(config, address, wanted.revision).await
                 }
-                // It had applied the same log before it was asked, and came to something else.
-                Ok(current) if has_applied_all => Ok(format!("nothing beyond revision {}", current.revision)),
-                // It tells its revision first: what it applied in between is only in its index.
+                // The member applied the same log before this request, but reached a lower revision.
+                Ok(current) if has_applied_all => Ok(format!("no data after revision {}", current.revision)),
+                // etcd reads the revision before the index, so the revision may lag. Poll once more.
                 Ok(current) if current.index >= wanted.index => {
                     has_applied_all = true;
-                    Err(format!("it has just applied {} entries", current.index))
+                    Err(format!("the member has only just applied {} entries", current.index))
                 }
                 Ok(current) => {
-                    Err(format!("it has applied {} entries, others {}", current.index, wanted.index))
+                    Err(format!("the member has applied {} of {} entries", current.index, wanted.index))
                 }
                 Err(reason) => Err(reason),
             };
@@ -65,26 +64,25 @@ pub(super) async fn collect(config: &Etcd, addresses: &[String]) -> Vec<Result<S
     digests
 }
 
-/// How far a member is.
 #[derive(Clone, Copy, Default)]
 struct Progress {
-    /// Of its data.
+    /// The revision of the member's key-value store.
     revision: u64,
-    /// Of the log that it has applied.
+    /// The index of the last applied Raft entry.
     index: u64,
 }
 
 async fn progress(config: &Etcd, address: &str) -> Result<Progress, String> {
     let status = ask(config, address, "maintenance/status", json!({})).await?;
-    let revision = number(&status["header"]["revision"]).ok_or("it tells no revision")?;
-    let index = number(&status["raftAppliedIndex"]).ok_or("it does not tell what it has applied")?;
+    let revision = number(&status["header"]["revision"]).ok_or("the member reports no revision")?;
+    let index = number(&status["raftAppliedIndex"]).ok_or("the member reports no applied index")?;
     Ok(Progress { revision, index })
 }
 
 async fn hash(config: &Etcd, address: &str, at: u64) -> Result<String, String> {
     let mut hasher = DefaultHasher::new();
     let mut count = 0;
-    // The smallest key, and as the end of a range no end.
+    // A zero byte is the smallest key. As `range_end` it means "no upper bound".
     let (mut first, no_end) = (vec![0], BASE64.encode([0]));
     loop {
         let range = json!({
@@ -96,7 +94,7 @@ async fn hash(config: &Etcd, address: &str, at: u64) -> Result<String, String> {
         });
         let answer = ask(config, address, "kv/range", range).await?;
         let pairs = answer["kvs"].as_array().map(Vec::as_slice).unwrap_or_default();
-        // With the revisions that changed each.
+        // The hash covers each key's revisions as well as its value.
         pairs.iter().for_each(|pair| pair.to_string().hash(&mut hasher));
         count += pairs.len();
         let Some(last) = pairs.last().filter(|_| answer["more"] == true) else { break };
@@ -108,6 +106,6 @@ async fn hash(config: &Etcd, address: &str, at: u64) -> Result<String, String> {
 
 async fn ask(config: &Etcd, address: &str, path: &str, body: Json) -> Result<Json, String> {
     let asked = async { call(&mut config.dial(address).await?, path, &body).await };
-    let answer = timeout(RESPONSE_TIMEOUT, asked).await.map_err(|_| "no answer".to_owned())?;
+    let answer = timeout(RESPONSE_TIMEOUT, asked).await.map_err(|_| "no response".to_owned())?;
     answer.map_err(|error: ClientError| error.reason)
 }

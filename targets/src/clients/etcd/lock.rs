@@ -1,6 +1,8 @@
-//! Locks of etcd: a key that its creator's lease takes along, with the revision of its creation as token.
+//! A lock on etcd: a key attached to the holder's lease. The key's creation revision is the fencing
+//! token.
 //!
-//! The resource is a key of the same cluster: the largest token, and what was written with it.
+//! The protected resource is another key in the same cluster. It stores the last accepted token and
+//! value.
 //!
 //! <https://etcd.io/docs/v3.4/learning/api/#lease-api>
 
@@ -16,28 +18,27 @@ use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::web::WebConnection;
 use crate::locks::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 
-/// etcd counts leases in whole seconds, and may grant more than it is asked for.
+/// etcd measures leases in whole seconds and may grant a longer lease than requested.
 const LEASE_SECONDS: u64 = 1;
-/// The key that has the name of who leads.
+/// The key that stores the name of the elected client.
 const LEADER: &str = "leader";
-/// How long a connection may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A lock of the cluster that a member belongs to, for one client.
+/// One client's handle to a lock in an etcd cluster.
 pub struct EtcdLock {
     address: String,
     config: Etcd,
-    /// Taken out while a request is under way, so that one that is given up takes it along.
+    /// `None` during a request, so that cancelling the request drops the connection.
     web: Option<WebConnection>,
-    /// The key that is the lock, and the one that it protects.
+    /// The encoded key of the lock.
     lock: String,
     resource: String,
-    /// The lease under which it is held.
+    /// The ID of the lease while this client holds the lock.
     lease: Option<String>,
 }
 
 impl EtcdLock {
-    /// The lock of this name, asked for at `address`, by a client that speaks so.
+    /// Creates a handle to the lock `name`, accessed through the member at `address`.
     pub fn new(address: &str, name: &str, config: Etcd) -> Self {
         EtcdLock {
             address: address.to_owned(),
@@ -55,7 +56,7 @@ impl EtcdLock {
             None => match timeout(CONNECT_TIMEOUT, self.config.dial(&self.address)).await {
                 Ok(opened) => opened?,
                 Err(_) => {
-                    return Err(ClientError::unsent(format!("no connection to {} in time", self.address)));
+                    return Err(ClientError::unsent(format!("timed out connecting to {}", self.address)));
                 }
             },
         };
@@ -66,25 +67,25 @@ impl EtcdLock {
         answer
     }
 
-    /// The pair of a key; null if it is not there.
+    /// Returns the key-value pair, or null if the key does not exist.
     async fn find(&mut self, key: &str) -> Result<Json, ClientError> {
         let mut found = self.call("kv/range", json!({"key": key})).await?;
         Ok(found["kvs"].get_mut(0).map(Json::take).unwrap_or_default())
     }
 
-    /// Puts a key if it was last changed at this revision, 0 for one that is not there. Returns the
-    /// revision of that, if it was.
+    /// Writes a key if it was last modified at `revision` (0 for a missing key). Returns the new
+    /// revision on success.
     async fn put_if(&mut self, key: &str, revision: &str, put: Json) -> Result<Option<u64>, ClientError> {
         let same = json!({"key": key, "target": "MOD", "result": "EQUAL", "mod_revision": revision});
         let body = json!({"compare": [same], "success": [{"request_put": put}]});
         let done = self.call("kv/txn", body).await?;
         let at = number(&done["header"]["revision"]).ok_or_else(|| unexpected(&done.to_string()))?;
-        // What is false is left out.
+        // The gateway omits fields that are false.
         Ok((done["succeeded"] == true).then_some(at))
     }
 }
 
-/// How long a lease goes on, as etcd tells it; `None` if it is over.
+/// Returns the remaining time of a lease, or `None` if it has expired.
 fn time_left(lease: &Json) -> Option<Duration> {
     number(&lease["TTL"]).filter(|seconds| *seconds > 0).map(Duration::from_secs)
 }
@@ -108,7 +109,7 @@ impl LockService for EtcdLock {
                 Ok(Some(Grant { token: i64::try_from(revision).unwrap_or(i64::MAX), lease, kept: None }))
             }
             None => {
-                // Nothing hangs on it; it would end by itself.
+                // Best effort: the lease has no keys and expires on its own.
                 let _ = self.call("lease/revoke", json!({"ID": id})).await;
                 Ok(None)
             }
@@ -133,7 +134,7 @@ impl LockService for EtcdLock {
         let key = self.config.key(LEADER);
         let mut found = self.find(&key).await?;
         if found.is_null() {
-            // Nobody keeps this lease alive, so that there are many elections.
+            // This lease is never renewed, so that elections are frequent.
             let granted = self.call("lease/grant", json!({"TTL": LEASE_SECONDS})).await?;
             let put = json!({"key": key, "value": BASE64.encode(name), "lease": granted["ID"]});
             self.put_if(&key, "0", put).await?;
@@ -141,8 +142,8 @@ impl LockService for EtcdLock {
         }
         let term = number(&found["mod_revision"]).and_then(|at| i64::try_from(at).ok());
         let leader = BASE64.decode(found["value"].as_str().unwrap_or_default()).unwrap_or_default();
-        // It may be over again.
-        let term = term.ok_or_else(|| ClientError::refused("nobody leads"))?;
+        // The lease may already have expired.
+        let term = term.ok_or_else(|| ClientError::refused("no client is the leader"))?;
         Ok((term, String::from_utf8_lossy(&leader).into_owned()))
     }
 
@@ -162,7 +163,7 @@ impl LockService for EtcdLock {
         let revision = found["mod_revision"].as_str().unwrap_or("0");
         match self.put_if(&key, revision, put).await? {
             Some(_) => Ok(()),
-            None => Err(ClientError::refused("somebody else has written at the same time")),
+            None => Err(ClientError::refused("another client wrote concurrently")),
         }
     }
 }

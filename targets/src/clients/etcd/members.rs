@@ -1,7 +1,7 @@
-//! Who belongs to a cluster of etcd, and how somebody joins or leaves it.
+//! Lists, adds and removes the members of an etcd cluster.
 //!
-//! Members are told apart by where others reach them: one that never ran has no name yet. A newcomer is
-//! a learner first, so that the others need not wait for the vote of a server that does not run.
+//! Members are identified by peer URL, because a member has no name until its first start. A new member
+//! joins as a learner, so that the quorum never depends on a server that is not running yet.
 //!
 //! <https://etcd.io/docs/v3.4/op-guide/runtime-configuration/>
 
@@ -18,36 +18,33 @@ use crate::clients::web::WebConnection;
 #[doc(hidden)]
 pub use crate::compat::etcd_members::*;
 
-/// How long a cluster may take for one change. It refuses any until all members have been connected for
-/// five seconds, and some may have been started just now.
+/// The timeout for one change. etcd rejects changes until all members have been connected for five
+/// seconds, and some may have just restarted.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long one server may take to answer.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long to wait before all servers are asked again.
+/// The pause after every server has been tried once.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
 
-/// A member, as the cluster's committed state has it.
+/// A member in the cluster's committed configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Where other members reach it.
+    /// The URLs at which other members reach this one.
     pub peer_urls: Vec<String>,
-    /// Whether it has no vote yet.
+    /// Whether the member is a non-voting learner.
     pub learner: bool,
-    /// Its number, as etcd writes it.
     id: String,
-    /// Whether its server has ever run.
+    /// Whether the member's server has ever started.
     started: bool,
 }
 
-/// What a cluster shall come to.
+/// The state that [`reconcile`] brings a cluster to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MembershipGoal<'a> {
-    /// It stays as it is.
+    /// Leave the membership unchanged.
     Nothing,
-    /// The server with this URL for its peers is a member, as far as it can be: it has a vote if it has
-    /// run, and may start if not.
+    /// The server with this peer URL is a member: a voter if it has started, and otherwise a learner.
     Member(&'a str),
-    /// It is none.
+    /// The server with this peer URL is not a member.
     Stranger(&'a str),
 }
 
@@ -58,27 +55,27 @@ enum Change<'a> {
     Remove(&'a str),
 }
 
-/// Asks one server after the other until the cluster is as wished, and returns its members.
+/// Tries each server in turn until the goal is reached, then returns the members.
 ///
 /// # Errors
-/// In words, when that did not happen in time. It may still.
+/// Fails on timeout. The change may still take effect later.
 pub async fn reconcile(addresses: &[String], goal: MembershipGoal<'_>) -> Result<Vec<Member>, String> {
-    let mut last_error = "no server answers".to_owned();
+    let mut last_error = "no server responded".to_owned();
     let deadline = Instant::now() + CHANGE_TIMEOUT;
     while Instant::now() < deadline {
         for address in addresses {
             match timeout(RESPONSE_TIMEOUT, reconcile_at(address, goal)).await {
                 Ok(Ok(members)) => return Ok(members),
                 Ok(Err(error)) => last_error = format!("{address}: {error}"),
-                Err(_) => last_error = format!("{address}: no answer"),
+                Err(_) => last_error = format!("{address}: no response"),
             }
         }
         sleep(ROUND_PAUSE).await;
     }
-    Err(format!("not done within {} s: {last_error}", CHANGE_TIMEOUT.as_secs()))
+    Err(format!("the membership request timed out after {} s: {last_error}", CHANGE_TIMEOUT.as_secs()))
 }
 
-/// Does at one server whatever is left to do.
+/// Applies the remaining changes through one server.
 async fn reconcile_at(address: &str, goal: MembershipGoal<'_>) -> Result<Vec<Member>, ClientError> {
     let mut web = WebConnection::open(address).await?;
     loop {
@@ -94,8 +91,7 @@ async fn reconcile_at(address: &str, goal: MembershipGoal<'_>) -> Result<Vec<Mem
 }
 
 async fn members(web: &mut WebConnection) -> Result<Vec<Member>, ClientError> {
-    // 3.4 lists what the asked server knows. It knows all that was committed once it has answered a
-    // linearizable read.
+    // etcd 3.4 lists members from local state. A linearizable read brings that state up to date.
     call(web, "kv/range", &json!({"key": BASE64.encode("members")})).await?;
     let list = call(web, "cluster/member/list", &json!({"linearizable": true})).await?;
     let members = list["members"].as_array().into_iter().flatten();
@@ -107,7 +103,7 @@ impl Member {
         let urls = member["peerURLs"].as_array()?.iter();
         Some(Member {
             peer_urls: urls.map(|url| url.as_str().map(str::to_owned)).collect::<Option<_>>()?,
-            // What is false or empty is left out.
+            // The gateway omits fields that are false or empty.
             learner: member["isLearner"] == true,
             id: member["ID"].as_str()?.to_owned(),
             started: member["name"].as_str().is_some_and(|name| !name.is_empty()),
@@ -116,7 +112,7 @@ impl Member {
 }
 
 impl<'a> MembershipGoal<'a> {
-    /// What is to be changed next; nothing if it is fulfilled.
+    /// Returns the next change, or `None` if the goal is reached.
     fn next(self, members: &'a [Member]) -> Option<Change<'a>> {
         let at =
             |url: &str| members.iter().find(|member| member.peer_urls.iter().any(|peer_url| peer_url == url));
@@ -136,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_is_added_without_a_vote_and_gets_one_when_it_has_run() {
+    fn member_joins_as_learner_and_is_promoted_after_starting() {
         let member = |more: Json| {
             let mut member = json!({"ID": "7", "peerURLs": ["http://a:1"]});
             member.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());

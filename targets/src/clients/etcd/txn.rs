@@ -1,4 +1,4 @@
-//! Changes that depend on what was read: etcd compares revisions and changes all, or nothing.
+//! Read-modify-write operations as optimistic etcd transactions that compare revisions.
 //!
 //! <https://etcd.io/docs/v3.4/learning/api/#transaction>
 
@@ -13,17 +13,15 @@ use crate::clients::definite::ClientError;
 use crate::clients::store::{Step, to_text, with_read_results};
 use crate::clients::web::WebConnection;
 
-/// How often it is tried when others come between. Each time one of them gets on, so somebody always does.
+/// The maximum number of attempts. Each conflict means that another client made progress.
 const ATTEMPTS: usize = 20;
 
-/// A key as it was found.
 struct VersionedValue {
-    /// When it was last changed, as etcd writes it; 0 for one that is not there.
+    /// The key's `mod_revision`, or 0 if it does not exist.
     revision: String,
     value: Value,
 }
 
-/// Adds to a register.
 pub(super) async fn increment(
     web: &mut WebConnection,
     config: &Etcd,
@@ -40,7 +38,7 @@ pub(super) async fn increment(
     Err(too_many_conflicts())
 }
 
-/// Reads lists and appends to them.
+/// Runs a list-append transaction.
 pub(super) async fn transact(
     web: &mut WebConnection,
     config: &Etcd,
@@ -69,7 +67,7 @@ pub(super) async fn transact(
         let changed: std::collections::BTreeSet<&str> = changed.collect();
         let puts: Vec<(&str, Value)> =
             changed.into_iter().map(|key| (key, Value::from(lists[key].clone()))).collect();
-        // What was read together was there together.
+        // A read-only transaction needs no validation, because it read a single snapshot.
         if puts.is_empty() || replace(web, config, &found, &puts).await? {
             return Ok(with_read_results(steps, reads));
         }
@@ -78,10 +76,10 @@ pub(super) async fn transact(
 }
 
 fn too_many_conflicts() -> ClientError {
-    ClientError::refused("others have changed it every time")
+    ClientError::refused("every attempt conflicted with another client")
 }
 
-/// All of these keys at one moment.
+/// Reads all keys from one snapshot.
 async fn read<'k>(
     web: &mut WebConnection,
     config: &Etcd,
@@ -90,7 +88,7 @@ async fn read<'k>(
 ) -> Result<BTreeMap<&'k str, VersionedValue>, ClientError> {
     let range = |key: &&str| json!({"request_range": {"key": config.key(key), "serializable": serializable}});
     let ranges: Vec<Json> = keys.iter().map(range).collect();
-    // Nothing changes, so what was not answered did not happen.
+    // This transaction only reads, so it has no effect if it goes unanswered.
     let done = call(web, "kv/txn", &json!({"success": ranges})).await?;
     let answers = done["responses"].as_array().filter(|answers| answers.len() == keys.len());
     let answers = answers.ok_or_else(|| unexpected(&done.to_string()))?;
@@ -105,7 +103,7 @@ async fn read<'k>(
     found.collect()
 }
 
-/// Puts these if none of what was found has changed since.
+/// Writes `puts` if no key in `found` has changed. Returns whether it did.
 async fn replace(
     web: &mut WebConnection,
     config: &Etcd,
@@ -117,6 +115,6 @@ async fn replace(
     let compare: Vec<Json> = found.iter().map(same).collect();
     let success: Vec<Json> = puts.iter().map(put).collect();
     let done = call(web, "kv/txn", &json!({"compare": compare, "success": success})).await?;
-    // What is false is left out.
+    // The gateway omits fields that are false.
     Ok(done["succeeded"] == true)
 }

@@ -1,4 +1,4 @@
-//! Watching a key: etcd tells every change from a revision on, as long as somebody listens.
+//! Watches on etcd: a stream of every change to a key, starting at a given revision.
 //!
 //! <https://etcd.io/docs/v3.4/learning/api/#watch-api>
 
@@ -12,30 +12,30 @@ use super::{number, unexpected, value_of};
 use crate::clients::definite::ClientError;
 use crate::clients::web::{HttpRequest, Lines, WebConnection};
 
-/// How long one watch listens.
+/// How long one `watch` operation collects events.
 const WATCH_WINDOW: Duration = Duration::from_millis(100);
 
-/// A watch that goes on.
+/// An open watch.
 pub(super) struct WatchStream {
     lines: Lines,
-    /// The revision behind the last one that was told.
+    /// The revision after the last one received.
     next: i64,
 }
 
 impl WatchStream {
-    /// Watches a key from this revision on, by a connection that is needed for nothing else.
+    /// Starts watching `key` at revision `from`. The watch takes over the connection.
     pub(super) async fn begin(web: WebConnection, key: &str, from: i64) -> Result<Self, ClientError> {
         let create = json!({"create_request": {"key": key, "start_revision": from.to_string()}});
         let lines = web.listen(&HttpRequest::post_json("/v3/watch", &create)).await?;
         Ok(WatchStream { lines, next: from })
     }
 
-    /// Where it goes on.
+    /// Returns the revision at which the stream continues.
     pub(super) fn next(&self) -> i64 {
         self.next
     }
 
-    /// What comes in a while, as `[[revision, value], …]`.
+    /// Returns the events that arrive within [`WATCH_WINDOW`], as `[[revision, value], …]`.
     pub(super) async fn events(&mut self) -> Result<Value, ClientError> {
         let end = Instant::now() + WATCH_WINDOW;
         let mut events = Vec::new();
@@ -45,7 +45,10 @@ impl WatchStream {
             let message = &message["result"];
             let first = number(&message["compact_revision"]).and_then(|at| i64::try_from(at).ok());
             if let Some(first) = first.filter(|first| *first > 0) {
-                let reason = format!("the revisions before {first} are gone, and {} is wanted", self.next);
+                let reason = format!(
+                    "cannot watch from revision {}: revisions before {first} were compacted",
+                    self.next
+                );
                 return Err(ClientError::refused(reason));
             }
             if message.is_null() || message["canceled"] == true {

@@ -15,13 +15,14 @@ use crate::locks::perceived_lease;
 /// What a valid answer looks like, for the error message.
 type Expected = &'static str;
 
-/// The argument that the program receives. A slow clock is simulated here, so the program does not see it.
+/// Returns the argument to send to the program. The harness simulates slow clocks itself, so it omits
+/// that field.
 pub(super) fn argument(op: &Op) -> &Value {
     if op.value.get("clock_slow_percent").is_some() { &Value::Nil } else { &op.value }
 }
 
-/// The outcome of an operation that the program answered with `ok`. `startup` is how long the operation
-/// waited for the program to start.
+/// Returns the outcome of an operation that the program answered with `ok`. `startup` is how long the
+/// operation waited for the program to start.
 pub(super) fn of_success(op: &Op, answer: Option<&Value>, startup: Duration) -> Outcome {
     let value = match op.f.as_str() {
         "release" => Ok(op.value.clone()),
@@ -51,7 +52,7 @@ fn quote(value: &Value) -> String {
     }
 }
 
-/// The outcome of an operation that the program answered with `fail`.
+/// Returns the outcome of an operation that the program answered with `fail`.
 pub(super) fn of_failure(op: &Op, error: Value) -> Outcome {
     // Jepsen's clients report an empty queue this way. It is an observation that the checker needs.
     let is_empty = op.f == *"dequeue" && error.as_str() == Some("empty");
@@ -94,7 +95,7 @@ fn of_store(op: &Op, answer: Option<&Value>) -> Result<Value, Expected> {
             let expected = "every step of the request in order, with a list as the result of each read";
             require(answer, |done| is_list_of(done, is_step), expected)
         }
-        // Null in a request stands for what is to be read.
+        // Null in a request is a placeholder for the value to read.
         _ => match op.value.as_pair() {
             // Protocol 1 allows a bare null for a key that was never written.
             Some((_, Value::Nil)) if answer.is_some_and(Value::is_nil) => Ok(op.value.clone()),
@@ -112,7 +113,8 @@ fn of_store(op: &Op, answer: Option<&Value>) -> Result<Value, Expected> {
     }
 }
 
-/// Whether the answer is a pair with another key of the workload. Those differ only in their number.
+/// Returns whether the answer is a pair with another of the workload's keys. Keys differ only in their
+/// numeric suffix.
 fn names_another_key(answer: &Value, key: &Value) -> bool {
     let other = answer.as_pair().and_then(|(other, _)| other.as_str());
     other.zip(key.as_str()).is_some_and(|(other, key)| {
@@ -187,7 +189,7 @@ mod tests {
     const TXN: &str = r#"[["r","a",null],["append","a",2]]"#;
 
     #[test]
-    fn answers_that_fit_are_recorded() {
+    fn well_formed_answers_are_recorded() {
         let read = r#"[["r","a",[1]],["append","a",2]]"#;
         for (f, asked, answer, recorded) in [
             ("read", r#"["k",null]"#, r#"["k",5]"#, r#"["k",5]"#),
@@ -218,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_that_do_not_fit_are_mistakes_of_the_client() {
+    fn malformed_answers_are_client_mistakes() {
         for (f, asked, answers) in [
             ("read", r#"["k",null]"#, &["", "5", r#"["other",5]"#][..]),
             ("write", r#"["r1",5]"#, &[r#"["r2",5]"#, r#"["r10",5]"#]),
@@ -240,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn the_start_of_the_program_is_not_counted_against_the_lease() {
+    fn startup_time_does_not_count_against_the_lease() {
         let answer = json(r#"{"lease_ms":100,"waited_ms":5}"#);
         let outcome = of_success(&Op::new("acquire", Value::Nil), Some(&answer), Duration::from_millis(300));
         assert_eq!(outcome, Outcome::Ok(json(r#"{"lease_ms":100,"waited_ms":305}"#)));

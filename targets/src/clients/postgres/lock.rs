@@ -1,8 +1,8 @@
-//! A lock that is a row of a table: whoever writes its name where none is, has it.
+//! A lock stored in a PostgreSQL row. A client acquires it by writing its name into the free row.
 //!
-//! The row says until when, by the clock of the server; so whoever crashes is not waited for, and a clock that
-//! jumps ahead gives the lock away too early. The resource is a row of another table. Tokens are counted in the
-//! row of the lock.
+//! The row stores an expiry time based on the server's clock. A crashed holder therefore does not block
+//! other clients, but a forward clock jump frees the lock too early. The row also holds the token
+//! counter. The protected resource is a row in another table.
 
 use std::time::Duration;
 
@@ -33,40 +33,38 @@ const WRITE: &str = "UPDATE stormglass_resource SET token = $1, value = $2 RETUR
 const WRITE_FENCED: &str =
     "UPDATE stormglass_resource SET token = $1, value = $2 WHERE token <= $1 RETURNING token";
 
-/// How long the row is good for.
 const LEASE: Duration = Duration::from_secs(1);
-/// How much of that a client leaves to a server whose clock goes too fast.
+/// The part of the lease that a client gives up in case the server's clock runs fast.
 const DRIFT: Duration = Duration::from_millis(50);
-/// How long a connection may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A lock, for one client.
+/// One client's handle to a lock in PostgreSQL.
 pub struct RowLock {
     address: String,
-    /// How the names of its tables begin.
+    /// The prefix of the table names.
     tables: String,
     config: Postgres,
-    /// Taken out while a request is under way, so that one that is given up takes it along.
+    /// `None` during a request, so that cancelling the request drops the connection.
     connection: Option<PostgresConnection>,
-    /// Of the grant that we believe to have.
+    /// The fencing token, while this client believes that it holds the lock.
     token: Option<i64>,
 }
 
 impl RowLock {
-    /// The lock of this name, asked for at `address`, by a client that speaks so. Its tables have the name, too.
+    /// Creates a handle to the lock `name` on the server at `address`. Each lock has its own tables.
     pub fn new(address: &str, name: &str, config: Postgres) -> Self {
         let tables = format!("stormglass_{name}");
         RowLock { address: address.to_owned(), tables, config, connection: None, token: None }
     }
 
-    /// Executes a statement, and returns the token of the row that it changed, if it changed one.
+    /// Executes a statement and returns the token of the changed row, if any.
     async fn change(&mut self, statement: &str, numbers: &[i64]) -> Result<Option<i64>, ClientError> {
         let connection = match self.connection.take().filter(PostgresConnection::is_open) {
             Some(connection) => connection,
             None => match timeout(CONNECT_TIMEOUT, self.config.dial(&self.address)).await {
                 Ok(connected) => connected?,
                 Err(_) => {
-                    return Err(ClientError::unsent(format!("no connection to {} in time", self.address)));
+                    return Err(ClientError::unsent(format!("timed out connecting to {}", self.address)));
                 }
             },
         };
@@ -74,7 +72,7 @@ impl RowLock {
         let statement = with_table_prefix(statement);
         let numbers: Vec<_> = numbers.iter().map(|n| (n as &(dyn ToSql + Sync), Type::INT8)).collect();
         let mut rows = connection.client.query_typed(&statement, &numbers).await;
-        // The first one to come makes the tables.
+        // The tables are created on first use.
         if rows.as_ref().is_err_and(|error| error.code() == Some(&SqlState::UNDEFINED_TABLE)) {
             if let Err(error) = connection.client.batch_execute(&with_table_prefix(TABLES)).await
                 && !is_concurrent_creation(&error)

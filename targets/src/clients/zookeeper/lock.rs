@@ -1,9 +1,8 @@
-//! Locks of ZooKeeper: whoever wants it stands in a queue of numbered znodes, each of which goes with the
-//! session of who made it, and the first one has it.
+//! The ZooKeeper lock recipe: each contender creates an ephemeral sequential znode, and the lowest one
+//! holds the lock. See <https://zookeeper.apache.org/doc/r3.8.0/recipes.html#sc_recipes_Locks>.
 //!
-//! The resource is a znode of the same cluster: the largest token, and what was written with it. Tokens are the
-//! numbers of the changes that made the places in the queue.
-//! <https://zookeeper.apache.org/doc/r3.8.0/recipes.html#sc_recipes_Locks>
+//! The fencing token is the zxid that created the contender's znode. The protected resource is another
+//! znode in the same cluster. It stores the last accepted token and value.
 
 use std::time::Duration;
 
@@ -14,25 +13,24 @@ use super::wire::{ANY_VERSION, Code, CreateMode, Session};
 use crate::clients::definite::{ClientError, ErrorClass};
 use crate::locks::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 
-/// The znode that has the name of who leads.
+/// The znode that stores the name of the elected client.
 const LEADER: &str = "/leader";
-/// What the lock protects.
+/// The znode that the lock protects.
 const RESOURCE: &str = "/resource";
-/// For how long the leader keeps a session of which it hears nothing.
+/// The requested session timeout.
 const SESSION_MS: i32 = 3_000;
-/// How long a connection may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A lock, for one client.
+/// One client's handle to a lock in ZooKeeper.
 pub struct ZooKeeperLock {
     address: String,
-    /// The parent of the places in the queue.
+    /// The parent znode of the queue entries.
     queue: String,
-    /// Taken out while a request is under way, so that one that is given up takes it along.
+    /// `None` during a request, so that cancelling the request drops the connection.
     session: Option<Session>,
-    /// Our place in the queue, which is the session's.
+    /// This client's queue entry, which belongs to `session`.
     entry: Option<QueueEntry>,
-    /// Since when we lead, if we do.
+    /// When this client was elected, if it is the leader.
     leader_since: Option<Instant>,
 }
 
@@ -40,12 +38,12 @@ pub struct ZooKeeperLock {
 struct QueueEntry {
     path: String,
     token: i64,
-    /// Whether it was the first one when we last asked, so that the lock was ours.
+    /// Whether the entry was first in the queue at the last check.
     held_lock: bool,
 }
 
 impl ZooKeeperLock {
-    /// The lock of this name, asked for at `address`.
+    /// Creates a handle to the lock `name`, accessed through the server at `address`.
     pub fn new(address: &str, name: &str) -> Self {
         ZooKeeperLock {
             queue: format!("/{name}lock"),
@@ -56,16 +54,16 @@ impl ZooKeeperLock {
         }
     }
 
-    /// The session, if it goes on.
+    /// Takes the session if it is certainly alive.
     fn live_session(&mut self) -> Option<Session> {
         self.session.take().filter(is_alive)
     }
 
-    /// The session, or a new one, in which we have no place.
+    /// Takes the session if it is alive, and otherwise opens a new one without a queue entry.
     async fn ensure_session(&mut self) -> Result<Session, ClientError> {
         match self.session.take() {
             Some(session) if is_alive(&session) => return Ok(session),
-            // A place in which it only waited would be in our own way.
+            // Close the old session, or its waiting entry would block the new one.
             Some(session)
                 if session.is_open() && self.entry.as_ref().is_some_and(|entry| !entry.held_lock) =>
             {
@@ -76,11 +74,11 @@ impl ZooKeeperLock {
         (self.entry, self.leader_since) = (None, None);
         match timeout(CONNECT_TIMEOUT, Session::open(&self.address, SESSION_MS)).await {
             Ok(opened) => opened,
-            Err(_) => Err(ClientError::unsent(format!("no session at {} in time", self.address))),
+            Err(_) => Err(ClientError::unsent(format!("timed out opening a session at {}", self.address))),
         }
     }
 
-    /// Keeps the session unless an answer may still come that was meant for what we did in it.
+    /// Puts the session back, unless a late response may still arrive on it.
     fn keep<T>(&mut self, session: Session, done: Result<T, ClientError>) -> Result<T, ClientError> {
         if !matches!(&done, Err(error) if error.meaning == ErrorClass::Doubtful) {
             self.session = Some(session);
@@ -89,24 +87,26 @@ impl ZooKeeperLock {
     }
 }
 
-/// For how long a client that was heard of now is sure of its session. The leader hears of others' clients twice in a
-/// tick, and what it has not heard may be lost with the server that knew it. So the last thing that it knows for
-/// certain may be as old as [`max_idle_time`] and half a tick, and its patience counts from there.
+/// Returns how long the session is guaranteed to last after a successful request.
+///
+/// Followers report client activity to the leader twice per tick, and unreported activity is lost if the
+/// follower fails. The leader's last record of the session may therefore be [`max_idle_time`] plus half
+/// a tick old, and the session timeout counts from that record.
 fn guaranteed_lease(session: &Session) -> Duration {
     session.lease * 2 / 5
 }
 
-/// Whether the leader has it for certain.
+/// Returns whether the leader certainly still has the session.
 fn is_alive(session: &Session) -> bool {
     session.is_open() && session.last_contact.elapsed() < max_idle_time(session)
 }
 
-/// Whoever has been silent for longer begins a new session: nobody knows whether the leader still has the old one.
+/// Returns the idle time after which a client opens a new session, because the old one may have expired.
 fn max_idle_time(session: &Session) -> Duration {
     session.lease / 4
 }
 
-/// A place in the queue. The first one to come makes the queue.
+/// Creates a queue entry, and the queue itself on first use.
 async fn enqueue(session: &mut Session, queue: &str) -> Result<QueueEntry, ClientError> {
     let entry_name = format!("{queue}/c-");
     let mut created = session.create(&entry_name, b"", CreateMode::EphemeralSequential).await;
@@ -119,9 +119,9 @@ async fn enqueue(session: &mut Session, queue: &str) -> Result<QueueEntry, Clien
     Ok(QueueEntry { path, token, held_lock: false })
 }
 
-/// Whether this place is the first one; `None` if it is not there any more.
+/// Returns whether the entry is first in the queue, or `None` if it no longer exists.
 async fn is_first(session: &mut Session, entry: &QueueEntry) -> Result<Option<bool>, ClientError> {
-    // A server that is behind may show an old queue, in which nobody stands before us yet.
+    // Sync first: a lagging server may show an old queue that lacks the earlier entries.
     let (queue, entry_name) = entry.path.rsplit_once('/').unwrap_or_default();
     session.sync(queue).await?;
     let queue = session.children(queue).await?;
@@ -131,7 +131,8 @@ async fn is_first(session: &mut Session, entry: &QueueEntry) -> Result<Option<bo
         .then(|| queue.iter().all(|name| name.as_str() >= entry_name)))
 }
 
-/// Who leads; we, if it was nobody. Whoever leads for longer than a lease leaves, so that there are elections.
+/// Returns the term and the leader, electing this client if there is none. A leader resigns after one
+/// lease, so that elections are frequent.
 async fn leader(
     session: &mut Session,
     name: &str,
@@ -159,8 +160,8 @@ async fn leader(
     found.map(|node| (node.created, String::from_utf8_lossy(&node.data).into_owned()))
 }
 
-/// Whether our place is still there. A server that is cut off answers by itself, and the leader, which hears nothing
-/// of us then, lets others have the lock; so it is asked through the leader.
+/// Checks through the leader that the entry still exists. An isolated server would answer from its local
+/// state, while the leader expires the session and hands the lock to another client.
 async fn check_exists(session: &mut Session, entry: &QueueEntry) -> Result<(), ClientError> {
     session.sync(&entry.path).await?;
     session.get(&entry.path).await.map(drop)
@@ -183,14 +184,14 @@ async fn write(session: &mut Session, write: ResourceWrite) -> Result<(), Client
     if seen.is_some_and(|seen| seen > write.token) {
         return Err(stale_token());
     }
-    // If somebody else has written since, this fails: it may have been with a newer token.
+    // The version check fails after a concurrent write, which may have used a newer token.
     session.set(RESOURCE, data.as_bytes(), found.version).await
 }
 
 #[async_trait]
 impl LockService for ZooKeeperLock {
     async fn acquire(&mut self) -> Result<Option<Grant>, ClientError> {
-        // Whoever asks again for what it had is somebody else now, and that one's lease has to end by itself.
+        // A holder that acquires again acts as a new client. Its old session must expire on its own.
         if self.entry.as_ref().is_some_and(|entry| entry.held_lock) {
             (self.session, self.entry) = (None, None);
         }
@@ -203,7 +204,7 @@ impl LockService for ZooKeeperLock {
             },
         };
         let lease = guaranteed_lease(&session);
-        // The leader looks for sessions that are over a few times in their time, and then ends them.
+        // The leader checks for expired sessions only a few times per session timeout.
         let kept = Some(session.lease * 5 / 4);
         let first = is_first(&mut session, &entry).await;
         match self.keep(session, first)? {
@@ -212,7 +213,7 @@ impl LockService for ZooKeeperLock {
                 self.entry = Some(QueueEntry { held_lock: first, ..entry });
                 Ok(first.then_some(Grant { token, lease, kept }))
             }
-            // Whoever has expired begins anew.
+            // The session expired. The next attempt opens a new one.
             None => {
                 self.session = None;
                 Ok(None)

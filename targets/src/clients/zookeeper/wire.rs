@@ -1,6 +1,6 @@
-//! ZooKeeper's protocol, as far as it is needed here: numbers in network order, texts with their length.
+//! A subset of the ZooKeeper wire protocol: big-endian integers and length-prefixed strings.
 //!
-//! After `zookeeper.jute` and `ZooDefs.OpCode` of ZooKeeper 3.8.
+//! Follows `zookeeper.jute` and `ZooDefs.OpCode` in ZooKeeper 3.8.
 
 use std::time::Duration;
 
@@ -11,14 +11,12 @@ use tokio::time::Instant;
 use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::stream::Stream;
 
-/// The version that fits every znode.
+/// The version that matches every znode.
 pub(super) const ANY_VERSION: i32 = -1;
-/// The longest answer that is read.
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
-/// Whoever asks has all rights: `world:anyone`.
+/// The permission bits granted to `world:anyone`.
 const ALL_PERMISSIONS: i32 = 31;
 
-/// Requests, by their numbers.
 #[derive(Clone, Copy)]
 enum OpCode {
     Create = 1,
@@ -30,18 +28,17 @@ enum OpCode {
     CloseSession = -11,
 }
 
-/// What becomes of a znode, as `create` has it in its flags.
+/// The flags of `create`.
 #[derive(Clone, Copy)]
 pub(super) enum CreateMode {
-    /// It stays.
     Persistent = 0,
-    /// It goes with the session.
+    /// The znode is deleted when the session ends.
     Ephemeral = 1,
-    /// It goes with the session, and has a number behind its name that only grows.
+    /// The znode is ephemeral, and its name gets an increasing suffix.
     EphemeralSequential = 3,
 }
 
-/// Errors that are told apart, by their numbers.
+/// The error codes that callers handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Code {
     NoNode = -101,
@@ -50,27 +47,27 @@ pub(super) enum Code {
 }
 
 impl Code {
-    /// Whether this is why a request was refused.
+    /// Returns whether `error` was caused by this code.
     pub(super) fn is(self, error: &ClientError) -> bool {
         error.meaning == ErrorClass::Refused && error.reason == classify(self as i32).reason
     }
 }
 
-/// What an error says of the request. Whatever is decided when a request is prepared was not done.
+/// Classifies an error code. Errors raised while the server prepares a request are definite.
 fn classify(code: i32) -> ClientError {
     let (meaning, text) = match code {
-        -101 => (ErrorClass::Refused, "there is no such node"),
-        -102 => (ErrorClass::Refused, "no right to do that"),
-        -103 => (ErrorClass::Refused, "the node has another version"),
-        -108 => (ErrorClass::Refused, "a node of a session has no children"),
-        -110 => (ErrorClass::Refused, "the node exists"),
-        -111 => (ErrorClass::Refused, "the node has children"),
+        -101 => (ErrorClass::Refused, "the znode does not exist"),
+        -102 => (ErrorClass::Refused, "permission denied"),
+        -103 => (ErrorClass::Refused, "the znode has a different version"),
+        -108 => (ErrorClass::Refused, "an ephemeral znode cannot have children"),
+        -110 => (ErrorClass::Refused, "the znode already exists"),
+        -111 => (ErrorClass::Refused, "the znode has children"),
         -112 => (ErrorClass::Refused, "the session has expired"),
-        -115 => (ErrorClass::Refused, "who we are was not believed"),
+        -115 => (ErrorClass::Refused, "authentication failed"),
         -118 => (ErrorClass::Refused, "the session has moved"),
         -4 => (ErrorClass::Doubtful, "the connection was lost"),
-        -7 => (ErrorClass::Doubtful, "it took too long"),
-        _ => return ClientError::unanswered(format!("unclassified: error {code} of ZooKeeper")),
+        -7 => (ErrorClass::Doubtful, "the operation timed out"),
+        _ => return ClientError::unanswered(format!("unclassified: ZooKeeper error {code}")),
     };
     ClientError { meaning, reason: format!("{text} ({code})") }
 }
@@ -80,23 +77,22 @@ fn classify(code: i32) -> ClientError {
 pub(super) struct Node {
     pub(super) data: Vec<u8>,
     pub(super) version: i32,
-    /// The number of the change that made it. Larger than those of all changes before.
+    /// The zxid of the znode's creation. Zxids increase with every change.
     pub(super) created: i64,
 }
 
-/// A session, and the connection that it was begun with. It ends at the server when nothing was heard of it for
-/// its time.
+/// A session and its connection. The server expires the session after `lease` without contact.
 pub(super) struct Session {
     stream: Stream,
     last_request: i32,
-    /// For how long the server keeps it.
+    /// The negotiated session timeout.
     pub(super) lease: Duration,
-    /// When the last request was sent that was answered.
+    /// When the most recent answered request was sent.
     pub(super) last_contact: Instant,
 }
 
 impl Session {
-    /// Begins a session of this time; the server may have another mind.
+    /// Opens a session. The server may grant a different timeout than requested.
     pub(super) async fn open(address: &str, timeout_ms: i32) -> Result<Self, ClientError> {
         let stream = TcpStream::connect(address).await.map_err(ClientError::unsent)?;
         stream.set_nodelay(true).map_err(ClientError::unsent)?;
@@ -114,22 +110,22 @@ impl Session {
             answer.int()?;
             answer.int()
         };
-        // Whatever became of it, no operation was asked for.
+        // The operation has not been sent yet, so any error here is definite.
         let timeout: Result<i32, ClientError> = begun.await;
         let timeout = timeout.map_err(ClientError::unsent)?;
         session.lease = Duration::from_millis(u64::try_from(timeout).unwrap_or(0));
         if session.lease.is_zero() {
-            return Err(ClientError::unsent("the server gives no session"));
+            return Err(ClientError::unsent("the server rejected the session"));
         }
         Ok(session)
     }
 
-    /// Whether the server has not hung up, as far as is known without asking.
+    /// Returns whether the connection appears open, without sending anything.
     pub(super) fn is_open(&self) -> bool {
         self.stream.is_idle()
     }
 
-    /// Makes a znode, and returns its path.
+    /// Creates a znode and returns its path.
     pub(super) async fn create(
         &mut self,
         path: &str,
@@ -142,7 +138,7 @@ impl Session {
         Reader(&answer).text()
     }
 
-    /// Makes a znode without data unless it is there.
+    /// Creates an empty znode unless it exists.
     pub(super) async fn create_if_absent(&mut self, path: &str) -> Result<(), ClientError> {
         match self.create(path, b"", CreateMode::Persistent).await {
             Err(error) if !Code::NodeExists.is(&error) => Err(error),
@@ -166,25 +162,25 @@ impl Session {
         Ok(Node { data, created, version: answer.int()? })
     }
 
-    /// Changes what a znode holds if it has this version.
+    /// Sets the data of a znode if its version matches.
     pub(super) async fn set(&mut self, path: &str, data: &[u8], version: i32) -> Result<(), ClientError> {
         let body = Writer::default().text(path).bytes(data).int(version);
         self.call(OpCode::SetData, body).await.map(drop)
     }
 
-    /// The names of a znode's children.
+    /// Returns the names of a znode's children.
     pub(super) async fn children(&mut self, path: &str) -> Result<Vec<String>, ClientError> {
         let answer = self.call(OpCode::GetChildren, Writer::default().text(path).flag(false)).await?;
         let mut answer = Reader(&answer);
         (0..answer.int()?).map(|_| answer.text()).collect()
     }
 
-    /// Waits until the server has whatever the leader had when it was asked.
+    /// Waits until the server has caught up with the leader's state at the time of the call.
     pub(super) async fn sync(&mut self, path: &str) -> Result<(), ClientError> {
         self.call(OpCode::Sync, Writer::default().text(path)).await.map(drop)
     }
 
-    /// Ends the session, and what goes with it.
+    /// Closes the session, which deletes its ephemeral znodes.
     pub(super) async fn close(mut self) -> Result<(), ClientError> {
         self.call(OpCode::CloseSession, Writer::default()).await.map(drop)
     }
@@ -201,7 +197,7 @@ impl Session {
         let (of, _, code) = (reader.int()?, reader.long()?, reader.int()?);
         if of != number {
             return Err(ClientError::unanswered(format!(
-                "an answer to the request {of} and not to {number}"
+                "expected a response to request {number}, got one to {of}"
             )));
         }
         self.last_contact = began;
@@ -219,7 +215,7 @@ impl Session {
     async fn receive(&mut self) -> Result<Vec<u8>, ClientError> {
         let length = self.stream.read_i32().await.map_err(ClientError::unanswered)?;
         let length = usize::try_from(length).ok().filter(|length| *length <= MAX_RESPONSE_BYTES);
-        let length = length.ok_or_else(|| ClientError::unanswered("an answer without a length"))?;
+        let length = length.ok_or_else(|| ClientError::unanswered("the response has an invalid length"))?;
         let mut bytes = vec![0; length];
         self.stream.read_exact(&mut bytes).await.map_err(ClientError::unanswered)?;
         Ok(bytes)
@@ -247,7 +243,7 @@ impl Writer {
     }
 
     fn bytes(self, bytes: &[u8]) -> Self {
-        // Nothing that is sent here is longer.
+        // No request comes close to this limit.
         let mut writer = self.int(i32::try_from(bytes.len()).unwrap_or(i32::MAX));
         writer.0.extend(bytes);
         writer
@@ -258,7 +254,7 @@ impl Writer {
     }
 }
 
-/// Reads an answer, field by field.
+/// Reads a response, field by field.
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
@@ -266,7 +262,7 @@ impl<'a> Reader<'a> {
         let (taken, rest) = self
             .0
             .split_at_checked(length)
-            .ok_or_else(|| ClientError::unanswered("an answer that is too short"))?;
+            .ok_or_else(|| ClientError::unanswered("the response is truncated"))?;
         self.0 = rest;
         Ok(taken)
     }
@@ -279,7 +275,7 @@ impl<'a> Reader<'a> {
         Ok(self.take(8)?.iter().fold(0, |n, byte| n << 8 | i64::from(*byte)))
     }
 
-    /// Data that is not there has the length -1.
+    /// Reads a buffer. A length of -1 encodes null, which is returned as empty.
     fn bytes(&mut self) -> Result<&'a [u8], ClientError> {
         let length = self.int()?;
         self.take(usize::try_from(length).unwrap_or(0))
@@ -295,7 +291,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_and_what_is_cut_off_is_an_error() {
+    fn fields_round_trip_and_truncation_is_an_error() {
         let bytes = Writer::default().int(-7).long(1 << 40).text("znode").bytes(&[]).0;
         let mut reader = Reader(&bytes);
         let read = (reader.int(), reader.long(), reader.text(), reader.bytes());
@@ -305,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_that_nobody_classified_leaves_the_request_in_doubt() {
+    fn unknown_error_code_is_indeterminate() {
         assert!(Code::NoNode.is(&classify(-101)) && !Code::NoNode.is(&classify(-110)));
         let unknown = classify(-99);
         assert_eq!(unknown.meaning, ErrorClass::Doubtful);
