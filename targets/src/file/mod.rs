@@ -97,12 +97,8 @@ pub fn load(path: &Path) -> Result<FileTarget, FileError> {
     FileTarget::read(file, &text, base_dir)
 }
 
-/// The name and contents of each built-in target file.
-const BUILT_IN: [(&str, &str); 3] = [
-    ("etcd.toml", include_str!("../../examples/etcd.toml")),
-    ("postgres.toml", include_str!("../../examples/postgres.toml")),
-    ("zookeeper.toml", include_str!("../../examples/zookeeper.toml")),
-];
+/// The name and contents of each file in `built-in/`, collected by `build.rs`.
+const BUILT_IN: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/built_in.rs"));
 
 /// Returns the targets whose files are compiled into the binary.
 pub fn built_in() -> impl Iterator<Item = FileTarget> {
@@ -533,7 +529,7 @@ mod tests {
     #[test]
     fn built_in_files_are_valid() {
         let names: Vec<String> = built_in().map(|target| format!("{}.toml", target.name())).collect();
-        assert_eq!(names, BUILT_IN.map(|(name, _)| name));
+        assert_eq!(names, BUILT_IN.iter().map(|(name, _)| *name).collect::<Vec<_>>());
         for target in built_in() {
             let nodes = *target.definition.nodes.start();
             assert_eq!(target.validate(&TargetOptions { nodes, ..TargetOptions::default() }), Ok(()));
