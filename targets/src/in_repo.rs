@@ -1,5 +1,6 @@
 //! Shared code for starting and querying the servers that are compiled into the binary.
 
+pub(crate) mod kv;
 pub mod members;
 
 use std::path::Path;
@@ -127,7 +128,7 @@ where
     C::Response: PartialEq,
 {
     let answer = ask::<C>(node, request).await?;
-    if answer == C::obeyed() { Ok(()) } else { Err(format!("unexpected response: {answer:?}")) }
+    if answer == C::obeyed() { Ok(()) } else { Err(unexpected(&answer)) }
 }
 
 /// Sends a status request. The timeout is short, because servers answer it immediately.
@@ -136,6 +137,11 @@ where
 /// Fails if the server does not respond.
 pub async fn ask_status<C: Core>(node: &NodeAddress, request: C::Request) -> Result<C::Response, String> {
     ask_within::<C>(node, request, STATUS_TIMEOUT).await
+}
+
+/// Describes a response that does not match its request.
+pub(crate) fn unexpected(response: &impl std::fmt::Debug) -> String {
+    format!("unexpected response: {response:?}")
 }
 
 async fn ask_within<C: Core>(

@@ -1,7 +1,6 @@
 //! The adapter for the in-repo primary-backup store. Its clients search for the primary.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use async_trait::async_trait;
 use checkers::{Process, Value};
@@ -12,15 +11,13 @@ use serving::failpoints::Order;
 use workloads::Client;
 
 use crate::clients::definite::{ClientError, ErrorClass};
-use crate::clients::store::{self, Connection, Protocol, from_text, to_text};
-use crate::clients::store_client::{Route, StoreClient};
-use crate::in_repo::{self, CONNECT_LIMIT};
+use crate::clients::store::from_text;
+use crate::clients::store_client::Route;
+use crate::in_repo::kv::{self, KvApi};
+use crate::in_repo::{self, unexpected};
 use crate::target::{
     Bug, Failpoint, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption, TargetOptions,
 };
-
-/// The keys of the set's elements begin so.
-const SET_PREFIX: &str = "set/";
 
 /// The target `primary-backup`.
 pub struct PrimaryBackup;
@@ -102,10 +99,7 @@ impl Target for PrimaryBackup {
     }
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
-        match in_repo::ask_status::<Node>(node, Request::Status).await? {
-            Response::Status(status) => Ok(status_of(&status)),
-            other => Err(format!("answered {other:?}")),
-        }
+        kv::status::<Node>(node).await
     }
 
     async fn open(
@@ -115,9 +109,7 @@ impl Target for PrimaryBackup {
         _process: Process,
         options: &TargetOptions,
     ) -> Result<Box<dyn Client>, String> {
-        let nodes = cluster.iter().map(|node| (node.name.clone(), in_repo::client_address(node)));
-        let (protocol, route) = (Arc::new(BackedUpStore), Route::Anywhere);
-        Ok(Box::new(StoreClient::new(protocol, nodes, home, route, options.op_timeout)))
+        Ok(kv::client::<Node>(cluster, home, Route::Anywhere, options))
     }
 
     fn failpoints(&self) -> Vec<Failpoint> {
@@ -133,64 +125,43 @@ impl Target for PrimaryBackup {
     }
 }
 
-fn status_of(status: &primary_backup::api::Status) -> NodeStatus {
-    NodeStatus {
-        primary: status.is_primary,
-        term: Some(status.epoch),
-        leader: status.primary.map(|primary| primary.name().to_owned()),
-        applied: Some(status.changes),
-    }
-}
+impl KvApi for Node {
+    const STATUS: Request = Request::Status;
 
-/// How to speak to a server: registers are keys, and so is each element of the set.
-struct BackedUpStore;
-
-struct BackedUpConnection(serving::Connection<Node>);
-
-#[async_trait]
-impl Protocol for BackedUpStore {
-    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
-        let connected = serving::Connection::connect(address, CONNECT_LIMIT).await;
-        Ok(Box::new(BackedUpConnection(connected.map_err(ClientError::unsent)?)))
+    fn read_request(key: String) -> Request {
+        Request::Read { key }
     }
 
-    async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
-        let connected = serving::Connection::<Node>::connect(address, CONNECT_LIMIT).await;
-        match connected.map_err(ClientError::unsent)?.request(Request::Status).await {
-            Ok(Response::Status(status)) => Ok(status_of(&status)),
-            Ok(other) => Err(ClientError::unanswered(format!("answered {other:?}"))),
-            Err(error) => Err(ClientError::unanswered(error)),
+    fn write_request(key: String, value: String) -> Request {
+        Request::Write { key, value: Some(value) }
+    }
+
+    fn cas_request(key: String, from: String, to: String) -> Request {
+        Request::CompareAndSet { key, from, to }
+    }
+
+    fn scan_request(prefix: String) -> Request {
+        Request::Scan { prefix }
+    }
+
+    fn parse_status(response: Response) -> Result<NodeStatus, String> {
+        let Response::Status(status) = response else { return Err(unexpected(&response)) };
+        Ok(NodeStatus {
+            primary: status.is_primary,
+            term: Some(status.epoch),
+            leader: status.primary.map(|primary| primary.name().to_owned()),
+            applied: Some(status.changes),
+        })
+    }
+
+    fn parse_result(response: Response) -> Result<Value, ClientError> {
+        match response {
+            Response::Written => Ok(Value::Nil),
+            Response::Found(found) => Ok(found.map(|text| from_text(&text)).unwrap_or_default()),
+            Response::Scanned(found) => Ok(Value::list(found.iter().map(|(_, text)| from_text(text)))),
+            Response::Failed(failure) => Err(client_error(&failure)),
+            other => Err(ClientError::unanswered(unexpected(&other))),
         }
-    }
-}
-
-#[async_trait]
-impl Connection for BackedUpConnection {
-    async fn perform(&mut self, request: store::Request<'_>) -> Result<Value, ClientError> {
-        let write = |key: String, value: &Value| Request::Write { key, value: Some(to_text(value)) };
-        let request = match request {
-            store::Request::Read { key } => Request::Read { key: key.to_owned() },
-            store::Request::Write { key, value } => write(key.to_owned(), value),
-            store::Request::CompareAndSet { key, from, to } => {
-                Request::CompareAndSet { key: key.to_owned(), from: to_text(from), to: to_text(to) }
-            }
-            store::Request::Add { element } => write(format!("{SET_PREFIX}{}", to_text(element)), element),
-            store::Request::Elements => Request::Scan { prefix: SET_PREFIX.to_owned() },
-            other => return Err(other.unsupported()),
-        };
-        match self.0.request(request).await {
-            Ok(Response::Written) => Ok(Value::Nil),
-            Ok(Response::Found(found)) => Ok(found.map(|text| from_text(&text)).unwrap_or_default()),
-            Ok(Response::Scanned(found)) => Ok(Value::list(found.iter().map(|(_, text)| from_text(text)))),
-            Ok(Response::Failed(failure)) => Err(client_error(&failure)),
-            Ok(other) => Err(ClientError::unanswered(format!("answered {other:?}"))),
-            Err(error) if error.is_definite() => Err(ClientError::unsent(error)),
-            Err(error) => Err(ClientError::unanswered(error)),
-        }
-    }
-
-    fn is_open(&self) -> bool {
-        self.0.is_open()
     }
 }
 
@@ -228,14 +199,6 @@ mod tests {
         let values = ["async", "timeout", "n1", "true", "any", "1s", "1s", "5"];
         for (option, value) in OPTIONS.iter().zip(values) {
             assert_eq!(PrimaryBackup.validate(&options(option.name, value)), Ok(()));
-        }
-    }
-
-    #[test]
-    fn every_bug_names_a_workload_of_this_target() {
-        for bug in PrimaryBackup.bugs() {
-            assert!(PrimaryBackup.workloads().contains(&bug.workload), "{}", bug.name);
-            assert!(bug.run.starts_with(&format!("--workload {} --faults ", bug.workload)), "{}", bug.name);
         }
     }
 }

@@ -1,11 +1,9 @@
 //! The adapter for the in-repo quorum store. Each client uses only its home node.
 
-use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::Arc;
 
 use async_trait::async_trait;
-use checkers::{Name, Process, Value};
+use checkers::{Process, Value};
 use quorum_kv::Node;
 use quorum_kv::api::{Failure, Request, Response};
 use quorum_kv::bugs::Bug as SeededBug;
@@ -15,17 +13,15 @@ use serving::failpoints::Order;
 use workloads::Client;
 
 use crate::clients::definite::{ClientError, ErrorClass};
-use crate::clients::store::{self, Connection, Protocol, from_text, to_text};
-use crate::clients::store_client::{Route, StoreClient};
-use crate::in_repo::members::{self, ChangesMembers, MembershipReply};
-use crate::in_repo::{self, CONNECT_LIMIT};
+use crate::clients::store::from_text;
+use crate::clients::store_client::Route;
+use crate::in_repo::kv::{self, KvApi};
+use crate::in_repo::members::{ChangesMembers, MembershipReply, Reconfigurable};
+use crate::in_repo::{self, unexpected};
 use crate::membership::Membership;
 use crate::target::{
     Bug, Failpoint, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption, TargetOptions,
 };
-
-/// The keys of the set's elements begin so.
-const SET_PREFIX: &str = "set/";
 
 /// The target `quorum-kv`.
 pub struct QuorumKv;
@@ -97,7 +93,7 @@ impl Target for QuorumKv {
     }
 
     async fn status(&self, node: &NodeAddress) -> Result<NodeStatus, String> {
-        status_of(in_repo::ask_status::<Node>(node, Request::Status).await?)
+        kv::status::<Node>(node).await
     }
 
     async fn open(
@@ -107,8 +103,7 @@ impl Target for QuorumKv {
         _process: Process,
         options: &TargetOptions,
     ) -> Result<Box<dyn Client>, String> {
-        let nodes = cluster.iter().map(|node| (node.name.clone(), in_repo::client_address(node)));
-        Ok(Box::new(StoreClient::new(Arc::new(QuorumStore), nodes, home, Route::Home, options.op_timeout)))
+        Ok(kv::client::<Node>(cluster, home, Route::Home, options))
     }
 
     fn failpoints(&self) -> Vec<Failpoint> {
@@ -128,29 +123,8 @@ impl Target for QuorumKv {
     }
 }
 
-#[async_trait]
-impl Membership for QuorumKv {
-    async fn members(&self, cluster: &[NodeAddress]) -> Result<BTreeSet<Name>, String> {
-        members::members::<Node>(cluster).await
-    }
-
-    async fn add(&self, cluster: &[NodeAddress], node: &NodeAddress) -> Result<(), String> {
-        members::add::<Node>(cluster, node).await
-    }
-
-    async fn remove(&self, cluster: &[NodeAddress], node: &NodeAddress) -> Result<(), String> {
-        members::remove::<Node>(cluster, node).await
-    }
-
-    async fn joining_process(
-        &self,
-        node: &NodeAddress,
-        _cluster: &[NodeAddress],
-        data_dir: &Path,
-        options: &TargetOptions,
-    ) -> Result<ProcessSpec, OptionError> {
-        Ok(members::joining(self.process(node, &[], data_dir, options)?))
-    }
+impl Reconfigurable for QuorumKv {
+    type Server = Node;
 }
 
 impl ChangesMembers for Node {
@@ -175,76 +149,48 @@ impl ChangesMembers for Node {
             Response::Members(members) => MembershipReply::Members(members),
             Response::Status(status) => MembershipReply::Identity(status.id),
             Response::Failed(failure) => MembershipReply::No(failure.to_string()),
-            other => MembershipReply::No(format!("answered {other:?}")),
+            other => MembershipReply::No(unexpected(&other)),
         }
     }
 }
 
-/// How to speak to a node: registers are keys, and so is each element of the set.
-struct QuorumStore;
+impl KvApi for Node {
+    const STATUS: Request = Request::Status;
 
-struct QuorumConnection(serving::Connection<Node>);
-
-#[async_trait]
-impl Protocol for QuorumStore {
-    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
-        let connected = serving::Connection::connect(address, CONNECT_LIMIT).await;
-        Ok(Box::new(QuorumConnection(connected.map_err(ClientError::unsent)?)))
+    fn read_request(key: String) -> Request {
+        Request::Read { key, quorum: None }
     }
 
-    async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
-        let connected = serving::Connection::<Node>::connect(address, CONNECT_LIMIT).await;
-        let answer = connected.map_err(ClientError::unsent)?.request(Request::Status).await;
-        status_of(answer.map_err(ClientError::unanswered)?).map_err(ClientError::unanswered)
+    fn write_request(key: String, value: String) -> Request {
+        Request::Write { key, value: Some(value), seen: None, quorum: None }
     }
-}
 
-#[async_trait]
-impl Connection for QuorumConnection {
-    async fn perform(&mut self, request: store::Request<'_>) -> Result<Value, ClientError> {
-        let write = |key: String, value: &Value| Request::Write {
-            key,
-            value: Some(to_text(value)),
-            seen: None,
-            quorum: None,
-        };
-        let request = match request {
-            store::Request::Read { key } => Request::Read { key: key.to_owned(), quorum: None },
-            store::Request::Write { key, value } => write(key.to_owned(), value),
-            store::Request::CompareAndSet { key, from, to } => {
-                Request::CompareAndSet { key: key.to_owned(), from: to_text(from), to: to_text(to) }
-            }
-            store::Request::Add { element } => write(format!("{SET_PREFIX}{}", to_text(element)), element),
-            store::Request::Elements => Request::Scan { prefix: SET_PREFIX.to_owned() },
-            other => return Err(other.unsupported()),
-        };
-        match self.0.request(request).await {
-            Ok(Response::Written) => Ok(Value::Nil),
+    fn cas_request(key: String, from: String, to: String) -> Request {
+        Request::CompareAndSet { key, from, to }
+    }
+
+    fn scan_request(prefix: String) -> Request {
+        Request::Scan { prefix }
+    }
+
+    fn parse_status(response: Response) -> Result<NodeStatus, String> {
+        let Response::Status(status) = response else { return Err(unexpected(&response)) };
+        Ok(NodeStatus { primary: false, term: Some(status.epoch), leader: None, applied: None })
+    }
+
+    fn parse_result(response: Response) -> Result<Value, ClientError> {
+        match response {
+            Response::Written => Ok(Value::Nil),
             // A register can return only one of several concurrent values.
-            Ok(Response::Found { values, .. }) => {
+            Response::Found { values, .. } => {
                 Ok(values.last().map(|text| from_text(text)).unwrap_or_default())
             }
-            Ok(Response::Scanned(found)) => {
+            Response::Scanned(found) => {
                 Ok(Value::list(found.iter().filter_map(|(_, values)| Some(from_text(values.last()?)))))
             }
-            Ok(Response::Failed(failure)) => Err(client_error(&failure)),
-            Ok(other) => Err(ClientError::unanswered(format!("answered {other:?}"))),
-            Err(error) if error.is_definite() => Err(ClientError::unsent(error)),
-            Err(error) => Err(ClientError::unanswered(error)),
+            Response::Failed(failure) => Err(client_error(&failure)),
+            other => Err(ClientError::unanswered(unexpected(&other))),
         }
-    }
-
-    fn is_open(&self) -> bool {
-        self.0.is_open()
-    }
-}
-
-fn status_of(response: Response) -> Result<NodeStatus, String> {
-    match response {
-        Response::Status(status) => {
-            Ok(NodeStatus { primary: false, term: Some(status.epoch), leader: None, applied: None })
-        }
-        other => Err(format!("answered {other:?}")),
     }
 }
 

@@ -1,19 +1,19 @@
 //! The adapter for the in-repo Raft key-value store. Its clients follow leader hints.
 
 mod client;
-mod members;
 
 use std::path::Path;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use checkers::Process;
 use raft_kv::api::{Request, Response, RoleName};
 use raft_kv::failpoints;
 use raft_kv::server::RaftServer;
+use serving::NodeId;
 use workloads::Client;
 
-use crate::in_repo;
+use crate::in_repo::members::{ChangesMembers, MembershipReply, Reconfigurable};
+use crate::in_repo::{self, unexpected};
 use crate::locks::register::RegisterLock;
 use crate::locks::{LockClient, StoreAndLock};
 use crate::membership::Membership;
@@ -22,9 +22,6 @@ use crate::target::{
 };
 
 use client::RaftClient;
-
-/// The pause before a retry while there is no leader.
-const NO_LEADER_PAUSE: Duration = Duration::from_millis(50);
 
 /// The target `raft-kv`.
 pub struct RaftKv;
@@ -82,7 +79,7 @@ impl Target for RaftKv {
                 leader: status.leader.map(|leader| leader.name().to_owned()),
                 applied: Some(status.applied),
             }),
-            other => Err(format!("answered {other:?}")),
+            other => Err(unexpected(&other)),
         }
     }
 
@@ -129,11 +126,42 @@ impl Target for RaftKv {
     }
 }
 
+impl Reconfigurable for RaftKv {
+    type Server = RaftServer;
+}
+
+impl ChangesMembers for RaftServer {
+    fn members() -> Request {
+        Request::Members
+    }
+
+    fn add(id: NodeId, address: String) -> Request {
+        Request::AddServer { id, address }
+    }
+
+    fn remove(id: NodeId) -> Request {
+        Request::RemoveServer { id }
+    }
+
+    fn status() -> Request {
+        Request::Status
+    }
+
+    fn said(response: Response) -> MembershipReply {
+        match response {
+            Response::Members(members) => MembershipReply::Members(members),
+            Response::Status(status) => MembershipReply::Identity(status.id),
+            Response::Failed(failure) => MembershipReply::No(failure.to_string()),
+            other => MembershipReply::No(unexpected(&other)),
+        }
+    }
+}
+
 fn done(response: Response) -> Result<(), String> {
     match response {
         Response::Value(_) => Ok(()),
         Response::Failed(failure) => Err(failure.to_string()),
-        other => Err(format!("answered {other:?}")),
+        other => Err(unexpected(&other)),
     }
 }
 

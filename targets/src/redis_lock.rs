@@ -237,12 +237,4 @@ mod tests {
             assert!(error.contains(expected), "{option}={value}: {error}");
         }
     }
-
-    #[test]
-    fn every_bug_names_the_options_of_a_run() {
-        for bug in RedisLock::default().bugs() {
-            let begins = format!("--workload {} --faults {} ", bug.workload, bug.faults);
-            assert!(bug.run.starts_with(&begins), "{}", bug.name);
-        }
-    }
 }

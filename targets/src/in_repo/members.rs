@@ -1,14 +1,17 @@
 //! Membership changes for in-repo servers, which add or remove one member at a time.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use checkers::Name;
 use serving::{Core, Members, NodeId};
 use tokio::time::{sleep, timeout};
 
 use super::{ask, peer_address};
-use crate::target::{NodeAddress, ProcessSpec};
+use crate::membership::Membership;
+use crate::target::{NodeAddress, OptionError, ProcessSpec, Target, TargetOptions};
 
 #[doc(hidden)]
 pub use crate::compat::in_repo_members::*;
@@ -41,6 +44,36 @@ pub enum MembershipReply {
     Identity(NodeId),
     /// The reason why this server cannot serve the request now.
     No(String),
+}
+
+/// An in-repo target that supports membership changes.
+pub(crate) trait Reconfigurable: Target {
+    type Server: ChangesMembers;
+}
+
+#[async_trait]
+impl<T: Reconfigurable> Membership for T {
+    async fn members(&self, cluster: &[NodeAddress]) -> Result<BTreeSet<Name>, String> {
+        members::<T::Server>(cluster).await
+    }
+
+    async fn add(&self, cluster: &[NodeAddress], node: &NodeAddress) -> Result<(), String> {
+        add::<T::Server>(cluster, node).await
+    }
+
+    async fn remove(&self, cluster: &[NodeAddress], node: &NodeAddress) -> Result<(), String> {
+        remove::<T::Server>(cluster, node).await
+    }
+
+    async fn joining_process(
+        &self,
+        node: &NodeAddress,
+        _cluster: &[NodeAddress],
+        data_dir: &Path,
+        options: &TargetOptions,
+    ) -> Result<ProcessSpec, OptionError> {
+        Ok(joining(self.process(node, &[], data_dir, options)?))
+    }
 }
 
 /// Returns the members in the system's committed configuration.
@@ -140,7 +173,7 @@ mod tests {
 
     use super::super::arguments;
     use super::*;
-    use crate::target::{Target, TargetOptions};
+
     use crate::{quorum_kv::QuorumKv, raft_kv::RaftKv};
 
     /// A server that runs inside the test process.

@@ -10,10 +10,11 @@ use raft_kv::machine::{Command, SessionCommand, SessionId, Value as KvValue};
 use tokio::time::{Instant, timeout};
 use workloads::{Client, Op, Outcome};
 
-use super::NO_LEADER_PAUSE;
-use crate::in_repo::{ATTEMPT_LIMIT, CONNECT_LIMIT, client_address};
+use crate::in_repo::{ATTEMPT_LIMIT, CONNECT_LIMIT, client_address, unexpected};
 use crate::target::NodeAddress;
 
+/// The pause before a retry while there is no leader.
+const NO_LEADER_PAUSE: Duration = Duration::from_millis(50);
 /// The key that stores the elements of the `set` workload.
 const SET_KEY: &str = "set";
 
@@ -300,10 +301,6 @@ fn from_kv(value: &KvValue) -> Value {
         KvValue::Str(text) => Value::from(text.as_str()),
         KvValue::List(items) => Value::list(items.iter().map(from_kv)),
     }
-}
-
-fn unexpected(response: &Response) -> String {
-    format!("unexpected response: {response:?}")
 }
 
 fn failure_text(reason: String) -> String {

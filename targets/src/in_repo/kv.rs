@@ -1,0 +1,94 @@
+//! The client for in-repo key-value servers. Each register and each set element is a key.
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use checkers::Value;
+use serving::Core;
+use workloads::Client;
+
+use super::{CONNECT_LIMIT, ask_status, client_address};
+use crate::clients::definite::ClientError;
+use crate::clients::store::{Connection, Protocol, Request, to_text};
+use crate::clients::store_client::{Route, StoreClient};
+use crate::target::{NodeAddress, NodeStatus, TargetOptions};
+
+/// The key prefix of set elements.
+const SET_PREFIX: &str = "set/";
+
+/// Builds the requests of a key-value server and interprets its responses.
+pub(crate) trait KvApi: Core {
+    const STATUS: Self::Request;
+
+    fn read_request(key: String) -> Self::Request;
+    fn write_request(key: String, value: String) -> Self::Request;
+    fn cas_request(key: String, from: String, to: String) -> Self::Request;
+    fn scan_request(prefix: String) -> Self::Request;
+    fn parse_status(response: Self::Response) -> Result<NodeStatus, String>;
+    fn parse_result(response: Self::Response) -> Result<Value, ClientError>;
+}
+
+pub(crate) async fn status<C: KvApi>(node: &NodeAddress) -> Result<NodeStatus, String> {
+    C::parse_status(ask_status::<C>(node, C::STATUS).await?)
+}
+
+/// Creates a client whose home node is `cluster[home]`.
+pub(crate) fn client<C: KvApi>(
+    cluster: &[NodeAddress],
+    home: usize,
+    route: Route,
+    options: &TargetOptions,
+) -> Box<dyn Client> {
+    let nodes = cluster.iter().map(|node| (node.name.clone(), client_address(node)));
+    let protocol = Arc::new(KvProtocol::<C>(PhantomData));
+    Box::new(StoreClient::new(protocol, nodes, home, route, options.op_timeout))
+}
+
+struct KvProtocol<C>(PhantomData<fn() -> C>);
+
+struct KvConnection<C: Core>(serving::Connection<C>);
+
+async fn connect<C: Core>(address: &str) -> Result<serving::Connection<C>, ClientError> {
+    serving::Connection::connect(address, CONNECT_LIMIT).await.map_err(ClientError::unsent)
+}
+
+#[async_trait]
+impl<C: KvApi> Protocol for KvProtocol<C> {
+    async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
+        Ok(Box::new(KvConnection(connect::<C>(address).await?)))
+    }
+
+    async fn status(&self, address: &str) -> Result<NodeStatus, ClientError> {
+        let response = connect::<C>(address).await?.request(C::STATUS).await;
+        C::parse_status(response.map_err(ClientError::unanswered)?).map_err(ClientError::unanswered)
+    }
+}
+
+#[async_trait]
+impl<C: KvApi> Connection for KvConnection<C> {
+    async fn perform(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
+        let request = match request {
+            Request::Read { key } => C::read_request(key.to_owned()),
+            Request::Write { key, value } => C::write_request(key.to_owned(), to_text(value)),
+            Request::CompareAndSet { key, from, to } => {
+                C::cas_request(key.to_owned(), to_text(from), to_text(to))
+            }
+            Request::Add { element } => {
+                let element = to_text(element);
+                C::write_request(format!("{SET_PREFIX}{element}"), element)
+            }
+            Request::Elements => C::scan_request(SET_PREFIX.to_owned()),
+            other => return Err(other.unsupported()),
+        };
+        match self.0.request(request).await {
+            Ok(response) => C::parse_result(response),
+            Err(error) if error.is_definite() => Err(ClientError::unsent(error)),
+            Err(error) => Err(ClientError::unanswered(error)),
+        }
+    }
+
+    fn is_open(&self) -> bool {
+        self.0.is_open()
+    }
+}
