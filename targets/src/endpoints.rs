@@ -13,12 +13,14 @@ use checkers::Process;
 use tokio::time::timeout;
 use workloads::Client;
 
-use crate::clients::etcd::Etcd;
-use crate::clients::redis::Redis;
+use crate::clients::driver::Driver;
+use crate::clients::etcd::{self, Etcd};
+use crate::clients::redis::{self, Redis};
 use crate::clients::store::Protocol;
 use crate::clients::store_client::{Route, StoreClient};
 use crate::clients::stream::TlsConfig;
-use crate::locks::{LockClient, StoreAndLock};
+use crate::locks::StoreAndLock;
+pub use crate::target::options::Kind;
 use crate::target::{
     Bug, NodeAddress, NodeStatus, OptionError, ProcessSpec, Target, TargetOption, TargetOptions,
 };
@@ -28,19 +30,11 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 const SCAN_TIMEOUT: Duration = Duration::from_secs(60);
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The protocol of existing servers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// One Redis server, or several from the same deployment.
-    Redis,
-    /// Members of one etcd cluster.
-    Etcd,
-}
-
 /// A target made of existing servers, which the harness neither starts nor stops.
 pub struct Endpoints {
     kind: Kind,
     addresses: Vec<String>,
+    workloads: Vec<&'static str>,
     /// The key prefix to use without `--opt prefix`.
     default_prefix: String,
 }
@@ -63,8 +57,11 @@ const OPTIONS: &[TargetOption] = &[
     ),
 ];
 
-fn given<'a>(options: &'a TargetOptions, name: &str) -> Option<&'a str> {
-    options.options.iter().rfind(|(known, _)| known == name).map(|(_, value)| value.as_str())
+fn driver(kind: Kind) -> &'static Driver {
+    match kind {
+        Kind::Redis => &redis::DRIVER,
+        Kind::Etcd => &etcd::DRIVER,
+    }
 }
 
 fn reject<T>(reason: String) -> Result<T, OptionError> {
@@ -106,13 +103,14 @@ impl Endpoints {
         Ok(Endpoints {
             kind,
             addresses: addresses.to_vec(),
+            workloads: workloads::supported_by(&driver(kind).without_replica_reads()),
             default_prefix: format!("stormglass-{seed}-{now:x}/"),
         })
     }
 
     fn security(options: &TargetOptions) -> Result<Option<TlsConfig>, OptionError> {
-        let path = |name| given(options, name).map(Path::new);
-        match given(options, "tls") {
+        let path = |name| options.get(name).map(Path::new);
+        match options.get("tls") {
             None | Some("false") => return Ok(None),
             Some("true") => {}
             Some(other) => return reject(format!("--opt tls={other}: expected true or false")),
@@ -128,15 +126,15 @@ impl Endpoints {
     }
 
     fn protocol(&self, options: &TargetOptions) -> Result<Arc<dyn Protocol>, OptionError> {
-        let user = given(options, "user").map(str::to_owned);
-        let password = given(options, "password").map(secret).transpose()?;
-        let prefix = given(options, "prefix").unwrap_or(&self.default_prefix).to_owned();
+        let user = options.get("user").map(str::to_owned);
+        let password = options.get("password").map(secret).transpose()?;
+        let prefix = options.get("prefix").unwrap_or(&self.default_prefix).to_owned();
         let security = Self::security(options)?;
         let kinds = match self.kind {
             Kind::Redis => ["primary", "home"],
-            Kind::Etcd => ["linearizable", "serializable"],
+            Kind::Etcd => etcd::DRIVER.read_modes,
         };
-        let reads = given(options, "reads").unwrap_or(kinds[0]);
+        let reads = options.get("reads").unwrap_or(kinds[0]);
         if !kinds.contains(&reads) {
             return reject(format!("--opt reads={reads}: expected one of: {}", kinds.join(", ")));
         }
@@ -166,10 +164,7 @@ impl Endpoints {
 #[async_trait]
 impl Target for Endpoints {
     fn name(&self) -> &str {
-        match self.kind {
-            Kind::Redis => "redis",
-            Kind::Etcd => "etcd",
-        }
+        driver(self.kind).name
     }
 
     fn summary(&self) -> &str {
@@ -177,10 +172,7 @@ impl Target for Endpoints {
     }
 
     fn workloads(&self) -> &[&'static str] {
-        match self.kind {
-            Kind::Redis => &["register", "set", "counter", "queue", "append"],
-            Kind::Etcd => &["register", "set", "counter", "append", "watch", "lock", "locks", "election"],
-        }
+        &self.workloads
     }
 
     fn bugs(&self) -> Vec<Bug> {
@@ -233,20 +225,22 @@ impl Target for Endpoints {
         let protocol = self.protocol(options).map_err(|error| error.reason)?;
         let address =
             cluster.get(home).ok_or("there is no such endpoint").map(|node| self.address(node))??;
-        let (locks, address, time_limit) = (Arc::clone(&protocol), address.to_owned(), options.op_timeout);
-        let route = match (self.kind, given(options, "reads")) {
+        let route = match (self.kind, options.get("reads")) {
             (Kind::Redis, Some("home")) => Route::Anywhere,
             (Kind::Redis, _) => Route::Primary,
             (Kind::Etcd, _) => Route::Home,
         };
         let nodes = cluster.iter().map(|node| Ok((node.name.clone(), self.address(node)?.to_owned())));
         let nodes: Vec<_> = nodes.collect::<Result<_, String>>()?;
-        let store = Box::new(StoreClient::new(protocol, nodes, home, route, options.op_timeout));
-        let make = move |name: &str| {
-            let lock = locks.lock(&address, name)?;
-            Some(LockClient::new(lock, time_limit).named(process.to_string()))
-        };
-        Ok(Box::new(StoreAndLock::new(store, Box::new(make))))
+        let store = StoreClient::new(Arc::clone(&protocol), nodes, home, route, options.op_timeout);
+        let client = StoreAndLock::with_protocol_locks(
+            store,
+            protocol,
+            address.to_owned(),
+            process,
+            options.op_timeout,
+        );
+        Ok(Box::new(client))
     }
 
     async fn try_client(&self, _cluster: &[NodeAddress], options: &TargetOptions) -> Result<(), String> {
@@ -271,7 +265,7 @@ impl Target for Endpoints {
                 return Err(format!(
                     "{address} already has keys with the prefix `{}`, which the run would delete; \
                      choose another --opt prefix",
-                    given(options, "prefix").unwrap_or(&self.default_prefix)
+                    options.get("prefix").unwrap_or(&self.default_prefix)
                 ));
             }
         }
@@ -301,7 +295,7 @@ impl Target for Endpoints {
         if problems.is_empty() {
             problems.push("none of the endpoints is a primary any more".to_owned());
         }
-        let prefix = given(options, "prefix").unwrap_or(&self.default_prefix);
+        let prefix = options.get("prefix").unwrap_or(&self.default_prefix);
         Err(format!("keys with the prefix `{prefix}` may remain: {}", problems.join("; ")))
     }
 }

@@ -7,14 +7,19 @@
 pub mod register;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use checkers::{Name, Value};
+use checkers::{Name, Process, Value};
 use tokio::time::{Instant, sleep, timeout_at};
 use workloads::{Client, Op, Outcome};
 
 use crate::clients::definite::{ClientError, ErrorClass};
+use crate::clients::lock_service::perceived_lease;
+pub use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
+use crate::clients::store::Protocol;
+use crate::clients::store_client::StoreClient;
 
 #[doc(hidden)]
 pub use crate::compat::locks::*;
@@ -28,80 +33,6 @@ const RETRY_JITTER_MS: u64 = 10;
 /// How long an acquire keeps retrying. It must be short compared with a lease: at the end of a phase,
 /// holders are idle until all waiting clients give up, and that pause must not affect the verdict.
 const MAX_ACQUIRE_WAIT: Duration = Duration::from_millis(300);
-
-/// A successful acquisition of a lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Grant {
-    /// The fencing token, which is larger than that of every earlier grant.
-    pub token: i64,
-    /// How long the lock is guaranteed to be held, measured from the request.
-    pub lease: Duration,
-    /// How long the system may keep the lock for an inactive client, if that is much longer than
-    /// `lease`.
-    pub kept: Option<Duration>,
-}
-
-/// A write to the resource that the lock protects.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ResourceWrite {
-    /// The writer's fencing token.
-    pub token: i64,
-    /// The value to write.
-    pub value: i64,
-    /// Whether the resource must reject a token older than the newest it has seen.
-    pub fenced: bool,
-}
-
-/// One client's access to a lock and to the resource that it protects.
-///
-/// Any call may be cancelled. The next call must not receive the response to the cancelled one.
-#[async_trait]
-pub trait LockService: Send {
-    /// Tries once to acquire the lock. Returns `None` if it is held.
-    ///
-    /// # Errors
-    /// Fails if the service is unavailable. The client must not act as the holder after an error.
-    async fn acquire(&mut self) -> Result<Option<Grant>, ClientError>;
-
-    /// Extends the lease and returns its new duration, measured from the start of this call.
-    ///
-    /// # Errors
-    /// Returns [`lock_lost`] if the lock is no longer held, or another error if the service is
-    /// unavailable.
-    async fn renew(&mut self) -> Result<Duration, ClientError>;
-
-    /// Releases the lock.
-    ///
-    /// # Errors
-    /// Returns [`lock_lost`] if the lock was no longer held, or another error if the service is
-    /// unavailable.
-    async fn release(&mut self) -> Result<(), ClientError>;
-
-    /// Returns the term and the name of the leader, electing this client if there is none. An inactive
-    /// leader expires after one lease.
-    ///
-    /// # Errors
-    /// Fails if the service is unavailable or does not support elections.
-    async fn leader(&mut self, _name: &str) -> Result<(i64, String), ClientError> {
-        Err(ClientError::refused("this system does not support elections"))
-    }
-
-    /// Writes to the resource.
-    ///
-    /// # Errors
-    /// Returns [`stale_token`] if fencing rejects the write. Other errors may be indeterminate.
-    async fn write(&mut self, write: ResourceWrite) -> Result<(), ClientError>;
-}
-
-/// Returns the error for renewing or releasing a lock that is no longer held.
-pub fn lock_lost() -> ClientError {
-    ClientError::refused("the lock was lost")
-}
-
-/// Returns the error for a write that fencing rejects.
-pub fn stale_token() -> ClientError {
-    ClientError::refused("the resource has seen a newer fencing token")
-}
 
 /// The client of one process in the `lock` workload.
 pub struct LockClient {
@@ -182,14 +113,6 @@ impl LockClient {
     }
 }
 
-/// Returns how long the client believes that a lease lasts. `op` may specify a slow clock.
-pub(crate) fn perceived_lease(lease: Duration, op: &Op) -> Duration {
-    match op.value["clock_slow_percent"].as_int() {
-        Some(percent @ 1..=99) => lease.mul_f64(100.0 / (100 - percent) as f64),
-        _ => lease,
-    }
-}
-
 fn whole_ms(time: Duration) -> i64 {
     i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
@@ -232,6 +155,21 @@ impl StoreAndLock {
     /// Wraps `store`. Each lock is created with `make` on first use.
     pub fn new(store: Box<dyn Client>, make: MakeLock) -> Self {
         StoreAndLock { store, locks: BTreeMap::new(), make }
+    }
+
+    /// Combines `store` with the locks of `protocol`, which use the server at `address`.
+    pub(crate) fn with_protocol_locks(
+        store: StoreClient,
+        protocol: Arc<dyn Protocol>,
+        address: String,
+        process: Process,
+        op_timeout: Duration,
+    ) -> Self {
+        let make = move |name: &str| {
+            let lock = protocol.lock(&address, name)?;
+            Some(LockClient::new(lock, op_timeout).named(process.to_string()))
+        };
+        Self::new(Box::new(store), Box::new(make))
     }
 
     fn lock(&mut self, name: &str) -> Option<&mut LockClient> {

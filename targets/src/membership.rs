@@ -6,7 +6,8 @@ use std::path::Path;
 use async_trait::async_trait;
 use checkers::Name;
 
-use crate::target::{NodeAddress, OptionError, ProcessSpec, TargetOptions};
+use crate::target::node::{NodeAddress, ProcessSpec};
+use crate::target::options::{OptionError, TargetOptions};
 
 /// Adds and removes cluster members.
 ///

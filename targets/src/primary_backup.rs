@@ -1,6 +1,7 @@
 //! The adapter for the in-repo primary-backup store. Its clients search for the primary.
 
 use std::path::Path;
+use std::sync::LazyLock;
 
 use async_trait::async_trait;
 use checkers::{Process, Value};
@@ -8,7 +9,7 @@ use primary_backup::Node;
 use primary_backup::api::{Failure, Request, Response};
 use primary_backup::server::Args;
 use serving::failpoints::Order;
-use workloads::Client;
+use workloads::{Capability, Client};
 
 use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::store::from_text;
@@ -21,6 +22,10 @@ use crate::target::{
 
 /// The target `primary-backup`.
 pub struct PrimaryBackup;
+
+static WORKLOADS: LazyLock<Vec<&str>> = LazyLock::new(|| {
+    workloads::supported_by(&[Capability::Registers, Capability::Set, Capability::Election])
+});
 
 const OPTIONS: &[TargetOption] = &[
     TargetOption::new(
@@ -65,7 +70,7 @@ impl Target for PrimaryBackup {
     }
 
     fn workloads(&self) -> &'static [&'static str] {
-        &["register", "set", "election"]
+        &WORKLOADS
     }
 
     fn bugs(&self) -> Vec<Bug> {

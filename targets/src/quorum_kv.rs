@@ -1,6 +1,7 @@
 //! The adapter for the in-repo quorum store. Each client uses only its home node.
 
 use std::path::Path;
+use std::sync::LazyLock;
 
 use async_trait::async_trait;
 use checkers::{Process, Value};
@@ -10,7 +11,7 @@ use quorum_kv::bugs::Bug as SeededBug;
 use quorum_kv::server::Args;
 use serving::NodeId;
 use serving::failpoints::Order;
-use workloads::Client;
+use workloads::{Capability, Client};
 
 use crate::clients::definite::{ClientError, ErrorClass};
 use crate::clients::store::from_text;
@@ -25,6 +26,10 @@ use crate::target::{
 
 /// The target `quorum-kv`.
 pub struct QuorumKv;
+
+static WORKLOADS: LazyLock<Vec<&str>> = LazyLock::new(|| {
+    workloads::supported_by(&[Capability::Registers, Capability::Set, Capability::ReplicaReads])
+});
 
 const OPTIONS: &[TargetOption] = &[
     TargetOption::new(
@@ -53,7 +58,7 @@ impl Target for QuorumKv {
     }
 
     fn workloads(&self) -> &'static [&'static str] {
-        &["register", "set", "convergence"]
+        &WORKLOADS
     }
 
     fn bugs(&self) -> Vec<Bug> {

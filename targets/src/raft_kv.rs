@@ -3,6 +3,7 @@
 mod client;
 
 use std::path::Path;
+use std::sync::LazyLock;
 
 use async_trait::async_trait;
 use checkers::Process;
@@ -10,7 +11,7 @@ use raft_kv::api::{Request, Response, RoleName};
 use raft_kv::failpoints;
 use raft_kv::server::RaftServer;
 use serving::NodeId;
-use workloads::Client;
+use workloads::{Capability, Client};
 
 use crate::in_repo::members::{ChangesMembers, MembershipReply, Reconfigurable};
 use crate::in_repo::{self, unexpected};
@@ -25,6 +26,16 @@ use client::RaftClient;
 
 /// The target `raft-kv`.
 pub struct RaftKv;
+
+static WORKLOADS: LazyLock<Vec<&str>> = LazyLock::new(|| {
+    workloads::supported_by(&[
+        Capability::Registers,
+        Capability::Set,
+        Capability::Lock,
+        Capability::NamedLocks,
+        Capability::Election,
+    ])
+});
 
 const OPTIONS: &[TargetOption] = &[
     TargetOption::new(
@@ -46,7 +57,7 @@ impl Target for RaftKv {
     }
 
     fn workloads(&self) -> &'static [&'static str] {
-        &["register", "set", "lock", "locks", "election"]
+        &WORKLOADS
     }
 
     fn bugs(&self) -> Vec<Bug> {

@@ -8,15 +8,15 @@ mod config;
 mod settled;
 
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use checkers::Process;
 use tokio::time::timeout;
-use workloads::Client;
+use workloads::{Capability, Client};
 
-use crate::clients::redis::Redis as RedisProtocol;
+use crate::clients::redis::{DRIVER, Redis as RedisProtocol};
 use crate::clients::store::Protocol;
 use crate::clients::store_client::{Route, StoreClient};
 use crate::endpoints::Kind;
@@ -38,6 +38,12 @@ pub struct Redis {
     /// The topology of the started servers, kept because `status` receives no options.
     topology: Mutex<Option<Topology>>,
 }
+
+static WORKLOADS: LazyLock<Vec<&str>> = LazyLock::new(|| {
+    // `set` is the default because it shows lost writes. Sentinels report elections.
+    let capabilities = [vec![Capability::Set], DRIVER.without_replica_reads(), vec![Capability::Election]];
+    workloads::supported_by(&capabilities.concat())
+});
 
 const OPTIONS: &[TargetOption] = &[
     TargetOption::new(
@@ -77,7 +83,7 @@ impl Target for Redis {
     }
 
     fn workloads(&self) -> &'static [&'static str] {
-        &["set", "register", "counter", "queue", "append", "election"]
+        &WORKLOADS
     }
 
     /// Redis rejects an append-only file with a hole until an operator runs `redis-check-aof`.

@@ -5,6 +5,7 @@ mod resource;
 mod service;
 
 use std::path::Path;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -13,7 +14,7 @@ use serving::bugs::Bug as _;
 use serving::server::parse_duration;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
-use workloads::Client;
+use workloads::{Capability, Client};
 
 use crate::clients::redis::Redis;
 use crate::clients::store::Protocol;
@@ -41,6 +42,8 @@ pub struct RedisLock {
     /// The protected resource, started when the first client opens.
     resource: OnceCell<Resource>,
 }
+
+static WORKLOADS: LazyLock<Vec<&str>> = LazyLock::new(|| workloads::supported_by(&[Capability::Lock]));
 
 const OPTIONS: &[TargetOption] = &[
     TargetOption::new(
@@ -78,15 +81,14 @@ struct Settings {
 impl Settings {
     fn read(options: &TargetOptions) -> Result<Self, OptionError> {
         let reject = |reason: String| Err(OptionError { reason });
-        let given = |name: &str| options.options.iter().rfind(|(known, _)| known == name).map(|(_, v)| v);
-        let time = |name: &str, default: Duration| match given(name).map(String::as_str) {
+        let time = |name: &str, default: Duration| match options.get(name) {
             None => Ok(default),
             Some("0" | "0s" | "0ms") => Ok(Duration::ZERO),
             Some(text) => {
                 parse_duration(text).map_err(|error| OptionError { reason: format!("--opt {name}: {error}") })
             }
         };
-        let algorithm = given("algorithm").map_or("redlock", String::as_str);
+        let algorithm = options.get("algorithm").unwrap_or("redlock");
         let Some((_, algorithm)) = ALGORITHMS.into_iter().find(|(name, _)| *name == algorithm) else {
             let known = ALGORITHMS.map(|(name, _)| name).join(", ");
             return reject(format!("--opt algorithm={algorithm}: expected one of: {known}"));
@@ -129,7 +131,7 @@ impl Target for RedisLock {
     }
 
     fn workloads(&self) -> &'static [&'static str] {
-        &["lock"]
+        &WORKLOADS
     }
 
     fn bugs(&self) -> Vec<Bug> {

@@ -15,7 +15,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, each_thread, from_fn_while};
-use crate::workload::{Setting, Workload, WorkloadOptions};
+use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 
 /// The number of keys in use at once. It is small so that transactions conflict.
 const ACTIVE_KEYS: usize = 4;
@@ -56,6 +56,10 @@ impl Workload for Append {
 
     fn summary(&self) -> &'static str {
         "runs transactions that read and append to lists; checks their isolation"
+    }
+
+    fn requires(&self) -> &'static [Capability] {
+        &[Capability::Transactions]
     }
 
     fn settings(&self) -> &'static [Setting] {

@@ -13,7 +13,7 @@ use rand::Rng;
 
 use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, each_thread, from_fn_while, sleep};
-use crate::workload::{Setting, Workload, WorkloadOptions};
+use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 
 const REGISTERS: u32 = 50;
 /// One in this many operations is a read.
@@ -56,6 +56,10 @@ impl Workload for Convergence {
 
     fn summary(&self) -> &'static str {
         "writes registers on all nodes; checks that the replicas agree at the end"
+    }
+
+    fn requires(&self) -> &'static [Capability] {
+        &[Capability::Registers, Capability::ReplicaReads]
     }
 
     fn settings(&self) -> &'static [Setting] {

@@ -12,7 +12,7 @@ use rand::Rng;
 
 use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, each_thread, from_fn_while};
-use crate::workload::{Workload, WorkloadOptions};
+use crate::workload::{Capability, Workload, WorkloadOptions};
 
 /// Using several counters exposes increments that are applied to the wrong one.
 const COUNTERS: u32 = 4;
@@ -43,6 +43,10 @@ impl Workload for Counter {
 
     fn summary(&self) -> &'static str {
         "increments and reads counters; checks that each increment applies exactly once"
+    }
+
+    fn requires(&self) -> &'static [Capability] {
+        &[Capability::Counters]
     }
 
     fn generator(&self, _options: &WorkloadOptions) -> Box<dyn Generator> {

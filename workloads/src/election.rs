@@ -13,7 +13,7 @@ use checkers::{Checker, Value};
 
 use crate::client::Op;
 use crate::generator::{Generator, GeneratorExt, each_thread, repeat};
-use crate::workload::{Workload, WorkloadOptions};
+use crate::workload::{Capability, Workload, WorkloadOptions};
 
 /// The maximum number of attempts per client in the final phase.
 const FINAL_TRIES: u64 = 50;
@@ -33,6 +33,14 @@ impl Workload for Election {
 
     fn summary(&self) -> &'static str {
         "asks every node for the leader; checks that no term has two leaders"
+    }
+
+    fn requires(&self) -> &'static [Capability] {
+        &[Capability::Election]
+    }
+
+    fn stores_data(&self) -> bool {
+        false
     }
 
     fn generator(&self, _options: &WorkloadOptions) -> Box<dyn Generator> {

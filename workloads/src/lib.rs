@@ -57,5 +57,20 @@ struct HowToWriteAWorkload;
 
 pub use client::{Client, Op, Outcome};
 pub use generator::{Context, Generator, GeneratorExt, Next, Thread};
-pub use registry::{all, by_name};
-pub use workload::{Setting, Workload, WorkloadOptions};
+pub use registry::{all, by_name, supported_by};
+pub use workload::{Capability, Setting, Workload, WorkloadOptions};
+
+/// Every workload. Add new ones at the end: among workloads with the same requirements, the first
+/// can be a target's default.
+const WORKLOADS: &[fn() -> Box<dyn Workload>] = &[
+    registry::build::<register::Register>,
+    registry::build::<set::Set>,
+    registry::build::<counter::Counter>,
+    registry::build::<queue::ConfigurableQueue>,
+    registry::build::<append::Append>,
+    registry::build::<watch::WatchWorkload>,
+    registry::build::<convergence::Convergence>,
+    registry::build::<lock::Lock>,
+    registry::build::<locks::Locks>,
+    registry::build::<election::Election>,
+];

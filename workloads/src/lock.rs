@@ -31,7 +31,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::client::{CRASH, Op};
 use crate::generator::{Context, Generator, Next, Thread, earlier, nanoseconds};
-use crate::workload::{Setting, Workload, WorkloadOptions};
+use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 use final_phase::Holders;
 
 /// The duration of a stall, in thousandths of the lease.
@@ -128,6 +128,10 @@ impl Workload for Lock {
 
     fn summary(&self) -> &'static str {
         "clients contend for one lock while some stall or crash; checks mutual exclusion and progress"
+    }
+
+    fn requires(&self) -> &'static [Capability] {
+        &[Capability::Lock]
     }
 
     fn settings(&self) -> &'static [Setting] {

@@ -16,7 +16,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::client::Op;
 use crate::generator::{Context, Generator, Next, Thread, earlier, nanoseconds};
 use crate::lock::final_phase::Holders;
-use crate::workload::{Setting, Workload, WorkloadOptions};
+use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 
 /// There are few locks, so that clients contend.
 const LOCKS: [&str; 3] = ["a", "b", "c"];
@@ -49,6 +49,10 @@ impl Workload for Locks {
 
     fn summary(&self) -> &'static str {
         "each client acquires two of three locks; checks for deadlocks"
+    }
+
+    fn requires(&self) -> &'static [Capability] {
+        &[Capability::NamedLocks]
     }
 
     fn settings(&self) -> &'static [Setting] {

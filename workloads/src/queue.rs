@@ -12,7 +12,7 @@ use rand::Rng;
 
 use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, Thread, each_thread, sleep};
-use crate::workload::{Setting, Workload, WorkloadOptions};
+use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 
 /// The default wait before draining, which lets the servers agree on their roles.
 const SETTLE: Duration = Duration::from_secs(5);
@@ -32,6 +32,10 @@ impl Workload for Queue {
 
     fn summary(&self) -> &'static str {
         "enqueues and dequeues unique elements; checks that none is lost or duplicated"
+    }
+
+    fn requires(&self) -> &'static [Capability] {
+        &[Capability::Queue]
     }
 
     fn generator(&self, _options: &WorkloadOptions) -> Box<dyn Generator> {
@@ -90,6 +94,10 @@ impl Workload for ConfigurableQueue {
 
     fn summary(&self) -> &'static str {
         Queue.summary()
+    }
+
+    fn requires(&self) -> &'static [Capability] {
+        Queue.requires()
     }
 
     fn settings(&self) -> &'static [Setting] {

@@ -19,7 +19,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, Thread, each_thread, from_fn_while};
-use crate::workload::{Setting, Workload, WorkloadOptions};
+use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 
 /// The parameters of the `register` workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,6 +92,10 @@ impl Workload for Register {
 
     fn summary(&self) -> &'static str {
         "runs reads, writes and compare-and-set on registers; checks linearizability"
+    }
+
+    fn requires(&self) -> &'static [Capability] {
+        &[Capability::Registers]
     }
 
     fn settings(&self) -> &'static [Setting] {

@@ -1,16 +1,9 @@
 //! Looks up workloads by name.
 
-use crate::append::Append;
-use crate::convergence::Convergence;
-use crate::counter::Counter;
-use crate::election::Election;
-use crate::lock::Lock;
-use crate::locks::Locks;
-use crate::queue::ConfigurableQueue;
-use crate::register::Register;
-use crate::set::Set;
-use crate::watch::WatchWorkload;
-use crate::workload::Workload;
+use std::sync::LazyLock;
+
+use crate::WORKLOADS;
+use crate::workload::{Capability, Workload};
 
 /// A registered workload.
 #[derive(Clone, Copy, Debug)]
@@ -21,18 +14,15 @@ pub struct Entry {
     pub build: fn() -> Box<dyn Workload>,
 }
 
-static ALL: [Entry; 10] = [
-    Entry { name: "append", build: || Box::new(Append::default()) },
-    Entry { name: "convergence", build: || Box::new(Convergence::default()) },
-    Entry { name: "counter", build: || Box::new(Counter) },
-    Entry { name: "election", build: || Box::new(Election) },
-    Entry { name: "lock", build: || Box::new(Lock::default()) },
-    Entry { name: "locks", build: || Box::new(Locks::default()) },
-    Entry { name: "queue", build: || Box::new(ConfigurableQueue::default()) },
-    Entry { name: "register", build: || Box::new(Register::default()) },
-    Entry { name: "set", build: || Box::new(Set::default()) },
-    Entry { name: "watch", build: || Box::new(WatchWorkload::default()) },
-];
+static ALL: LazyLock<Vec<Entry>> = LazyLock::new(|| {
+    let mut all: Vec<_> = WORKLOADS.iter().map(|&build| Entry { name: build().name(), build }).collect();
+    all.sort_by_key(|entry| entry.name);
+    all
+});
+
+pub(crate) fn build<W: Workload + Default + 'static>() -> Box<dyn Workload> {
+    Box::<W>::default()
+}
 
 /// Returns all workloads, sorted by name.
 pub fn all() -> &'static [Entry] {
@@ -44,17 +34,37 @@ pub fn by_name(name: &str) -> Option<&'static Entry> {
     ALL.iter().find(|entry| entry.name == name)
 }
 
+/// Returns the names of the workloads that a system with these capabilities can run.
+///
+/// The names follow the order of `capabilities`, so the first capability selects the default workload.
+pub fn supported_by(capabilities: &[Capability]) -> Vec<&'static str> {
+    let rank = |workload: Box<dyn Workload>| {
+        let position = |required| capabilities.iter().position(|capability| capability == required);
+        let positions: Option<Vec<usize>> = workload.requires().iter().map(position).collect();
+        Some((positions?.into_iter().max()?, workload.name()))
+    };
+    let mut ranked: Vec<_> = WORKLOADS.iter().filter_map(|build| rank(build())).collect();
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().map(|(_, name)| name).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn names_are_those_of_the_workloads_and_in_order() {
-        for entry in all() {
-            assert_eq!((entry.build)().name(), entry.name);
-            assert!(by_name(entry.name).is_some());
-        }
-        assert!(all().is_sorted_by_key(|entry| entry.name));
+    fn names_are_unique_and_sorted() {
+        assert!(all().is_sorted_by(|a, b| a.name < b.name));
+        assert!(all().iter().all(|entry| by_name(entry.name).is_some()));
         assert!(by_name("regster").is_none());
+    }
+
+    #[test]
+    fn workload_needs_all_of_its_capabilities() {
+        for entry in all() {
+            let required = (entry.build)().requires();
+            assert!(supported_by(required).contains(&entry.name), "{} requires nothing", entry.name);
+            assert!(!supported_by(&required[1..]).contains(&entry.name), "{}", entry.name);
+        }
     }
 }

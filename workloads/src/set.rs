@@ -11,7 +11,7 @@ use rand::Rng;
 
 use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, each_thread, repeat};
-use crate::workload::{Setting, Workload, WorkloadOptions};
+use crate::workload::{Capability, Setting, Workload, WorkloadOptions};
 
 /// The parameters of the `set` workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,6 +74,10 @@ impl Workload for Set {
 
     fn summary(&self) -> &'static str {
         "adds unique elements to a set and reads it; checks that none is lost"
+    }
+
+    fn requires(&self) -> &'static [Capability] {
+        &[Capability::Set]
     }
 
     fn settings(&self) -> &'static [Setting] {

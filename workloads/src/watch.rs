@@ -12,7 +12,7 @@ use checkers::{Checker, Event, EventType, Name, Value};
 
 use crate::client::Op;
 use crate::generator::{Context, Generator, GeneratorExt, Next, Thread, phases, repeat};
-use crate::workload::{Workload, WorkloadOptions};
+use crate::workload::{Capability, Workload, WorkloadOptions};
 
 #[doc(hidden)]
 pub use crate::compat::watch::*;
@@ -39,6 +39,10 @@ impl Workload for WatchWorkload {
 
     fn summary(&self) -> &'static str {
         "watches a key while clients write it; checks that each change arrives once, in order"
+    }
+
+    fn requires(&self) -> &'static [Capability] {
+        &[Capability::Watch]
     }
 
     fn generator(&self, _options: &WorkloadOptions) -> Box<dyn Generator> {

@@ -32,6 +32,34 @@ pub struct Setting {
     pub summary: &'static str,
 }
 
+/// A group of operations that a system supports and a workload requires.
+///
+/// `docs/client-protocol.md` specifies the operations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Capability {
+    /// `read`, `write` and optionally `cas` on named registers.
+    Registers,
+    /// `add` and `read` on one set.
+    Set,
+    /// `increment` and `read` on named counters.
+    Counters,
+    /// `enqueue` and `dequeue` on one queue.
+    Queue,
+    /// `txn`, which atomically reads and appends to lists.
+    Transactions,
+    /// `write` and `watch` on one key with revisions.
+    Watch,
+    /// `final-read` of a register through each node, to compare replicas.
+    ReplicaReads,
+    /// `acquire`, `renew` and `release` on one lock, and `write` to the resource that it protects.
+    Lock,
+    /// `acquire`, `renew` and `release` on several named locks.
+    NamedLocks,
+    /// `leader`, which returns the current leader and term.
+    Election,
+}
+
 /// A generator of operations, together with the checkers for the guarantee under test.
 pub trait Workload: Send + Sync {
     /// Returns the name for `--workload`, such as `register`.
@@ -39,6 +67,19 @@ pub trait Workload: Send + Sync {
 
     /// Returns a one-line description for `stormglass list workloads`.
     fn summary(&self) -> &'static str;
+
+    /// Returns the capabilities that this workload needs. Every target that has them all offers it.
+    ///
+    /// With the empty default, only target files that list the workload by name offer it.
+    fn requires(&self) -> &'static [Capability] {
+        &[]
+    }
+
+    /// Returns whether the operations store data. If not, a late failover cannot lose anything, and
+    /// failpoints on the write path are never reached.
+    fn stores_data(&self) -> bool {
+        true
+    }
 
     /// Returns the settings that [`set`](Workload::set) accepts.
     fn settings(&self) -> &'static [Setting] {

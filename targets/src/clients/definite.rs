@@ -64,7 +64,8 @@ impl ClientError {
         Self::classify(POSTGRES, state, format!("{message} (SQLSTATE {state})"))
     }
 
-    fn classify(table: ErrorTable, error: &str, reason: String) -> Self {
+    /// Classifies `error` by the first matching prefix in `table`.
+    pub(super) fn classify(table: ErrorTable, error: &str, reason: String) -> Self {
         match table.iter().find(|(prefix, _)| error.starts_with(prefix)) {
             Some((_, meaning)) => ClientError { meaning: *meaning, reason },
             None => ClientError { meaning: Doubtful, reason: format!("unclassified: {reason}") },
@@ -73,7 +74,7 @@ impl ClientError {
 }
 
 /// Maps error prefixes to classes. The first match wins.
-type ErrorTable = &'static [(&'static str, ErrorClass)];
+pub(super) type ErrorTable = &'static [(&'static str, ErrorClass)];
 
 /// Redis returns these errors before it executes a command (`processCommand` in `server.c`). Inside a
 /// script they come from the rejected command, and the script's earlier writes remain. The table is

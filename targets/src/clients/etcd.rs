@@ -8,20 +8,50 @@ pub mod members;
 mod txn;
 mod watch;
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use checkers::Value;
 use serde_json::{Value as Json, json};
+use workloads::Capability;
 
 use super::definite::ClientError;
+use super::driver::Driver;
 use super::store::{Connection, Protocol, Request, from_text, to_text};
 use super::stream::TlsConfig;
 use super::web::{HttpRequest, WebConnection};
-use crate::locks::LockService;
+use crate::clients::lock_service::LockService;
 use crate::target::NodeStatus;
+use crate::target::options::Kind;
 use lock::EtcdLock;
 use watch::WatchStream;
+
+pub(crate) const DRIVER: Driver = Driver {
+    name: "etcd",
+    capabilities: &[
+        Capability::Registers,
+        Capability::Set,
+        Capability::Counters,
+        Capability::Transactions,
+        Capability::Watch,
+        Capability::Lock,
+        Capability::NamedLocks,
+        Capability::Election,
+    ],
+    fields: &["prefix"],
+    read_modes: ["linearizable", "serializable"],
+    endpoints: Some(Kind::Etcd),
+    etcd_membership: true,
+    build: |settings| {
+        Arc::new(Etcd {
+            prefix: settings.get("prefix").unwrap_or_default(),
+            serializable_reads: settings.reads == "serializable",
+            ..Etcd::default()
+        })
+    },
+};
 
 /// The key prefix of set elements.
 const SET_PREFIX: &str = "set/";

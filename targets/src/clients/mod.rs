@@ -6,15 +6,19 @@
 //! | Module | Contents |
 //! |---|---|
 //! | [`store`] | requests, and the traits that a protocol implements |
-//! | [`definite`] | which errors prove that a request had no effect |
-//! | [`store_client`] | a workload client on top of any protocol |
-//! | [`redis`], [`etcd`], [`postgres`], [`zookeeper`] | one protocol each |
-//! | [`stream`], [`web`] | TCP, TLS and HTTP connections |
-//! | [`external`] | client programs that users supply |
+//! | [`definite`] | which error means that nothing happened: one table for each system |
+//! | `driver` | what a protocol declares about itself |
+//! | `lock_service` | the trait that a lock implements |
+//! | [`store_client`] | the client of a workload, over any protocol |
+//! | [`redis`], [`etcd`], [`postgres`], [`zookeeper`] | a protocol each, with its locks |
+//! | [`stream`], [`web`] | connections, plain or by TLS; HTTP over them |
+//! | [`external`] | a client that is a program of the user's |
 
 pub mod definite;
+pub(crate) mod driver;
 pub mod etcd;
 pub mod external;
+pub(crate) mod lock_service;
 pub mod postgres;
 pub mod redis;
 pub(crate) mod resp;
@@ -30,3 +34,7 @@ pub use store_client::{Route, StoreClient};
 
 #[doc(hidden)]
 pub use crate::compat::definite::*;
+
+/// Every built-in protocol that a target file can name.
+pub(crate) const DRIVERS: &[&driver::Driver] =
+    &[&redis::DRIVER, &etcd::DRIVER, &postgres::DRIVER, &zookeeper::DRIVER];

@@ -4,18 +4,46 @@
 
 pub mod lock;
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use checkers::Value;
 use tokio::task::JoinHandle;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Config, NoTls, Row};
+use workloads::Capability;
 
 use super::definite::ClientError;
+use super::driver::{ANY_OR_PRIMARY, Driver};
 use super::store::{Connection, Protocol, Request, from_text, to_text};
-use crate::locks::LockService;
+use crate::clients::lock_service::LockService;
 use crate::target::NodeStatus;
 use lock::RowLock;
+
+pub(crate) const DRIVER: Driver = Driver {
+    name: "postgres",
+    capabilities: &[
+        Capability::Registers,
+        Capability::Set,
+        Capability::Counters,
+        Capability::Lock,
+        Capability::NamedLocks,
+    ],
+    fields: &["user", "password", "database"],
+    read_modes: ANY_OR_PRIMARY,
+    endpoints: None,
+    etcd_membership: false,
+    build: |settings| {
+        let default = Postgres::default();
+        let postgres = Postgres {
+            user: settings.get("user").unwrap_or(default.user),
+            password: settings.get("password"),
+            database: settings.get("database").unwrap_or(default.database),
+        };
+        if settings.reads == "primary" { Arc::new(PrimaryOnly(postgres)) } else { Arc::new(postgres) }
+    },
+};
 
 const TABLES: &str = "CREATE TABLE IF NOT EXISTS stormglass_register (key text PRIMARY KEY, value text NOT NULL); \
                       CREATE TABLE IF NOT EXISTS stormglass_set (element text PRIMARY KEY)";
@@ -63,7 +91,7 @@ impl Protocol for Postgres {
 }
 
 /// A PostgreSQL client that never uses standbys.
-pub(crate) struct PrimaryOnly(pub(crate) Postgres);
+struct PrimaryOnly(Postgres);
 
 #[async_trait]
 impl Protocol for PrimaryOnly {
@@ -121,9 +149,6 @@ impl Drop for PostgresConnection {
 #[async_trait]
 impl Connection for PostgresConnection {
     async fn perform(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
-        if !Self::knows(request) {
-            return Err(request.unsupported());
-        }
         let mut done = self.attempt(request).await;
         // The tables are created on first use.
         if let Err(error) = &done
@@ -137,7 +162,7 @@ impl Connection for PostgresConnection {
             }
             done = self.attempt(request).await;
         }
-        done.map_err(client_error)?.ok_or_else(ClientError::cas_mismatch)
+        done.map_err(client_error)?
     }
 
     fn is_open(&self) -> bool {
@@ -152,26 +177,20 @@ impl PostgresConnection {
         Ok(rows.first().and_then(|row| row.try_get(0).ok()).unwrap_or(false))
     }
 
-    /// Whether there is a statement for it.
-    fn knows(request: Request<'_>) -> bool {
-        use Request::{Add, CompareAndSet, Elements, Increment, Read, Write};
-        matches!(
-            request,
-            Read { .. } | Write { .. } | CompareAndSet { .. } | Increment { .. } | Add { .. } | Elements
-        )
-    }
-
-    /// Returns the value read, or `None` if a compare-and-set did not match.
-    async fn attempt(&self, request: Request<'_>) -> Result<Option<Value>, tokio_postgres::Error> {
+    /// Runs the statement for a request. The outer error is a database error, which the caller may retry.
+    async fn attempt(
+        &self,
+        request: Request<'_>,
+    ) -> Result<Result<Value, ClientError>, tokio_postgres::Error> {
         let text = |row: &Row| row.try_get::<_, &str>(0).map(from_text);
         let changed = match request {
             Request::Read { key } => {
                 let rows = self.client.query_typed(READ, &texts(&[key])).await?;
-                return Ok(Some(rows.first().map(text).transpose()?.unwrap_or_default()));
+                return Ok(Ok(rows.first().map(text).transpose()?.unwrap_or_default()));
             }
             Request::Elements => {
                 let rows = self.client.query_typed(ELEMENTS, &[]).await?;
-                return Ok(Some(Value::from(rows.iter().map(text).collect::<Result<Vec<_>, _>>()?)));
+                return Ok(Ok(Value::from(rows.iter().map(text).collect::<Result<Vec<_>, _>>()?)));
             }
             Request::Write { key, value } => {
                 self.client.execute_typed(WRITE, &texts(&[key, &to_text(value)])).await?
@@ -188,9 +207,9 @@ impl PostgresConnection {
                 self.client.execute_typed(ADD, &texts(&[&to_text(element)])).await?;
                 1
             }
-            _ => 0,
+            _ => return Ok(Err(request.unsupported())),
         };
-        Ok((changed > 0).then_some(Value::Nil))
+        Ok((changed > 0).then_some(Value::Nil).ok_or_else(ClientError::cas_mismatch))
     }
 }
 

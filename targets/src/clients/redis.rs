@@ -1,15 +1,45 @@
 //! A client for Redis and compatible servers. Registers are strings, the set is a set, and the queue is
 //! a list.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use checkers::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use workloads::Capability;
 
 use super::definite::ClientError;
+use super::driver::{ANY_OR_PRIMARY, Driver};
 use super::resp::{self, Reply};
 use super::store::{Connection, Protocol, Request, Step, from_text, to_text, with_read_results};
 use super::stream::{Stream, TlsConfig};
 use crate::target::NodeStatus;
+use crate::target::options::Kind;
+
+pub(crate) const DRIVER: Driver = Driver {
+    name: "redis",
+    capabilities: &[
+        Capability::Registers,
+        Capability::Set,
+        Capability::Counters,
+        Capability::Queue,
+        Capability::Transactions,
+        Capability::ReplicaReads,
+    ],
+    fields: &["user", "password", "prefix"],
+    read_modes: ANY_OR_PRIMARY,
+    endpoints: Some(Kind::Redis),
+    etcd_membership: false,
+    build: |settings| {
+        Arc::new(Redis {
+            user: settings.get("user"),
+            password: settings.get("password"),
+            prefix: settings.get("prefix").unwrap_or_default(),
+            primaries_only: settings.reads == "primary",
+            security: None,
+        })
+    },
+};
 
 const SET_KEY: &str = "set";
 const QUEUE_KEY: &str = "queue";

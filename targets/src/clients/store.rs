@@ -5,7 +5,7 @@ use checkers::Value;
 use workloads::Op;
 
 use super::definite::ClientError;
-use crate::locks::LockService;
+use crate::clients::lock_service::LockService;
 use crate::target::NodeStatus;
 
 #[doc(hidden)]
@@ -181,8 +181,19 @@ impl<'a> Request<'a> {
 
     /// Returns the error for a store that does not support this request.
     pub fn unsupported(&self) -> ClientError {
-        let request = format!("{self:?}");
-        let name = request.split([' ', '{']).next().unwrap_or_default().to_lowercase();
+        let name = match self {
+            Request::Read { .. } => "read",
+            Request::Write { .. } => "write",
+            Request::CompareAndSet { .. } => "cas",
+            Request::Add { .. } => "add",
+            Request::Elements => "elements",
+            Request::Increment { .. } => "increment",
+            Request::Enqueue { .. } => "enqueue",
+            Request::Dequeue => "dequeue",
+            Request::Transact { .. } => "txn",
+            Request::Publish { .. } => "publish",
+            Request::Watch { .. } => "watch",
+        };
         ClientError::refused(format!("this store does not support `{name}`"))
     }
 }
@@ -225,6 +236,11 @@ pub trait Protocol: Send + Sync {
         Ok(true)
     }
 
+    /// Returns whether [`Connection::perform_custom`] implements `op`.
+    fn supports_custom(&self, _op: &Op) -> bool {
+        false
+    }
+
     /// Returns a handle to a named lock, or `None` if the system has no locks. Only the lock with the
     /// empty name protects a resource.
     fn lock(&self, _address: &str, _name: &str) -> Option<Box<dyn LockService>> {
@@ -242,6 +258,16 @@ pub trait Connection: Send {
     /// # Errors
     /// The error's class says whether the request may have taken effect.
     async fn perform(&mut self, request: Request<'_>) -> Result<Value, ClientError>;
+
+    /// Performs an operation that has no [`Request`] variant, and returns the value to record.
+    ///
+    /// It is only called if [`Protocol::supports_custom`] accepts `op`. The operation counts as a write.
+    ///
+    /// # Errors
+    /// Fails like [`perform`](Connection::perform).
+    async fn perform_custom(&mut self, op: &Op) -> Result<Value, ClientError> {
+        Err(ClientError::refused(format!("this store does not support `{}`", op.f)))
+    }
 
     /// Returns whether the connection appears open, without sending anything.
     fn is_open(&self) -> bool;

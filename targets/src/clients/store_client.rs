@@ -80,24 +80,30 @@ impl StoreClient {
         }
     }
 
-    async fn perform_with_failover(&mut self, request: Request<'_>) -> Result<Value, ClientError> {
+    /// Performs `op`. `request` is its parsed form, or `None` for a custom operation.
+    async fn perform_with_failover(
+        &mut self,
+        op: &Op,
+        request: Option<Request<'_>>,
+    ) -> Result<Value, ClientError> {
         let deadline = Instant::now() + self.time_limit;
+        let key = request.map_or(op.f.as_str(), |request| request.key());
         let first = match self.route {
             Route::Home | Route::Anywhere => self.home,
             // Try a new key at the current node, which is correct if there is a single primary.
-            Route::Primary => self.served.get(request.key()).copied().unwrap_or(self.current),
+            Route::Primary => self.served.get(key).copied().unwrap_or(self.current),
         };
         self.current = first;
         loop {
-            let error = match self.attempt(request, deadline).await {
+            let error = match self.attempt(op, request, deadline).await {
                 Err(error) if error.meaning == ErrorClass::NotHere && self.route != Route::Home => error,
                 Err(error) if error.meaning == ErrorClass::NotHere && !self.is_connected() => {
                     sleep_until(deadline.min(Instant::now() + PAUSE_AFTER_NO_CONNECTION)).await;
                     return Err(error);
                 }
                 done => {
-                    if self.route == Route::Primary && self.served.get(request.key()) != Some(&self.current) {
-                        self.served.insert(request.key().to_owned(), self.current);
+                    if self.route == Route::Primary && self.served.get(key) != Some(&self.current) {
+                        self.served.insert(key.to_owned(), self.current);
                     }
                     return done;
                 }
@@ -116,7 +122,12 @@ impl StoreClient {
         self.nodes.get(self.current).is_some_and(|server| server.connection.is_some())
     }
 
-    async fn attempt(&mut self, request: Request<'_>, deadline: Instant) -> Result<Value, ClientError> {
+    async fn attempt(
+        &mut self,
+        op: &Op,
+        request: Option<Request<'_>>,
+        deadline: Instant,
+    ) -> Result<Value, ClientError> {
         let Some(server) = self.nodes.get_mut(self.current) else {
             return Err(ClientError::unsent("the cluster has no such node"));
         };
@@ -133,7 +144,11 @@ impl StoreClient {
                 }
             },
         };
-        let answer = match timeout_at(deadline, connection.perform(request)).await {
+        let call = match request {
+            Some(request) => connection.perform(request),
+            None => connection.perform_custom(op),
+        };
+        let answer = match timeout_at(deadline, call).await {
             Ok(answer) => answer,
             Err(_) => Err(ClientError::unanswered(format!(
                 "no response from {} within {} ms",
@@ -152,24 +167,29 @@ impl StoreClient {
 #[async_trait]
 impl Client for StoreClient {
     async fn invoke(&mut self, op: &Op) -> Outcome {
-        let Some(request) = Request::of(op) else {
+        let request = Request::of(op);
+        if request.is_none() && !self.protocol.supports_custom(op) {
             return Outcome::Fail(Value::from(format!(
                 "this store does not support `{}` with {}",
                 op.f, op.value
             )));
-        };
-        match (self.perform_with_failover(request).await, request) {
-            (Ok(found), Request::Read { key }) => Outcome::Ok(Value::pair(key, found)),
+        }
+        let is_read_only = request.is_some_and(|request| request.is_read_only());
+        match (self.perform_with_failover(op, request).await, request) {
+            (Ok(found), Some(Request::Read { key })) => Outcome::Ok(Value::pair(key, found)),
             (
                 Ok(found),
-                Request::Elements
-                | Request::Dequeue
-                | Request::Transact { .. }
-                | Request::Publish { .. }
-                | Request::Watch { .. },
+                None
+                | Some(
+                    Request::Elements
+                    | Request::Dequeue
+                    | Request::Transact { .. }
+                    | Request::Publish { .. }
+                    | Request::Watch { .. },
+                ),
             ) => Outcome::Ok(found),
             (Ok(_), _) => Outcome::Ok(op.value.clone()),
-            (Err(error), _) if error.meaning == ErrorClass::Doubtful && !request.is_read_only() => {
+            (Err(error), _) if error.meaning == ErrorClass::Doubtful && !is_read_only => {
                 Outcome::Info(Value::from(error.reason))
             }
             (Err(error), _) => Outcome::Fail(Value::from(error.reason)),
@@ -202,6 +222,10 @@ mod tests {
 
     #[async_trait]
     impl Protocol for FakeProtocol {
+        fn supports_custom(&self, op: &Op) -> bool {
+            op.f == *"generate"
+        }
+
         async fn connect(&self, address: &str) -> Result<Box<dyn Connection>, ClientError> {
             if address == "down" {
                 return Err(ClientError::unsent("connection refused"));
@@ -216,6 +240,10 @@ mod tests {
 
     #[async_trait]
     impl Connection for FakeConnection {
+        async fn perform_custom(&mut self, _: &Op) -> Result<Value, ClientError> {
+            (self.answers)(&self.address)
+        }
+
         async fn perform(&mut self, _: Request<'_>) -> Result<Value, ClientError> {
             self.asked.lock().unwrap().push(self.address.clone());
             (self.answers)(&self.address)
@@ -239,6 +267,24 @@ mod tests {
         let read = client.invoke(&Op::new("read", Value::pair("r", Value::Nil))).await;
         let asked = asked.lock().unwrap().clone();
         (write, read, asked)
+    }
+
+    #[tokio::test]
+    async fn custom_operation_counts_as_a_write() {
+        let answers = |address: &str| match address {
+            "up" => Ok(Value::Int(5)),
+            _ => Err(ClientError::unanswered("timeout")),
+        };
+        for (address, f, expected) in [
+            ("up", "generate", Outcome::Ok(Value::Int(5))),
+            ("hung", "generate", Outcome::Info("timeout".into())),
+            ("up", "drop", Outcome::Fail("this store does not support `drop` with 1".into())),
+        ] {
+            let protocol = Arc::new(FakeProtocol { answers, asked: Arc::default() });
+            let nodes = [(Name::from(address), address.to_owned())];
+            let mut client = StoreClient::new(protocol, nodes, 0, Route::Home, Duration::from_secs(10));
+            assert_eq!(client.invoke(&Op::new(f, 1)).await, expected);
+        }
     }
 
     #[tokio::test]

@@ -6,17 +6,38 @@
 pub mod lock;
 mod wire;
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use checkers::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use workloads::Capability;
 
 use super::definite::{ClientError, ErrorClass};
+use super::driver::Driver;
 use super::store::{Connection, Protocol, Request, from_text, to_text};
-use crate::locks::LockService;
+use crate::clients::lock_service::LockService;
 use crate::target::NodeStatus;
 use lock::ZooKeeperLock;
 use wire::{Code, CreateMode, Node, Session};
+
+pub(crate) const DRIVER: Driver = Driver {
+    name: "zookeeper",
+    capabilities: &[
+        Capability::Registers,
+        Capability::Set,
+        Capability::Counters,
+        Capability::Lock,
+        Capability::NamedLocks,
+        Capability::Election,
+    ],
+    fields: &[],
+    read_modes: ["plain", "sync"],
+    endpoints: None,
+    etcd_membership: false,
+    build: |settings| Arc::new(ZooKeeper { sync: settings.reads == "sync" }),
+};
 
 /// The parent of the set's elements.
 const SET: &str = "/set";

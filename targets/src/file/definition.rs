@@ -12,6 +12,7 @@ use super::client::ClientDefinition;
 use super::fields::{Field, FileError, Location, Source, Table, Text};
 use super::node::{NodeDefinition, node_name};
 use super::probes::Primary;
+use super::template::Peers;
 
 const MAX_NODES: i64 = 1000;
 const MAX_NAME_BYTES: usize = 40;
@@ -69,17 +70,6 @@ pub struct OptionDefinition {
     pub values: Vec<String>,
     /// Whether the value must be kept out of stored runs.
     pub secret: bool,
-}
-
-/// The format of `{{ peers }}`.
-#[derive(Debug)]
-pub struct Peers {
-    /// The template for one peer, with the variable `peer`.
-    pub each: Text,
-    /// The separator between peers.
-    pub join: String,
-    /// Whether the list includes the node itself.
-    pub with_self: bool,
 }
 
 impl Definition {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use checkers::Value;
 use minijinja::value::{Serde, Value as Named};
+use workloads::Capability;
 
 use super::fields::{Field, FileError, Table, Text};
 use super::probes::response_variables;
@@ -83,11 +84,9 @@ impl Rules {
     pub fn workloads(&self) -> Vec<&'static str> {
         let register = self.read.is_some() && self.write.is_some();
         let set = self.add.is_some() && self.elements.is_some();
-        [(register, "register"), (set, "set")]
-            .into_iter()
-            .filter(|(can, _)| *can)
-            .map(|(_, name)| name)
-            .collect()
+        let capabilities =
+            register.then_some(Capability::Registers).into_iter().chain(set.then_some(Capability::Set));
+        workloads::supported_by(&capabilities.collect::<Vec<_>>())
     }
 
     fn rule(&self, request: Request<'_>) -> Option<&Rule> {

@@ -37,7 +37,7 @@ use workloads::Client;
 use crate::clients::external::{self, ExternalClient, Hello};
 use crate::clients::store_client::StoreClient;
 use crate::endpoints::Kind;
-use crate::locks::{LockClient, StoreAndLock};
+use crate::locks::StoreAndLock;
 use crate::membership::Membership;
 use crate::target::{
     Bug, FileContent, NodeAddress, NodeFile, NodeStatus, OptionError, ProcessSpec, Program, READY_WITHIN,
@@ -242,13 +242,9 @@ impl FileTarget {
         let nodes = nodes.into_iter().map(|(name, address, _)| (name, address));
         let command = match transport {
             Transport::Store(protocol) => {
-                let (locks, time_limit) = (Arc::clone(&protocol), options.op_timeout);
-                let store = StoreClient::new(protocol, nodes, home, route, time_limit);
-                let make = move |name: &str| {
-                    let lock = locks.lock(&address, name)?;
-                    Some(LockClient::new(lock, time_limit).named(process.to_string()))
-                };
-                let client = StoreAndLock::new(Box::new(store), Box::new(make));
+                let store = StoreClient::new(Arc::clone(&protocol), nodes, home, route, options.op_timeout);
+                let client =
+                    StoreAndLock::with_protocol_locks(store, protocol, address, process, options.op_timeout);
                 return Ok(FileClient::Store(Box::new(client)));
             }
             Transport::Program(command) => command,
@@ -367,7 +363,7 @@ impl Target for FileTarget {
     }
 
     fn elsewhere(&self) -> Option<Kind> {
-        self.definition.client.elsewhere()
+        self.definition.client.endpoint_kind()
     }
 
     fn options(&self) -> Vec<TargetOption<'_>> {

@@ -7,7 +7,6 @@ use checkers::Name;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value};
 
-use super::definition::Peers;
 use super::fields::{FileError, Text};
 use crate::target::NodeAddress;
 
@@ -67,6 +66,17 @@ impl Templates {
             .map(|_| ())
             .map_err(|error| template_error(text, &error, &Value::UNDEFINED))
     }
+}
+
+/// The format of `{{ peers }}`.
+#[derive(Debug)]
+pub struct Peers {
+    /// The template for one peer, with the variable `peer`.
+    pub each: Text,
+    /// The separator between peers.
+    pub join: String,
+    /// Whether the list includes the node itself.
+    pub with_self: bool,
 }
 
 /// The variables available to a template.

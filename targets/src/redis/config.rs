@@ -56,13 +56,10 @@ pub(super) struct Settings {
 
 impl Settings {
     pub(super) fn read(options: &TargetOptions) -> Result<Self, OptionError> {
-        let given = |name: &str| {
-            options.options.iter().rfind(|(known, _)| known == name).map(|(_, value)| value.as_str())
-        };
         let reject = |reason: String| Err(OptionError { reason });
         let nodes = options.nodes;
         let default = if nodes == 1 { Topology::Single } else { Topology::Sentinel };
-        let topology = choice("topology", given("topology"), TOPOLOGIES, default)?;
+        let topology = choice("topology", options.get("topology"), TOPOLOGIES, default)?;
         match topology {
             Topology::Single if nodes > 1 => {
                 return reject(format!("--opt topology=single needs one node, not {nodes}; use --nodes 1"));
@@ -86,7 +83,7 @@ impl Settings {
             _ => {}
         }
         let all = [("primary", Reads::Primary), ("home", Reads::Home)];
-        let reads = choice("reads", given("reads"), &all, Reads::Primary)?;
+        let reads = choice("reads", options.get("reads"), &all, Reads::Primary)?;
         if reads == Reads::Home && topology == Topology::Cluster {
             return reject(
                 "--opt reads=home: a cluster redirects reads to the primary; omit the option".to_owned(),
@@ -99,16 +96,17 @@ impl Settings {
             ("snapshots", Persistence::Snapshots),
             ("off", Persistence::None),
         ];
-        let persistence = choice("appendfsync", given("appendfsync"), &all, Persistence::Log("always"))?;
-        let min_replicas = given("min-replicas").unwrap_or("0").parse().map_err(|_| OptionError {
+        let persistence =
+            choice("appendfsync", options.get("appendfsync"), &all, Persistence::Log("always"))?;
+        let min_replicas = options.get("min-replicas").unwrap_or("0").parse().map_err(|_| OptionError {
             reason: format!(
                 "--opt min-replicas={}: expected a number",
-                given("min-replicas").unwrap_or_default()
+                options.get("min-replicas").unwrap_or_default()
             ),
         })?;
-        let down_after = parse_duration(given("down-after").unwrap_or("1s"))
+        let down_after = parse_duration(options.get("down-after").unwrap_or("1s"))
             .map_err(|error| OptionError { reason: format!("--opt down-after: {error}") })?;
-        let binary = resolve_program(given("binary").unwrap_or("redis-server"));
+        let binary = resolve_program(options.get("binary").unwrap_or("redis-server"));
         Ok(Settings { topology, reads, binary, persistence, min_replicas, down_after })
     }
 }

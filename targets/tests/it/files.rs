@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use targets::endpoints::{Endpoints, Kind};
 use targets::file::load;
 use targets::{NodeAddress, Target, TargetOptions};
 
@@ -78,12 +79,6 @@ fn errors_name_the_line_and_the_remedy() {
             "= 7000",
             "= 70000",
             "my-store.toml:4: ports.client: `70000` is not a valid port; expected a number from 1 to 65535",
-        ),
-        (
-            "\"redis\"",
-            "\"reddis\"",
-            "my-store.toml:20: client.protocol: `\"reddis\"` is not a valid value; expected one of: \
-             redis, etcd, postgres, zookeeper, http, json-lines",
         ),
         (
             "{{ node.data }}",
@@ -260,4 +255,42 @@ fn servers_that_may_replicate_are_not_independent() {
         fs::write(&path, &text).unwrap();
         assert_eq!(load(&path).unwrap().has_independent_servers(), is_independent, "{text}");
     }
+}
+
+#[test]
+fn unknown_protocol_error_lists_the_known_ones() {
+    let error = error_of(&VALID.replace("\"redis\"", "\"reddis\""));
+    let (cause, known) = error.split_once("; expected one of: ").unwrap();
+    assert_eq!(cause, "my-store.toml:20: client.protocol: `\"reddis\"` is not a valid value");
+    assert!(known.starts_with("redis, etcd, postgres, zookeeper, "), "{known}");
+    assert!(known.ends_with(", http, json-lines"), "{known}");
+}
+
+#[test]
+fn targets_keep_their_workloads_and_defaults() {
+    const RELEASED: &str = "append convergence counter election lock locks queue register set watch";
+    const ETCD: &str = "register set counter append watch lock locks election";
+    let check = |target: &dyn Target, expected: &str| {
+        let mut names = target.workloads().to_vec();
+        assert_eq!(expected.split(' ').next(), Some(names[0]));
+        names.retain(|name| RELEASED.split(' ').any(|released| released == *name));
+        assert_eq!(names.join(" "), expected, "{}", target.name());
+    };
+    let all = targets::all();
+    for (name, expected) in [
+        ("etcd", ETCD),
+        ("postgres", "register set counter lock locks"),
+        ("primary-backup", "register set election"),
+        ("quorum-kv", "register set convergence"),
+        ("raft-kv", "register set lock locks election"),
+        ("redis", "set register counter queue append election"),
+        ("redis-lock", "lock"),
+        ("zookeeper", "register set counter lock locks election"),
+    ] {
+        check(all.iter().find(|target| target.name() == name).unwrap().as_ref(), expected);
+    }
+    check(&Endpoints::new(Kind::Etcd, &[], 1).unwrap(), ETCD);
+    check(&Endpoints::new(Kind::Redis, &[], 1).unwrap(), "register set counter queue append");
+    check(&load(&examples().join("redis.toml")).unwrap(), "register set counter queue append convergence");
+    check(&load(&examples().join("etcd-v2.toml")).unwrap(), "register set");
 }

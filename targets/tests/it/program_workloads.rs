@@ -38,8 +38,8 @@ fn run_and_check(workload: &str, bug: &str, client: &str) -> (Verdict, String) {
 
     let run =
         WorkloadOptions { concurrency: 4, nodes: 2, compare_and_set: target.compares_and_sets(&options) };
-    let mut load =
-        phases(vec![workload.generator(&run).limit(300).boxed(), workload.final_generator(&run).unwrap()]);
+    let main = workload.generator(&run).limit(300).boxed();
+    let mut load = phases([main].into_iter().chain(workload.final_generator(&run)).collect());
     let mut trace = Simulation::with_clients(run.concurrency).run(&mut load, |call, _| {
         Response::new(Duration::from_millis(3), runtime.block_on(client.invoke(call.op)))
     });

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use checkers::initial::Initial;
 use checkers::{Budget, Checker, Process, Value, Verdict, answers};
-use workloads::{Op, Outcome};
+use workloads::{Capability, Op, Outcome};
 
 mod system;
 
@@ -17,6 +17,7 @@ const PER_FUNCTION: usize = 8;
 
 struct Case {
     name: &'static str,
+    requires: &'static [Capability],
     checkers: Vec<Box<dyn Checker>>,
     steps: Vec<Step>,
 }
@@ -24,7 +25,12 @@ struct Case {
 impl Case {
     fn new(name: &'static str, setup: &[Op]) -> Self {
         let workload = (workloads::by_name(name).unwrap().build)();
-        Case { name, checkers: workload.checkers(), steps: record(workload.as_ref(), setup) }
+        Case {
+            name,
+            requires: workload.requires(),
+            checkers: workload.checkers(),
+            steps: record(workload.as_ref(), setup),
+        }
     }
 
     fn all() -> impl Iterator<Item = Case> {
@@ -138,8 +144,9 @@ fn a_changed_answer_is_never_valid() {
 
 #[test]
 fn a_changed_key_is_never_valid() {
-    let without_keys = ["election", "lock", "queue", "set", "watch"];
-    for case in Case::all().filter(|case| !without_keys.contains(&case.name)) {
+    let without_keys =
+        [Capability::Election, Capability::Lock, Capability::Queue, Capability::Set, Capability::Watch];
+    for case in Case::all().filter(|case| !without_keys.contains(&case.requires[0])) {
         case.assert_detected(|steps, at, answer| {
             with_other_key(answer).map(|other| steps[at].outcome = Outcome::Ok(other))
         });
@@ -174,24 +181,25 @@ fn a_changed_initial_state_is_never_valid() {
         (0..50).map(|key| Op::new(f, value(format!("{prefix}{key}").into()))).collect()
     };
     for empty in Case::all() {
-        let (setup, is_list) = match empty.name {
-            "register" => (keyed("write", "r", |key| Value::pair(key, -7)), false),
-            "counter" => (keyed("increment", "c", |key| Value::pair(key, -7)), false),
-            "set" => (vec![Op::new("add", -7)], true),
-            "queue" => (vec![Op::new("enqueue", -7)], true),
-            "append" => (
+        let (setup, is_list) = match empty.requires {
+            [Capability::Registers] => (keyed("write", "r", |key| Value::pair(key, -7)), false),
+            [Capability::Counters] => (keyed("increment", "c", |key| Value::pair(key, -7)), false),
+            [Capability::Set] => (vec![Op::new("add", -7)], true),
+            [Capability::Queue] => (vec![Op::new("enqueue", -7)], true),
+            [Capability::Transactions] => (
                 keyed("txn", "a", |key| Value::list([Value::list(["append".into(), key, (-7).into()])])),
                 true,
             ),
-            "lock" | "locks" => {
+            [Capability::Lock | Capability::NamedLocks] => {
                 assert_eq!(empty.rejection_reason(&empty.steps, &Initial::of(0)), None);
                 assert!(empty.rejection_reason(&empty.steps, &Initial::of(FOREIGN)).is_some());
                 continue;
             }
-            name => {
+            _ => {
                 assert!(
                     empty.checkers.iter().all(|checker| checker.state().is_none()),
-                    "{name} needs a case"
+                    "{} needs a case",
+                    empty.name
                 );
                 continue;
             }

@@ -15,8 +15,8 @@ use tokio::time::timeout;
 
 use super::{BASE64, Etcd, call, number, unexpected};
 use crate::clients::definite::{ClientError, ErrorClass};
+use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 use crate::clients::web::WebConnection;
-use crate::locks::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 
 /// etcd measures leases in whole seconds and may grant a longer lease than requested.
 const LEASE_SECONDS: u64 = 1;

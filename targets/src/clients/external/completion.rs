@@ -9,8 +9,8 @@ use std::time::Duration;
 use checkers::Value;
 use workloads::{Op, Outcome};
 
+use crate::clients::lock_service::perceived_lease;
 use crate::clients::store::{Request, Step};
-use crate::locks::perceived_lease;
 
 /// What a valid answer looks like, for the error message.
 type Expected = &'static str;

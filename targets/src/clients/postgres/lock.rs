@@ -13,8 +13,8 @@ use tokio_postgres::types::{ToSql, Type};
 
 use super::{Postgres, PostgresConnection, client_error, is_concurrent_creation};
 use crate::clients::definite::{ClientError, ErrorClass};
+use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 use crate::clients::store::Connection;
-use crate::locks::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 
 const TABLES: &str = "CREATE TABLE IF NOT EXISTS stormglass_lock \
                         (id int PRIMARY KEY, holder text, token bigint NOT NULL, until timestamptz NOT NULL); \

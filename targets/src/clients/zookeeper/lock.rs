@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use super::wire::{ANY_VERSION, Code, CreateMode, Session};
 use crate::clients::definite::{ClientError, ErrorClass};
-use crate::locks::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
+use crate::clients::lock_service::{Grant, LockService, ResourceWrite, lock_lost, stale_token};
 
 /// The znode that stores the name of the elected client.
 const LEADER: &str = "/leader";

@@ -1,0 +1,55 @@
+//! The description of a built-in protocol: its name, its settings and what it supports.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use workloads::Capability;
+
+use super::store::Protocol;
+use crate::target::options::Kind;
+
+/// The read modes of a protocol whose only choice is which node to read from.
+pub(crate) const ANY_OR_PRIMARY: [&str; 2] = ["any", "primary"];
+
+/// A built-in protocol. Its [`Protocol::status`] must report whether a node is primary.
+#[derive(Debug)]
+pub(crate) struct Driver {
+    /// The value of `protocol` in a target file.
+    pub(crate) name: &'static str,
+    /// The supported operations. The first capability selects the default workload.
+    pub(crate) capabilities: &'static [Capability],
+    /// The optional string fields that the protocol adds to `[client]`.
+    pub(crate) fields: &'static [&'static str],
+    /// The values of `reads`, with the default first. `primary` also routes requests to the primary.
+    pub(crate) read_modes: [&'static str; 2],
+    /// The protocol to use with `--endpoint`, if that is supported.
+    pub(crate) endpoints: Option<Kind>,
+    /// Whether the servers implement etcd's cluster API, which `[membership]` uses.
+    pub(crate) etcd_membership: bool,
+    pub(crate) build: fn(&Settings) -> Arc<dyn Protocol>,
+}
+
+impl Driver {
+    /// Returns the capabilities of a client that may be redirected, and so cannot compare replicas.
+    pub(crate) fn without_replica_reads(&self) -> Vec<Capability> {
+        self.capabilities
+            .iter()
+            .copied()
+            .filter(|capability| *capability != Capability::ReplicaReads)
+            .collect()
+    }
+}
+
+/// The rendered `[client]` settings for one node.
+pub(crate) struct Settings {
+    /// The values of those [`Driver::fields`] that the file sets.
+    pub(crate) fields: BTreeMap<&'static str, String>,
+    /// One of [`Driver::read_modes`].
+    pub(crate) reads: &'static str,
+}
+
+impl Settings {
+    pub(crate) fn get(&self, field: &str) -> Option<String> {
+        self.fields.get(field).cloned()
+    }
+}
