@@ -399,7 +399,7 @@ impl Target for FileTarget {
             }
             // An explicit path suggests that the user does not want the packaged program.
             let advice = format!("; install the package `{package}`");
-            let advice = if program.contains('/') { "" } else { advice.as_str() };
+            let advice = if program.contains('/') && !program.contains("/*/") { "" } else { advice.as_str() };
             Some(format!("cannot find `{program}`{advice}"))
         });
         missing.or_else(|| match self.spec(&self.node("n1"), &scope).ok()?.program {

@@ -145,7 +145,13 @@ impl StopSignal {
 }
 
 /// Returns whether a program exists. A name without a slash is looked up in `PATH`.
+///
+/// In a path, one directory may be `*`, which matches any name.
 pub fn is_installed(program: &str) -> bool {
+    if let Some((parent, rest)) = program.split_once("/*/") {
+        let mut entries = std::fs::read_dir(format!("{parent}/")).into_iter().flatten().flatten();
+        return entries.any(|entry| entry.path().join(rest).exists());
+    }
     if program.contains('/') {
         return Path::new(program).exists();
     }
@@ -182,6 +188,16 @@ mod tests {
 
     use super::*;
     use crate::TargetOptions;
+
+    #[test]
+    fn wildcard_matches_any_installed_version() {
+        let dir = tempfile::tempdir().unwrap();
+        let pattern = format!("{}/*/server", dir.path().display());
+        std::fs::create_dir(dir.path().join("17")).unwrap();
+        assert!(!is_installed(&pattern));
+        File::create(dir.path().join("17/server")).unwrap();
+        assert!(is_installed(&pattern));
+    }
 
     #[test]
     fn relative_program_path_is_made_absolute() {

@@ -24,9 +24,7 @@ pub fn examples() -> PathBuf {
 
 /// Returns whether a program is installed. If not, the caller skips its test.
 pub fn have(program: &str, package: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = program.contains('/') && Path::new(program).exists()
-        || std::env::split_paths(&path).any(|node_dir| node_dir.join(program).exists());
+    let found = targets::target::is_installed(program);
     if !found {
         println!("skipped: there is no {program}; the package {package} has it");
     }
@@ -35,7 +33,7 @@ pub fn have(program: &str, package: &str) -> bool {
 
 /// Returns whether PostgreSQL is installed and can run as a non-root user.
 pub fn postgres_can_run() -> bool {
-    if !have("/usr/lib/postgresql/15/bin/postgres", "postgresql-15") {
+    if !have("/usr/lib/postgresql/*/bin/postgres", "postgresql") {
         return false;
     }
     let user = ["--user", "--map-user=1000", "true"];
