@@ -22,11 +22,18 @@ pub fn examples() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("examples")
 }
 
+/// Reports a skipped test, or fails it if `STORMGLASS_REQUIRE_SERVERS=1`.
+fn skip(reason: &str) {
+    let required = std::env::var_os("STORMGLASS_REQUIRE_SERVERS").is_some_and(|value| value == "1");
+    assert!(!required, "{reason} (STORMGLASS_REQUIRE_SERVERS=1)");
+    println!("skipped: {reason}");
+}
+
 /// Returns whether a program is installed. If not, the caller skips its test.
 pub fn have(program: &str, package: &str) -> bool {
     let found = targets::target::is_installed(program);
     if !found {
-        println!("skipped: there is no {program}; the package {package} has it");
+        skip(&format!("cannot find {program}; install the package {package}"));
     }
     found
 }
@@ -39,7 +46,7 @@ pub fn postgres_can_run() -> bool {
     let user = ["--user", "--map-user=1000", "true"];
     let can = Command::new("unshare").args(user).status().is_ok_and(|status| status.success());
     if !can {
-        println!("skipped: PostgreSQL wants another user than root, and user namespaces are not allowed");
+        skip("PostgreSQL needs a non-root user, and user namespaces are unavailable");
     }
     can
 }
@@ -187,6 +194,24 @@ impl<T> Cluster<T> {
         }
     }
 
+    /// Stops a server that will not be restarted.
+    ///
+    /// PostgreSQL gets time to exit, because after SIGKILL only a restart frees its shared memory.
+    pub fn stop(&mut self, node: usize) {
+        let is_postgres =
+            self.dir.path().join(self.nodes[node].name.as_str()).join("data/db/PG_VERSION").exists();
+        if let Some(server) = self.servers[node].as_mut().filter(|_| is_postgres) {
+            let deadline = Instant::now() + LIMIT;
+            while matches!(server.try_wait(), Ok(None)) && Instant::now() < deadline {
+                let _ = kill(Pid::from_raw(server.id() as i32), Signal::SIGQUIT);
+                std::thread::sleep(Duration::from_millis(20));
+            }
+            // The PID of a reaped process may be reused, so it must not be signalled again.
+            self.servers[node].take_if(|server| matches!(server.try_wait(), Ok(Some(_))));
+        }
+        self.kill(node);
+    }
+
     /// Kills a node's server and waits for it to exit.
     pub fn kill(&mut self, node: usize) {
         if self.servers[node].is_some() {
@@ -200,7 +225,7 @@ impl<T> Cluster<T> {
 
 impl<T> Drop for Cluster<T> {
     fn drop(&mut self) {
-        (0..self.servers.len()).for_each(|node| self.kill(node));
+        (0..self.servers.len()).for_each(|node| self.stop(node));
     }
 }
 

@@ -75,7 +75,7 @@ async fn a_postgres_standby_is_not_read() {
     let mut client = cluster.client(0, TIMEOUT).await;
     assert_eq!(register(&mut *client, "write", 1).await, holds(1));
     assert_eq!(register(&mut *client, "read", Value::Nil).await, holds(1));
-    cluster.kill(1);
+    cluster.stop(1);
     let mut client = cluster.client(0, Duration::from_millis(100)).await;
     assert!(matches!(register(&mut *client, "read", Value::Nil).await, Outcome::Fail(_)));
 }
