@@ -6,13 +6,13 @@
 //! | Module | Contents |
 //! |---|---|
 //! | [`store`] | requests, and the traits that a protocol implements |
-//! | [`definite`] | which error means that nothing happened: one table for each system |
+//! | [`definite`] | which errors prove that a request had no effect |
 //! | `driver` | what a protocol declares about itself |
 //! | `lock_service` | the trait that a lock implements |
-//! | [`store_client`] | the client of a workload, over any protocol |
-//! | [`redis`], [`etcd`], [`postgres`], [`zookeeper`] | a protocol each, with its locks |
-//! | [`stream`], [`web`] | connections, plain or by TLS; HTTP over them |
-//! | [`external`] | a client that is a program of the user's |
+//! | [`store_client`] | a workload client on top of any protocol |
+//! | [`redis`], [`etcd`], [`postgres`], [`zookeeper`] | one protocol each |
+//! | [`stream`], [`web`] | TCP, TLS and HTTP connections |
+//! | [`external`] | client programs that users supply |
 
 pub mod definite;
 pub(crate) mod driver;

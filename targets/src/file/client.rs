@@ -78,7 +78,7 @@ impl ClientDefinition {
     pub fn read(field: &Field) -> Result<Self, FileError> {
         let table = field.table()?;
         let protocol = ProtocolDefinition::read(&table)?;
-        let address = table.required("address", "such as \"{{ node.client_ip }}:6379\"")?.text()?;
+        let address = table.required("address", "for example \"{{ node.client_ip }}:6379\"")?.text()?;
         let route = if table.flag("anywhere")? { Route::Anywhere } else { Route::Home };
         Ok(ClientDefinition { address, route, reads: table.text("reads")?, protocol })
     }
