@@ -210,8 +210,11 @@ fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPlan, PlanErr
 fn has_no_effect(class: FaultClass, args: &RunArgs, target: &dyn Target) -> bool {
     match class {
         FaultClass::Network => target.has_independent_servers(),
-        // Servers reach failpoints when they write, and this workload only queries the leader.
-        FaultClass::Failpoint => args.workload.as_deref() == Some("election"),
+        // Servers reach failpoints only when they write.
+        FaultClass::Failpoint => {
+            let workload = args.workload.as_deref().and_then(workloads::by_name);
+            workload.is_some_and(|entry| !(entry.build)().stores_data())
+        }
         _ => false,
     }
 }

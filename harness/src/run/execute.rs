@@ -12,7 +12,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::task::LocalSet;
 use workloads::generator::per_second;
-use workloads::{Generator, GeneratorExt};
+use workloads::{Capability, Generator, GeneratorExt};
 
 use super::cpu_usage::Stopwatch;
 use super::load::{Load, LoadError, LoadOptions, compared};
@@ -277,8 +277,7 @@ impl Phases<'_> {
 
         self.phase("recovery");
         let recovered = self.recover(&mut load, generator, &unhealed.lost).await?;
-        // An election stores nothing that a late failover could lose.
-        if recovered && workload.name() != "election" {
+        if recovered && workload.stores_data() {
             self.settle(&settled, &unhealed.lost).await;
         }
 
@@ -352,7 +351,7 @@ impl Phases<'_> {
                     options: self.plan.options.clone(),
                     links: Arc::clone(self.links),
                     concurrency: self.plan.concurrency,
-                    ask_for_leaders: self.plan.workload.name() == "election"
+                    ask_for_leaders: self.plan.workload.requires() == [Capability::Election]
                         && self.plan.target.tells_leaders(),
                 },
             ),
