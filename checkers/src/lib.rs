@@ -56,6 +56,7 @@ pub mod registry;
 pub mod sequential;
 pub mod staleness;
 pub mod stats;
+mod text;
 pub mod transactions;
 pub mod value;
 pub mod verdict;

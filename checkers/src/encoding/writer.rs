@@ -7,7 +7,7 @@ use super::{
     Entries, FALSE, FIRST_INLINE, FLOAT, INLINE_BIAS, INT_16, INT_32, INT_64, Items, LIST, LIST_LONG,
     LONG_HEADER, MAP, MAP_LONG, NIL, SHORT_HEADER, STR, STR_LONG, TRUE, ValueRef,
 };
-use crate::formats::shortened;
+use crate::text::shortened;
 use crate::value::Value;
 
 /// 2^53: beyond it, not every integer is a float.

@@ -7,8 +7,8 @@ use super::{
 };
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::{Event, EventType, Extra, Name, Process};
-use crate::formats::shortened;
 use crate::hash::FastHash;
+use crate::text::shortened;
 
 enum Doing {
     Idle,
