@@ -29,7 +29,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // As many threads as there are, and an end to everything.
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let budget = Budget { max_steps: 100_000_000, threads, ..Budget::default() };
-    let judgement = check_guarded(checker.as_ref(), &history, &budget);
-    println!("{format}: {} ({}) {}", judgement.verdict, judgement.algorithm, judgement.reason);
+    let result = check_guarded(checker.as_ref(), &history, &budget);
+    println!("{format}: {} ({}) {}", result.verdict, result.algorithm, result.reason);
     Ok(())
 }

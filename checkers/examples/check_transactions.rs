@@ -19,13 +19,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let history = formats::read(Format::Edn, HISTORY.as_bytes())?;
     for model in ["serializable", "snapshot-isolation"] {
         let promise = Promise::models(&[model])?;
-        let judgement = ListAppend { promise }.check(&history, &Budget::default());
-        println!("{model}: {}. {}", judgement.verdict, judgement.reason);
+        let result = ListAppend { promise }.check(&history, &Budget::default());
+        println!("{model}: {}. {}", result.verdict, result.reason);
     }
     // Decided completely, whatever the anomalies are called.
     for level in [Level::Serializable, Level::SnapshotIsolation, Level::ReadAtomic] {
-        let judgement = Isolation::new(level, Holds::Lists).check(&history, &Budget::default());
-        println!("{}: {} ({})", level.name(), judgement.verdict, judgement.algorithm);
+        let result = Isolation::new(level, Holds::Lists).check(&history, &Budget::default());
+        println!("{}: {} ({})", level.name(), result.verdict, result.algorithm);
     }
     Ok(())
 }

@@ -8,13 +8,13 @@ use checkers::{
 };
 
 /// Every answered operation was answered in time.
-struct Prompt {
+struct LatencyLimit {
     limit_ns: u64,
 }
 
-impl Checker for Prompt {
+impl Checker for LatencyLimit {
     fn name(&self) -> &str {
-        "prompt"
+        "latency-limit"
     }
 
     fn check(&self, history: &History, _: &Budget<'_>) -> CheckResult {
@@ -31,12 +31,12 @@ impl Checker for Prompt {
             }
         }
         // Nothing to judge is never `valid`.
-        let judgement = match (answered, late.is_empty()) {
+        let result = match (answered, late.is_empty()) {
             (0, _) => CheckResult::unknown(algorithm, "no operation was answered"),
             (_, true) => CheckResult::valid(algorithm),
             (_, false) => CheckResult::invalid(algorithm, late.into_iter().map(Evidence::Finding).collect()),
         };
-        judgement.with("answered", answered)
+        result.with("answered", answered)
     }
 }
 
@@ -47,7 +47,7 @@ fn main() -> Result<(), checkers::HistoryError> {
         Event::new(1_500_000_000, process, EventType::Ok, "read", 7),
     ])?;
     // Guarded: were it to panic, that would be `unknown`.
-    let judgement = check_guarded(&Prompt { limit_ns: 1_000_000_000 }, &history, &Budget::default());
-    println!("{}: {}", judgement.verdict, judgement.reason);
+    let result = check_guarded(&LatencyLimit { limit_ns: 1_000_000_000 }, &history, &Budget::default());
+    println!("{}: {}", result.verdict, result.reason);
     Ok(())
 }

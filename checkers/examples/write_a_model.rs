@@ -79,7 +79,7 @@ fn main() -> Result<(), checkers::HistoryError> {
         event(3, 1, EventType::Invoke, Value::Nil),
         event(4, 1, EventType::Ok, true.into()),
     ])?;
-    let judgement = Linearizability::new(Switch).check(&history, &Budget::default());
-    println!("{}: {}", judgement.verdict, judgement.reason);
+    let result = Linearizability::new(Switch).check(&history, &Budget::default());
+    println!("{}: {}", result.verdict, result.reason);
     Ok(())
 }

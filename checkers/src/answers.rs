@@ -64,14 +64,14 @@ pub fn compare(
     request: &Value,
     answer: &Value,
 ) -> Result<(), Mismatch> {
-    let mut tape = Vec::with_capacity(128);
-    let mut encode = |value| match ValueWriter::new(&mut tape).value(value) {
-        Ok(()) => Ok(tape.len()),
+    let mut buffer = Vec::with_capacity(128);
+    let mut encode = |value| match ValueWriter::new(&mut buffer).value(value) {
+        Ok(()) => Ok(buffer.len()),
         Err(error) => Err(Mismatch::new(format!("the value of `{f}` cannot be recorded: {error}"))),
     };
     let middle = encode(request)?;
     encode(answer)?;
-    let (request, answer) = (ValueRef::new(&tape[..middle]), ValueRef::new(&tape[middle..]));
+    let (request, answer) = (ValueRef::new(&buffer[..middle]), ValueRef::new(&buffer[middle..]));
     checkers.iter().try_for_each(|checker| checker.compare_answer(f, request, answer))
 }
 
@@ -122,32 +122,32 @@ pub(crate) fn transaction(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) 
 #[inline]
 pub(crate) fn same_steps(request: ValueRef<'_>, answer: ValueRef<'_>) -> bool {
     match (request.as_list(), answer.as_list()) {
-        (Some(asked), Some(answered)) => {
-            asked.len() == answered.len()
-                && asked
-                    .zip(answered)
-                    .all(|(asked, answered)| answered.fills(asked) || same_step(asked, answered))
+        (Some(requested), Some(returned)) => {
+            requested.len() == returned.len()
+                && requested
+                    .zip(returned)
+                    .all(|(requested, returned)| returned.fills(requested) || same_step(requested, returned))
         }
-        (_, answered) => request.is_nil() && answered.is_some(),
+        (_, returned) => request.is_nil() && returned.is_some(),
     }
 }
 
-fn same_step(asked: ValueRef<'_>, answered: ValueRef<'_>) -> bool {
-    let (Some(mut asked), Some(mut answered)) = (asked.as_list(), answered.as_list()) else {
-        return asked == answered;
+fn same_step(requested: ValueRef<'_>, returned: ValueRef<'_>) -> bool {
+    let (Some(mut requested), Some(mut returned)) = (requested.as_list(), returned.as_list()) else {
+        return requested == returned;
     };
-    let f = asked.next();
+    let f = requested.next();
     let reads = matches!(f.and_then(ValueRef::as_str), Some("r" | ":r" | "rp"));
-    f == answered.next()
-        && asked.next() == answered.next()
-        && (reads || asked.next().is_none_or(|value| value.is_nil() || Some(value) == answered.next()))
+    f == returned.next()
+        && requested.next() == returned.next()
+        && (reads || requested.next().is_none_or(|value| value.is_nil() || Some(value) == returned.next()))
 }
 
 /// Names the first step that differs, which a shortened transaction might not show.
 #[cold]
 pub(crate) fn other_steps(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Mismatch {
     const RULE: &str = "repeat the micro-operations in their order, with the values read";
-    let (Some(mut asked), Some(mut answered)) = (request.as_list(), answer.as_list()) else {
+    let (Some(mut requested), Some(mut returned)) = (request.as_list(), answer.as_list()) else {
         let other = if answer.as_list().is_none() { answer } else { request };
         return Mismatch::new(format!(
             "a transaction is a list of micro-operations, not {}",
@@ -155,7 +155,7 @@ pub(crate) fn other_steps(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) 
         ));
     };
     let difference = loop {
-        break match (asked.next(), answered.next()) {
+        break match (requested.next(), returned.next()) {
             (Some(one), Some(other)) if same_step(one, other) => continue,
             (Some(one), Some(other)) => {
                 format!("has {} where the request has {}", shorten(&other), shorten(&one))

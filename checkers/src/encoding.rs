@@ -23,7 +23,10 @@ use crate::value::{Float, Value};
 mod order;
 mod writer;
 
-pub use writer::{Begun, EncodeError, ValueWriter};
+pub use writer::{EncodeError, OpenCollection, ValueWriter};
+
+#[doc(hidden)]
+pub use crate::compat::models::encoding::*;
 
 const NIL: u8 = 0;
 const FALSE: u8 = 1;

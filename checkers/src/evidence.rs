@@ -119,7 +119,7 @@ impl QuotedOperation {
         // An excerpt has completions alone; there each is quoted as if invoked at once.
         let completion =
             completion.or(invocation.filter(|event| !event.is_invoke()).map(|event| (call, event)));
-        let fate = match completion.map(|(_, event)| event.event_type) {
+        let status = match completion.map(|(_, event)| event.event_type) {
             Some(EventType::Ok) => OpStatus::Ok,
             Some(EventType::Fail) => OpStatus::Fail,
             _ => OpStatus::Info,
@@ -131,19 +131,19 @@ impl QuotedOperation {
         let process = invocation.and_then(|event| event.process.number()).unwrap_or(u32::MAX);
         let f = invocation.map(|event| event.f.to_string()).unwrap_or_default();
         let input = invocation.map(|event| unkey(event.value)).unwrap_or_default();
-        let output = completion.filter(|_| fate == OpStatus::Ok).map(|(_, event)| unkey(event.value));
+        let output = completion.filter(|_| status == OpStatus::Ok).map(|(_, event)| unkey(event.value));
         let shown = output.as_ref().filter(|output| !output.is_nil() || input.is_nil()).unwrap_or(&input);
         QuotedOperation {
             call,
-            ret: completion.filter(|_| fate != OpStatus::Info).map(|(at, _)| at),
+            ret: completion.filter(|_| status != OpStatus::Info).map(|(at, _)| at),
             process,
             text: format!("process {process}: {f} {shown}"),
             f,
             input,
             output,
-            fate: fate.as_str().to_owned(),
+            fate: status.as_str().to_owned(),
             call_time: invocation.map_or(0, |event| event.time),
-            ret_time: completion.filter(|_| fate != OpStatus::Info).map(|(_, event)| event.time),
+            ret_time: completion.filter(|_| status != OpStatus::Info).map(|(_, event)| event.time),
         }
     }
 }

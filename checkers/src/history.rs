@@ -21,7 +21,7 @@ pub use crate::compat::history::*;
 const NONE: u32 = u32::MAX;
 /// No node, in [`Head::node`].
 const NO_NAME: u16 = u16::MAX;
-/// Below these bits of [`Head::place`] is an offset.
+/// Below these bits of [`Head::packed`] is an offset.
 const TYPE_SHIFT: u32 = 62;
 const HAS_EXTRA: u64 = 1 << 61;
 const OFFSET: u64 = HAS_EXTRA - 1;
@@ -39,7 +39,7 @@ pub struct History {
     /// For an invocation the position of its completion, for a completion that of its invocation.
     partners: Vec<u32>,
     /// The values, in the order of events.
-    tape: Vec<u8>,
+    values: Vec<u8>,
     /// Names of functions and nodes.
     names: Vec<Name>,
     /// What few events have, in the order of events.
@@ -47,7 +47,7 @@ pub struct History {
     completions_only: bool,
     /// Of a part of a history: where each event stands in the whole. Empty for a whole.
     origins: Vec<u32>,
-    pub(crate) file: file::FileFacts,
+    pub(crate) file: file::FileInfo,
 }
 
 /// All of an event that has a fixed size.
@@ -55,7 +55,7 @@ pub struct History {
 struct Head {
     time: u64,
     /// From the top: type, 2 bits; whether it has an extra, 1 bit; where its value begins on the tape.
-    place: u64,
+    packed: u64,
     process: Process,
     f: u16,
     node: u16,
@@ -92,13 +92,13 @@ impl History {
     #[inline]
     pub fn event(&self, position: usize) -> EventRef<'_> {
         let head = &self.heads[position];
-        let begins = (head.place & OFFSET) as usize;
+        let begins = (head.packed & OFFSET) as usize;
         let ends =
-            self.heads.get(position + 1).map_or(self.tape.len(), |next| (next.place & OFFSET) as usize);
+            self.heads.get(position + 1).map_or(self.values.len(), |next| (next.packed & OFFSET) as usize);
         EventRef {
             time: head.time,
             process: head.process,
-            event_type: match head.place >> TYPE_SHIFT {
+            event_type: match head.packed >> TYPE_SHIFT {
                 0 => EventType::Invoke,
                 1 => EventType::Ok,
                 2 => EventType::Fail,
@@ -106,9 +106,9 @@ impl History {
             },
             f: &self.names[usize::from(head.f)],
             f_number: head.f,
-            value: ValueRef::new(&self.tape[begins..ends]),
+            value: ValueRef::new(&self.values[begins..ends]),
             node: self.names.get(usize::from(head.node)),
-            extra: if head.place & HAS_EXTRA == 0 { None } else { self.extra(position) },
+            extra: if head.packed & HAS_EXTRA == 0 { None } else { self.extra(position) },
         }
     }
 
@@ -116,19 +116,19 @@ impl History {
     #[inline(always)]
     pub(crate) fn brief(&self, position: usize) -> Brief<'_> {
         let head = &self.heads[position];
-        let begins = (head.place & OFFSET) as usize;
+        let begins = (head.packed & OFFSET) as usize;
         let ends =
-            self.heads.get(position + 1).map_or(self.tape.len(), |next| (next.place & OFFSET) as usize);
+            self.heads.get(position + 1).map_or(self.values.len(), |next| (next.packed & OFFSET) as usize);
         Brief {
             process: head.process,
-            event_type: match head.place >> TYPE_SHIFT {
+            event_type: match head.packed >> TYPE_SHIFT {
                 0 => EventType::Invoke,
                 1 => EventType::Ok,
                 2 => EventType::Fail,
                 _ => EventType::Info,
             },
             f_number: head.f,
-            value: ValueRef::new(&self.tape[begins..ends]),
+            value: ValueRef::new(&self.values[begins..ends]),
         }
     }
 
@@ -191,7 +191,7 @@ impl History {
             if head.process.is_nemesis() {
                 return None;
             }
-            if head.place >> TYPE_SHIFT == EventType::Invoke as u64 {
+            if head.packed >> TYPE_SHIFT == EventType::Invoke as u64 {
                 let completion = self.partner(call).map(|at| (at, self.event(at)));
                 return Some(Operation { call, invocation: self.event(call), completion });
             }

@@ -13,11 +13,14 @@ use crate::checker::Budget;
 use crate::encoding::ValueRef;
 use crate::event::Process;
 use crate::history::{History, OpStatus, Operation};
-use crate::linearizability::special::Special;
+use crate::linearizability::special::SpecialResult;
 use crate::models::FailedCas;
 use crate::value::Value;
 
 pub use footprint::{Footprint, Item};
+
+#[doc(hidden)]
+pub use crate::compat::models::model::*;
 
 /// The sequential behaviour of one object.
 pub trait Model: Send + Sync {
@@ -86,7 +89,7 @@ pub trait Model: Send + Sync {
     /// with, the state after it unless it is blind or idle itself. An idle call in flight may be
     /// placed just before a blind or an idle one, where nobody notices it. The default knows none,
     /// which is always right.
-    fn blind_and_idle(&self, _calls: &[Call<Self::Input, Self::Output>]) -> Vec<Blindness> {
+    fn blind_and_idle(&self, _calls: &[Call<Self::Input, Self::Output>]) -> Vec<StateDependence> {
         Vec::new()
     }
 
@@ -100,10 +103,10 @@ pub trait Model: Send + Sync {
     /// not have been in every state to which these calls can lead. Where none was, any order explains
     /// them, and a verdict would mean nothing.
     fn observes(&self, calls: &[Call<Self::Input, Self::Output>]) -> bool {
-        let says = |call: &Call<Self::Input, Self::Output>| {
+        let observes = |call: &Call<Self::Input, Self::Output>| {
             call.output.is_some() && self.requirement(&call.input, call.output.as_ref()).is_some()
         };
-        calls.iter().any(says)
+        calls.iter().any(observes)
     }
 
     /// What a near-linear checker says of the calls on one object, with its name; `None` if there is
@@ -113,7 +116,7 @@ pub trait Model: Send + Sync {
         &self,
         _calls: &[Call<Self::Input, Self::Output>],
         _history: &History,
-    ) -> Option<(&'static str, Special)> {
+    ) -> Option<(&'static str, SpecialResult)> {
         None
     }
 
@@ -123,7 +126,7 @@ pub trait Model: Send + Sync {
         calls: &[Call<Self::Input, Self::Output>],
         history: &History,
         _budget: &Budget<'_>,
-    ) -> Option<(&'static str, Special)> {
+    ) -> Option<(&'static str, SpecialResult)> {
         self.special(calls, history)
     }
 
@@ -149,8 +152,8 @@ pub trait Model: Send + Sync {
     }
 
     /// The three above at once, for models that learn them together, or more.
-    fn foresight(&self, calls: &[Call<Self::Input, Self::Output>]) -> Foresight<Self::State> {
-        Foresight {
+    fn foresight(&self, calls: &[Call<Self::Input, Self::Output>]) -> SearchHints<Self::State> {
+        SearchHints {
             last_needs: self.last_needs(calls),
             blindness: self.blind_and_idle(calls),
             only_from: self.only_from(calls),
@@ -165,7 +168,8 @@ pub trait Model: Send + Sync {
 
     /// The states in which the operation, if its [effect](Self::effect) does not depend, is possible or impossible unlike in
     /// others; pushed onto `told`.
-    fn tells_of(&self, _input: &Self::Input, _output: Option<&Self::Output>, _told: &mut Vec<Self::State>) {}
+    fn tells_of(&self, _input: &Self::Input, _output: Option<&Self::Output>, _states: &mut Vec<Self::State>) {
+    }
 
     /// A state that no operation leaves or tells of. It stands for all others of which none of the
     /// operations at hand tells. `None`, the default, if effects depend on states.
@@ -207,36 +211,36 @@ pub struct RegisterFamily {
 
 /// What a model knows beforehand of an execution of all calls; each field may be empty.
 #[derive(Clone, Debug)]
-pub struct Foresight<S> {
+pub struct SearchHints<S> {
     /// See [`Model::last_needs`].
     pub last_needs: Vec<(S, usize)>,
     /// See [`Model::blind_and_idle`].
-    pub blindness: Vec<Blindness>,
+    pub blindness: Vec<StateDependence>,
     /// See [`Model::only_from`].
     pub only_from: Vec<Option<S>>,
     /// Which states no execution of all calls comes through.
-    pub hopeless: Option<Hopeless<S>>,
+    pub hopeless: Option<DeadStates<S>>,
 }
 
 /// Whether it is certain that no execution of all calls at hand comes through a state. To say no is always right.
 #[derive(Clone)]
-pub struct Hopeless<S>(Arc<dyn Fn(&S) -> bool + Send + Sync>);
+pub struct DeadStates<S>(Arc<dyn Fn(&S) -> bool + Send + Sync>);
 
-impl<S> Hopeless<S> {
+impl<S> DeadStates<S> {
     /// By this function.
-    pub fn new(is: impl Fn(&S) -> bool + Send + Sync + 'static) -> Self {
-        Hopeless(Arc::new(is))
+    pub fn new(is_dead: impl Fn(&S) -> bool + Send + Sync + 'static) -> Self {
+        DeadStates(Arc::new(is_dead))
     }
 
     /// Whether it is certain of `state`.
-    pub fn is(&self, state: &S) -> bool {
+    pub fn contains(&self, state: &S) -> bool {
         (self.0)(state)
     }
 }
 
-impl<S> Debug for Hopeless<S> {
+impl<S> Debug for DeadStates<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Hopeless(..)")
+        f.write_str("DeadStates(..)")
     }
 }
 
@@ -253,7 +257,7 @@ pub enum Effect<S> {
 
 /// See [`Model::blind_and_idle`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Blindness {
+pub enum StateDependence {
     /// What it finds, or what it leaves, depends.
     Sees,
     /// It asks for nothing, and somebody may notice what it leaves.
@@ -286,15 +290,15 @@ pub struct Recorded<'h> {
 impl<'h> Recorded<'h> {
     /// The operation as the history has it.
     pub fn new(operation: &Operation<'h>) -> Self {
-        let fate = operation.status();
+        let status = operation.status();
         Recorded {
             call: operation.call,
             completion: operation.completion.map(|(at, _)| at),
             process: operation.process(),
             f: operation.invocation.f,
             argument: operation.invocation.value,
-            result: operation.completion_event().filter(|_| fate == OpStatus::Ok).map(|event| event.value),
-            fate,
+            result: operation.completion_event().filter(|_| status == OpStatus::Ok).map(|event| event.value),
+            fate: status,
             key: None,
         }
     }

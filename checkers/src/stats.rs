@@ -136,17 +136,17 @@ struct Tally {
 
 impl Tally {
     fn add(&mut self, operation: &Operation<'_>) {
-        let fate = operation.status() as usize;
-        self.counts[fate] += 1;
+        let status = operation.status() as usize;
+        self.counts[status] += 1;
         if let Some(completion) = operation.completion_event() {
-            self.latencies[fate].push(completion.time.saturating_sub(operation.invocation.time));
+            self.latencies[status].push(completion.time.saturating_sub(operation.invocation.time));
         }
     }
 
     fn outcomes(mut self) -> Outcomes {
-        let mut of = |fate: OpStatus| Outcome {
-            count: self.counts[fate as usize],
-            latency: Latency::of(&mut self.latencies[fate as usize]),
+        let mut of = |status: OpStatus| Outcome {
+            count: self.counts[status as usize],
+            latency: Latency::of(&mut self.latencies[status as usize]),
         };
         let (ok, fail, info) = (of(OpStatus::Ok), of(OpStatus::Fail), of(OpStatus::Info));
         Outcomes { count: ok.count + fail.count + info.count, ok, fail, info }
@@ -162,9 +162,9 @@ struct Errors<'h> {
 
 impl<'h> Errors<'h> {
     fn add(&mut self, operation: &Operation<'h>, at: usize, completion: EventRef<'_>, error: &Value) {
-        let (f, fate) = (operation.invocation.f.as_str(), operation.status());
+        let (f, status) = (operation.invocation.f.as_str(), operation.status());
         let full = self.groups.len() >= MAX_KINDS;
-        let group = match self.groups.entry((f, fate, cut(error))) {
+        let group = match self.groups.entry((f, status, cut(error))) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(_) if full => {
                 self.omitted += 1;
@@ -173,7 +173,7 @@ impl<'h> Errors<'h> {
             Entry::Vacant(new) => {
                 let group = ErrorGroup {
                     f: f.to_owned(),
-                    fate: fate.as_str().to_owned(),
+                    fate: status.as_str().to_owned(),
                     error: new.key().2.clone(),
                     count: 0,
                     first: at,
@@ -313,8 +313,8 @@ mod tests {
             event(7_000_000, 0, EventType::Invoke, "read", None),
         ];
         let history = History::new(events).unwrap();
-        let judgement = StatsChecker.check(&history, &Budget::default());
-        assert_eq!(judgement.reason, "none of 2 operations `write` was answered with ok");
+        let result = StatsChecker.check(&history, &Budget::default());
+        assert_eq!(result.reason, "none of 2 operations `write` was answered with ok");
         let stats = Stats::of(&history);
         assert_eq!((stats.all.count, stats.all.ok.count, stats.all.info.count), (4, 1, 1));
         assert_eq!(stats.by_f["read"].ok.latency.unwrap().max_ms, 3.0);

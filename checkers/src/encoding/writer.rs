@@ -25,7 +25,7 @@ pub struct ValueWriter<'t> {
 /// A list or map that is begun and not yet ended.
 #[derive(Debug)]
 #[must_use = "what is begun must be ended"]
-pub struct Begun(usize);
+pub struct OpenCollection(usize);
 
 /// A map has one key twice, or a value is larger than 4 GiB.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -129,10 +129,10 @@ impl<'t> ValueWriter<'t> {
     }
 
     /// A list or a map, whose elements or entries are written next.
-    pub fn begin(&mut self) -> Begun {
+    pub fn begin(&mut self) -> OpenCollection {
         let at = self.bytes.len();
         self.bytes.extend_from_slice(&[0; SHORT_HEADER]);
-        Begun(at)
+        OpenCollection(at)
     }
 
     /// The list is complete, with so many elements.
@@ -140,7 +140,7 @@ impl<'t> ValueWriter<'t> {
     /// # Errors
     /// It is larger than 4 GiB.
     #[inline]
-    pub fn end_list(&mut self, list: Begun, elements: usize) -> Result<(), EncodeError> {
+    pub fn end_list(&mut self, list: OpenCollection, elements: usize) -> Result<(), EncodeError> {
         self.end(list.0, elements, LIST, LIST_LONG)
     }
 
@@ -148,7 +148,7 @@ impl<'t> ValueWriter<'t> {
     ///
     /// # Errors
     /// A key stands twice, or it is larger than 4 GiB.
-    pub fn end_map(&mut self, map: Begun, entries: usize) -> Result<(), EncodeError> {
+    pub fn end_map(&mut self, map: OpenCollection, entries: usize) -> Result<(), EncodeError> {
         self.sort_entries(map.0 + SHORT_HEADER, entries)?;
         self.end(map.0, entries, MAP, MAP_LONG)
     }
@@ -157,7 +157,7 @@ impl<'t> ValueWriter<'t> {
     ///
     /// # Errors
     /// It is larger than 4 GiB.
-    pub fn end_set(&mut self, set: Begun, elements: usize) -> Result<(), EncodeError> {
+    pub fn end_set(&mut self, set: OpenCollection, elements: usize) -> Result<(), EncodeError> {
         let start = set.0 + SHORT_HEADER;
         let left = u32::try_from(elements).map_err(|_| EncodeError::TooLarge)?;
         let mut items: Vec<ValueRef<'_>> = Items { rest: &self.bytes[start..], left }.collect();

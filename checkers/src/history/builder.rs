@@ -10,10 +10,10 @@ use crate::event::{Event, EventType, Extra, Name, Process};
 use crate::hash::FastHash;
 use crate::text::shortened;
 
-enum Doing {
+enum ProcessState {
     Idle,
     Outstanding(u32),
-    Dead(u32),
+    Crashed(u32),
 }
 
 /// All of an event but its value, which is written before.
@@ -63,8 +63,8 @@ pub struct HistoryBuilder {
     history: History,
     rules: Rules,
     /// Where the value of the next event begins.
-    begun: usize,
-    doing: HashMap<Process, Doing, FastHash>,
+    value_start: usize,
+    states: HashMap<Process, ProcessState, FastHash>,
     ids: HashMap<Box<str>, NameId, FastHash>,
     previous_time: u64,
     any_invocation: bool,
@@ -76,8 +76,8 @@ impl HistoryBuilder {
         HistoryBuilder {
             history: History::default(),
             rules,
-            begun: 0,
-            doing: HashMap::default(),
+            value_start: 0,
+            states: HashMap::default(),
             ids: HashMap::default(),
             previous_time: 0,
             any_invocation: false,
@@ -115,21 +115,22 @@ impl HistoryBuilder {
     /// Writes the value of the next event; whatever was written for it before is dropped. An event
     /// without one has nil.
     pub fn value(&mut self) -> ValueWriter<'_> {
-        self.history.tape.truncate(self.begun);
-        ValueWriter::new(&mut self.history.tape)
+        self.history.values.truncate(self.value_start);
+        ValueWriter::new(&mut self.history.values)
     }
 
     /// The value of the next event, as far as it was written; only between values is it one.
     pub(crate) fn written(&self) -> ValueRef<'_> {
-        ValueRef::new(&self.history.tape[self.begun..])
+        ValueRef::new(&self.history.values[self.value_start..])
     }
 
     /// Function and value of an earlier event.
     pub(crate) fn asked(&self, position: usize) -> (NameId, ValueRef<'_>) {
         let history = &self.history;
         let head = &history.heads[position];
-        let ends = history.heads.get(position + 1).map_or(self.begun, |next| (next.place & OFFSET) as usize);
-        (NameId(head.f), ValueRef::new(&history.tape[(head.place & OFFSET) as usize..ends]))
+        let ends =
+            history.heads.get(position + 1).map_or(self.value_start, |next| (next.packed & OFFSET) as usize);
+        (NameId(head.f), ValueRef::new(&history.values[(head.packed & OFFSET) as usize..ends]))
     }
 
     /// Ends an event.
@@ -163,12 +164,12 @@ impl HistoryBuilder {
         }
         self.history.heads.push(Head {
             time,
-            place: (event_type as u64) << TYPE_SHIFT | has_extra | self.begun as u64,
+            packed: (event_type as u64) << TYPE_SHIFT | has_extra | self.value_start as u64,
             process,
             f: f.0,
             node: node.map_or(NO_NAME, |node| node.0),
         });
-        self.begun = self.history.tape.len();
+        self.value_start = self.history.values.len();
         Ok(())
     }
 
@@ -195,8 +196,8 @@ impl HistoryBuilder {
     pub fn finish(self) -> History {
         let mut history = self.history;
         // A vector that grew holds up to twice what it needs, and a history lives long.
-        history.tape.truncate(self.begun);
-        history.tape.shrink_to_fit();
+        history.values.truncate(self.value_start);
+        history.values.shrink_to_fit();
         history.heads.shrink_to_fit();
         history.partners.shrink_to_fit();
         history
@@ -205,35 +206,35 @@ impl HistoryBuilder {
     /// The position of the invocation that this completes; [`NONE`] for an invocation.
     fn pair(&mut self, process: Process, event_type: EventType, f: u16) -> Result<u32, HistoryError> {
         let position = self.len() as u32;
-        let doing = self.doing.entry(process).or_insert(Doing::Idle);
-        let problem = match (event_type, &*doing) {
-            (EventType::Invoke, Doing::Outstanding(at)) => {
+        let state = self.states.entry(process).or_insert(ProcessState::Idle);
+        let problem = match (event_type, &*state) {
+            (EventType::Invoke, ProcessState::Outstanding(at)) => {
                 HistoryProblem::StillOutstanding { process, outstanding: *at as usize }
             }
-            (EventType::Invoke, Doing::Dead(at)) if !self.rules.process_survives_info => {
+            (EventType::Invoke, ProcessState::Crashed(at)) if !self.rules.process_survives_info => {
                 HistoryProblem::AfterInfo { process, info: *at as usize }
             }
             (EventType::Invoke, _) if self.history.completions_only => {
                 HistoryProblem::SuddenInvocation { process }
             }
             (EventType::Invoke, _) => {
-                *doing = Doing::Outstanding(position);
+                *state = ProcessState::Outstanding(position);
                 self.any_invocation = true;
                 return Ok(NONE);
             }
-            (_, Doing::Idle | Doing::Dead(_)) => {
+            (_, ProcessState::Idle | ProcessState::Crashed(_)) => {
                 if self.rules.completions_only && !self.any_invocation {
                     self.history.completions_only = true;
                     return Ok(NONE);
                 }
                 HistoryProblem::NotInvoked { process }
             }
-            (completion, &Doing::Outstanding(at)) => {
+            (completion, &ProcessState::Outstanding(at)) => {
                 let invoked = self.history.heads[at as usize].f;
                 if invoked == f {
-                    *doing = match completion {
-                        EventType::Info => Doing::Dead(position),
-                        _ => Doing::Idle,
+                    *state = match completion {
+                        EventType::Info => ProcessState::Crashed(position),
+                        _ => ProcessState::Idle,
                     };
                     return Ok(at);
                 }

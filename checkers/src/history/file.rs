@@ -6,7 +6,7 @@ use crate::event::Extra;
 
 /// Facts about the file. Empty for a history that was built in memory.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct FileFacts {
+pub(crate) struct FileInfo {
     pub(crate) lines: Lines,
     pub(crate) warnings: Vec<String>,
     pub(crate) key_field: bool,
@@ -86,7 +86,7 @@ impl History {
             if head.process.is_nemesis() || extra.other.remove(name).is_none() || *extra != Extra::default() {
                 return true;
             }
-            head.place &= !HAS_EXTRA;
+            head.packed &= !HAS_EXTRA;
             false
         });
         self.extras.shrink_to_fit();
@@ -97,26 +97,26 @@ impl History {
         &mut self,
         write: impl Fn(&History, usize, &mut ValueWriter<'_>) -> Result<(), EncodeError>,
     ) -> Result<(), EncodeError> {
-        let mut tape = Vec::with_capacity(self.tape.len());
+        let mut values = Vec::with_capacity(self.values.len());
         let mut heads = Vec::with_capacity(self.len());
         for (position, head) in self.heads.iter().enumerate() {
-            heads.push(head.with_value_at(tape.len()));
-            write(self, position, &mut ValueWriter::new(&mut tape))?;
+            heads.push(head.with_value_at(values.len()));
+            write(self, position, &mut ValueWriter::new(&mut values))?;
         }
-        (self.heads, self.tape) = (heads, tape);
+        (self.heads, self.values) = (heads, values);
         Ok(())
     }
 
     /// Puts the events into `order`, a permutation of the positions that keeps each process's own order.
     pub(crate) fn reorder(&mut self, order: &[u32]) {
         let mut moved_to = vec![NONE; order.len()];
-        let mut tape = Vec::with_capacity(self.tape.len());
+        let mut values = Vec::with_capacity(self.values.len());
         let mut heads = Vec::with_capacity(self.len());
         let mut lines = Lines::default();
         for (new, old) in order.iter().map(|old| *old as usize).enumerate() {
             moved_to[old] = new as u32;
-            heads.push(self.heads[old].with_value_at(tape.len()));
-            tape.extend_from_slice(self.brief(old).value.as_bytes());
+            heads.push(self.heads[old].with_value_at(values.len()));
+            values.extend_from_slice(self.brief(old).value.as_bytes());
             lines.push(self.line(old).unwrap_or(old + 1), 1);
         }
         let partner = |old: &u32| self.partner(*old as usize).map_or(NONE, |partner| moved_to[partner]);
@@ -125,7 +125,7 @@ impl History {
             *position = moved_to[*position as usize];
         }
         self.extras.sort_unstable_by_key(|(position, _)| *position);
-        (self.heads, self.tape, self.file.lines) = (heads, tape, lines);
+        (self.heads, self.values, self.file.lines) = (heads, values, lines);
     }
 
     /// The time of the event at `position`, without the cost of decoding the event.
@@ -137,6 +137,6 @@ impl History {
 
 impl Head {
     fn with_value_at(self, offset: usize) -> Head {
-        Head { place: (self.place & !OFFSET) | offset as u64, ..self }
+        Head { packed: (self.packed & !OFFSET) | offset as u64, ..self }
     }
 }

@@ -1,6 +1,6 @@
 //! What a read could have been told instead: the checker is asked, value by value.
 
-use super::smallest::is_of_key;
+use super::shrink::is_of_key;
 use crate::checker::{Budget, Checker, check_guarded};
 use crate::history::{History, HistoryBuilder, OpStatus, Rules};
 use crate::value::Value;
@@ -26,7 +26,7 @@ pub fn possible_answers(
         .filter(|at| *at <= end)
         .collect();
     events.sort_unstable();
-    let told = |value: &Value| {
+    let with_result = |value: &Value| {
         let mut builder = HistoryBuilder::new(Rules::LENIENT);
         for at in &events {
             let mut event = history.event(*at).to_event();
@@ -39,7 +39,7 @@ pub fn possible_answers(
         Some(builder.finish())
     };
     let is_possible = |value: &&Value| {
-        told(value).is_some_and(|part| check_guarded(checker, &part, budget).verdict == Verdict::Valid)
+        with_result(value).is_some_and(|part| check_guarded(checker, &part, budget).verdict == Verdict::Valid)
     };
     let has_time = |_: &&Value| budget.stop.is_none_or(|stop| stop().is_none());
     values.iter().take_while(has_time).filter(is_possible).cloned().collect()

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use super::combine::{ObjectResult, Outcome, combine};
 use super::explain::fails;
-use super::judge::{OneAnswer, Outcome, judge};
-use super::named_register::NamedRegister;
+use super::interned_register::InternedRegister;
 use super::registers::{self, OneRegister, Registers};
-use super::rounds::{Searched, Stopping, WhenHard, map, solve_all};
+use super::rounds::{Searched, StopPoller, WhenHard, map, solve_all};
 use super::search::Limits;
 use super::solve::{Answer, SEARCH};
-use super::special::{Special, register};
+use super::special::{SpecialResult, register};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -21,7 +21,7 @@ use crate::value::Value;
 use crate::verdict::CheckResult;
 
 /// Of a history of completions alone.
-const TIMELESS: &str = "the history has no invocations, so it does not say what came before what";
+const NO_INVOCATIONS: &str = "the history has no invocations, so it does not say what came before what";
 /// Of one in which nobody was answered.
 pub(super) const UNANSWERED: &str = "no client operation was answered with ok; there is nothing to judge";
 /// Of one in which answers say nothing.
@@ -30,7 +30,7 @@ pub(super) const UNOBSERVED: &str =
 /// The name of the special one for registers.
 const ZONES: &str = "zones";
 /// Below this many calls a thread costs more than it gains.
-const WORTH_A_THREAD: usize = 20_000;
+const PARALLEL_THRESHOLD: usize = 20_000;
 
 /// Judges whether a history is linearizable with respect to a model.
 ///
@@ -152,7 +152,7 @@ impl<M: Model> Checker for Linearizability<M> {
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         if history.completions_only() {
-            return CheckResult::unknown(SEARCH, TIMELESS);
+            return CheckResult::unknown(SEARCH, NO_INVOCATIONS);
         }
         let family = self.model.register_family();
         match family.and_then(|family| registers::decode(history, family, budget.threads)) {
@@ -169,28 +169,28 @@ impl<M: Model> Linearizability<M> {
 
     fn check_registers(&self, history: &History, all: &Registers<'_>, budget: &Budget<'_>) -> CheckResult {
         let first = if self.general_only { SEARCH } else { ZONES };
-        if let Some(unknown) = nothing_to_judge(first, all.answered, all.observed) {
+        if let Some(unknown) = nothing_to_check(first, all.answered, all.observed) {
             return unknown;
         }
         let operations: usize = all.registers.iter().map(|register| register.operations).sum();
-        let threads = if operations < WORTH_A_THREAD { 1 } else { budget.threads };
+        let threads = if operations < PARALLEL_THRESHOLD { 1 } else { budget.threads };
         // What is not given to its special checker then, the search is given, which asks as well.
-        let stopping = Stopping::new(budget.stop);
+        let poller = StopPoller::new(budget.stop);
         let answers = map(threads, all.registers.len(), |at| {
             let ops = all.registers[at].take();
-            let answer = match self.general_only || stopping.before(ops.len()).is_some() {
-                true => Special::NotMine("only the search is asked"),
+            let answer = match self.general_only || poller.before(ops.len()).is_some() {
+                true => SpecialResult::NotMine("only the search is asked"),
                 false => register::check(&ops),
             };
             let left = match &answer {
-                Special::NotMine(_) => NamedRegister::calls(&ops),
+                SpecialResult::NotMine(_) => InternedRegister::calls(&ops),
                 _ => Vec::new(),
             };
-            Asked { special: answer, left }
+            FirstPass { special: answer, left }
         });
         let named =
             all.registers.iter().map(|one: &OneRegister<'_>| (one.key.map(|k| k.to_value()), one.operations));
-        let model = NamedRegister { registers: all };
+        let model = InternedRegister { registers: all };
         search_the_rest(&model, history, ZONES, named.collect(), answers, budget, self.when_hard())
             .with("model", self.model.name())
     }
@@ -202,13 +202,13 @@ impl<M: Model> Linearizability<M> {
         };
         let answered = history.operations().any(|operation| operation.status() == OpStatus::Ok);
         let observed = objects.iter().any(|object| self.model.observes(&object.calls));
-        if let Some(unknown) = nothing_to_judge(SEARCH, answered, observed) {
+        if let Some(unknown) = nothing_to_check(SEARCH, answered, observed) {
             return unknown;
         }
         let operations: usize = objects.iter().map(|object| object.calls.len()).sum();
-        let threads = if operations < WORTH_A_THREAD { 1 } else { budget.threads };
+        let threads = if operations < PARALLEL_THRESHOLD { 1 } else { budget.threads };
         // What is not given to its special checker then, the search is given, which asks as well.
-        let stopping = Stopping::new(budget.stop);
+        let poller = StopPoller::new(budget.stop);
         let share = Budget {
             max_steps: budget.max_steps / objects.len() as u64,
             max_bytes: budget.max_bytes / threads.clamp(1, objects.len()),
@@ -216,7 +216,7 @@ impl<M: Model> Linearizability<M> {
         };
         let special = map(threads, objects.len(), |at| {
             let calls = &objects[at].calls;
-            match self.general_only || stopping.before(calls.len()).is_some() {
+            match self.general_only || poller.before(calls.len()).is_some() {
                 true => None,
                 false => self.model.special_within(calls, history, &share),
             }
@@ -227,9 +227,9 @@ impl<M: Model> Linearizability<M> {
         for (object, special) in objects.into_iter().zip(special) {
             named.push((object.key, object.calls.len()));
             let (algorithm, special) =
-                special.unwrap_or((SEARCH, Special::NotMine("there is none for this model")));
+                special.unwrap_or((SEARCH, SpecialResult::NotMine("there is none for this model")));
             name = if algorithm == SEARCH { name } else { algorithm };
-            answers.push(Asked { special, left: object.calls });
+            answers.push(FirstPass { special, left: object.calls });
         }
         search_the_rest(&self.model, history, name, named, answers, budget, self.when_hard())
             .with("model", self.model.name())
@@ -237,8 +237,8 @@ impl<M: Model> Linearizability<M> {
 }
 
 /// What a special checker said of one object, and the calls, if they may have to be searched.
-struct Asked<M: Model> {
-    special: Special,
+struct FirstPass<M: Model> {
+    special: SpecialResult,
     left: Calls<M>,
 }
 
@@ -248,23 +248,23 @@ fn search_the_rest<M: Model>(
     history: &History,
     special: &'static str,
     named: Vec<(Option<Value>, usize)>,
-    asked: Vec<Asked<M>>,
+    first_pass: Vec<FirstPass<M>>,
     budget: &Budget<'_>,
     when_hard: WhenHard,
 ) -> CheckResult {
     let mut left: Vec<Calls<M>> = Vec::new();
-    let mut answers: Vec<Option<OneAnswer<M>>> = Vec::with_capacity(asked.len());
-    for asked in asked {
-        answers.push(match asked.special {
-            Special::Valid => Some(OneAnswer::Valid),
-            Special::Invalid(contradiction) => Some(OneAnswer::Contradiction(contradiction)),
-            Special::NotMine(_) => {
-                left.push(asked.left);
+    let mut answers: Vec<Option<ObjectResult<M>>> = Vec::with_capacity(first_pass.len());
+    for first_pass in first_pass {
+        answers.push(match first_pass.special {
+            SpecialResult::Valid => Some(ObjectResult::Valid),
+            SpecialResult::Invalid(contradiction) => Some(ObjectResult::Contradiction(contradiction)),
+            SpecialResult::NotMine(_) => {
+                left.push(first_pass.left);
                 None
             }
         });
     }
-    let decided = answers.iter().any(|answer| matches!(answer, Some(OneAnswer::Contradiction(_))));
+    let decided = answers.iter().any(|answer| matches!(answer, Some(ObjectResult::Contradiction(_))));
     let by_search = left.len();
     let nothing = Searched { answers: Vec::new(), steps: 0, by: Vec::new(), unwritten: BTreeMap::new() };
     let searched =
@@ -279,10 +279,10 @@ fn search_the_rest<M: Model>(
     let mut unwritten = searched.unwritten;
     let mut searched =
         searched.answers.into_iter().enumerate().map(|(at, answer)| {
-            unwritten.remove(&at).map_or_else(|| answer.into(), OneAnswer::Contradiction)
+            unwritten.remove(&at).map_or_else(|| answer.into(), ObjectResult::Contradiction)
         });
     let operations: usize = named.iter().map(|(_, operations)| operations).sum();
-    let not_begun = || Answer::Unknown {
+    let not_started = || Answer::Unknown {
         reason: "not searched, because another object is not linearizable".to_owned(),
         longest_prefix: 0,
         out_of_steps: false,
@@ -291,18 +291,18 @@ fn search_the_rest<M: Model>(
         .into_iter()
         .zip(answers)
         .map(|((key, operations), answer)| {
-            let answer = answer.or_else(|| searched.next()).unwrap_or_else(|| not_begun().into());
+            let answer = answer.or_else(|| searched.next()).unwrap_or_else(|| not_started().into());
             Outcome { key, operations, answer }
         })
         .collect();
-    judge(model, history, algorithm, &outcomes)
+    combine(model, history, algorithm, &outcomes)
         .with("objects", outcomes.len())
         .with("operations", operations)
         .with("objects_searched", by_search)
         .with("steps", steps)
 }
 
-fn nothing_to_judge(algorithm: &'static str, answered: bool, observed: bool) -> Option<CheckResult> {
+fn nothing_to_check(algorithm: &'static str, answered: bool, observed: bool) -> Option<CheckResult> {
     // A cas that failed may be an answer, and then it says something.
     let reason = match (answered || observed, observed) {
         (false, _) => UNANSWERED,

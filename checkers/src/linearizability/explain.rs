@@ -11,8 +11,8 @@
 //! would be a new violation. Only reads are left out.
 
 use super::bits::Bits;
-use super::problem::{Place, Problem, Role};
-use super::search::{CHECKPOINT, Limits, Possible, Stop};
+use super::problem::{Cursor, Problem, Role};
+use super::search::{CHECKPOINT, Frontier, Limits, Stop};
 use super::sweep::{Reached, Step, Sweep};
 use crate::model::{Call, Calls, Model};
 
@@ -29,7 +29,7 @@ const KEPT: usize = 64;
 /// How many operations of each kind are named where there is no window.
 const NEIGHBOURS: usize = 4;
 /// The largest window from which reads are left out one by one.
-const LEAN_WINDOW: usize = 256;
+const MAX_SHRUNK_WINDOW: usize = 256;
 
 /// Why calls are not linearizable.
 #[derive(Clone, Debug)]
@@ -52,7 +52,7 @@ pub struct Refutation<M: Model> {
     /// All states in which the object can be when `blocked` must be placed; at most 64.
     pub final_states: Vec<M::State>,
     /// What else could be placed then, from each of those states, and where it leads.
-    pub ways_on: Vec<WayOn<M::State>>,
+    pub ways_on: Vec<Transition<M::State>>,
     /// The shortest stretch that fails from each of `window_start_states`. A call without `ret`
     /// may take effect or not: it never returned, or not within the window, or it was in flight
     /// when the window began. Empty if there was no time to look for it.
@@ -67,7 +67,7 @@ pub struct Refutation<M: Model> {
 
 /// An operation that could be placed in a final state.
 #[derive(Clone, Debug)]
-pub struct WayOn<S> {
+pub struct Transition<S> {
     /// The final state.
     pub from: S,
     /// `call` of the operation.
@@ -84,7 +84,7 @@ pub(super) fn explain<M: Model, B: Bits>(
     problem: &Problem<'_, M>,
     end: usize,
     stop: Stop<'_>,
-    starts: impl Fn(usize) -> Possible<B, M::State>,
+    starts: impl Fn(usize) -> Frontier<B, M::State>,
 ) -> Refutation<M> {
     let mut limits = Limits { steps: STEPS.min(problem.explanation), bytes: BYTES, stop };
     let mut refutation = bare(problem, end);
@@ -93,9 +93,9 @@ pub(super) fn explain<M: Model, B: Bits>(
         let start = starts(end.saturating_sub(distance));
         let from = start.layer();
         let last = from == 0;
-        let Some(approach) = Approach::sweep(problem, start, end, &mut limits) else { break };
-        approach.describe_end(&mut refutation);
-        if let Some((window, states)) = approach.window(&mut limits) {
+        let Some(lead_up) = LeadUp::sweep(problem, start, end, &mut limits) else { break };
+        lead_up.describe_end(&mut refutation);
+        if let Some((window, states)) = lead_up.window(&mut limits) {
             refutation.window = window;
             refutation.window_start_states = states;
             break;
@@ -140,7 +140,7 @@ pub(super) fn bare<M: Model>(problem: &Problem<'_, M>, end: usize) -> Refutation
 }
 
 /// See [`Refutation::around`].
-pub(super) fn look_around<M: Model>(problem: &Problem<'_, M>, refutation: &mut Refutation<M>) {
+pub(super) fn add_nearby_calls<M: Model>(problem: &Problem<'_, M>, refutation: &mut Refutation<M>) {
     if !refutation.window.is_empty() {
         return;
     }
@@ -151,21 +151,21 @@ pub(super) fn look_around<M: Model>(problem: &Problem<'_, M>, refutation: &mut R
     let changing = (0..problem.calls.len() as u32)
         .rev()
         .filter(|&call| call != blocked && problem.roles[call as usize] != Role::Read);
-    let (mut beside, mut before, mut makers) = (0, 0, 0);
+    let (mut concurrent, mut before, mut enablers) = (0, 0, 0);
     for call in changing {
         let Call { call: began, ret, .. } = problem.call(call);
         let returned_before = ret.is_some_and(|ret| ret < begins);
         let (kept, most) = match returned_before {
             true => (&mut before, NEIGHBOURS),
-            false => (&mut beside, KEPT / 2),
+            false => (&mut concurrent, KEPT / 2),
         };
         let possible_after =
             || problem.step(&initial, call).into_iter().any(|state| problem.accepts(&state, blocked));
         if *kept < most && *began <= ends {
             *kept += 1;
             around.push(call);
-        } else if makers < NEIGHBOURS && !problem.accepts(&initial, blocked) && possible_after() {
-            makers += 1;
+        } else if enablers < NEIGHBOURS && !problem.accepts(&initial, blocked) && possible_after() {
+            enablers += 1;
             around.push(call);
         }
     }
@@ -175,7 +175,7 @@ pub(super) fn look_around<M: Model>(problem: &Problem<'_, M>, refutation: &mut R
 }
 
 /// The states possible before each event from `from` to `end`.
-struct Approach<'p, 'm, M: Model, B> {
+struct LeadUp<'p, 'm, M: Model, B> {
     problem: &'p Problem<'m, M>,
     from: usize,
     end: usize,
@@ -183,10 +183,10 @@ struct Approach<'p, 'm, M: Model, B> {
     sweep: Sweep<'p, 'm, M, B>,
 }
 
-impl<'p, 'm, M: Model, B: Bits> Approach<'p, 'm, M, B> {
+impl<'p, 'm, M: Model, B: Bits> LeadUp<'p, 'm, M, B> {
     fn sweep(
         problem: &'p Problem<'m, M>,
-        start: Possible<B, M::State>,
+        start: Frontier<B, M::State>,
         end: usize,
         limits: &mut Limits<'_>,
     ) -> Option<Self> {
@@ -196,23 +196,23 @@ impl<'p, 'm, M: Model, B: Bits> Approach<'p, 'm, M, B> {
         let stuck = loop {
             match sweep.step(limits) {
                 Step::Passed => states.push(distinct_states(&sweep.reached)),
-                Step::Stuck => break sweep.place.layer == end,
-                Step::End | Step::Spent(_) => break false,
+                Step::Stuck => break sweep.cursor.layer == end,
+                Step::End | Step::Interrupted(_) => break false,
             }
         };
         limits.steps = limits.steps.saturating_sub(sweep.steps);
-        stuck.then_some(Approach { problem, from, end, states, sweep })
+        stuck.then_some(LeadUp { problem, from, end, states, sweep })
     }
 
     fn describe_end(&self, refutation: &mut Refutation<M>) {
-        let (problem, place, reached) = (self.problem, &self.sweep.place, &self.sweep.reached);
+        let (problem, cursor, reached) = (self.problem, &self.sweep.cursor, &self.sweep.reached);
         let placed = |r: &Reached<B, M::State>| r.configuration.placed.len() + r.configuration.used.len();
         let Some(best) = reached.iter().rev().max_by_key(|r| placed(r)) else { return };
-        let way = self.sweep.way(best.trail);
+        let path = self.sweep.path(best.trail);
         let returned = problem.events[..self.end].iter().filter(|event| event.returns).count();
         refutation.prefix_length = returned + placed(best);
         refutation.prefix =
-            way[way.len().saturating_sub(KEPT)..].iter().map(|&call| problem.call(call).call).collect();
+            path[path.len().saturating_sub(KEPT)..].iter().map(|&call| problem.call(call).call).collect();
         let states = distinct_states(reached);
         let blocked = problem.call(problem.events[self.end].call);
         let object = problem.model.object();
@@ -226,15 +226,15 @@ impl<'p, 'm, M: Model, B: Bits> Approach<'p, 'm, M, B> {
                 let here = reached.iter().filter(move |r| r.configuration.state == *state);
                 let mut open: Vec<u32> = here
                     .flat_map(|r| {
-                        let mut slots = place.in_flight.without(&r.configuration.placed);
-                        let slots = std::iter::from_fn(move || slots.pop()).map(|slot| place.occupant[slot]);
-                        let mays = place.open_mays(problem, &r.configuration.used);
-                        slots.chain(mays.map(|number| problem.mays[number])).collect::<Vec<_>>()
+                        let mut slots = cursor.in_flight.without(&r.configuration.placed);
+                        let slots = std::iter::from_fn(move || slots.pop()).map(|slot| cursor.occupant[slot]);
+                        let optional = cursor.available_optional(problem, &r.configuration.used);
+                        slots.chain(optional.map(|number| problem.optional[number])).collect::<Vec<_>>()
                     })
                     .collect();
                 open.sort_unstable();
                 open.dedup();
-                open.into_iter().map(move |call| WayOn {
+                open.into_iter().map(move |call| Transition {
                     from: state.clone(),
                     call: problem.call(call).call,
                     to: problem.step(state, call).into_iter().collect(),
@@ -263,14 +263,14 @@ impl<'p, 'm, M: Model, B: Bits> Approach<'p, 'm, M, B> {
     fn window(&self, limits: &mut Limits<'_>) -> Option<(Calls<M>, Vec<M::State>)> {
         let blocked = self.problem.events[self.end].call;
         let latest = (self.from..self.end).rev().find(|&layer| self.problem.events[layer].call == blocked)?;
-        let mut place = Place::<B>::start(self.problem);
-        place.go_to(self.problem, latest);
+        let mut cursor = Cursor::<B>::start(self.problem);
+        cursor.go_to(self.problem, latest);
         let mut start = latest;
         let mut stride = 1;
         let mut holds = latest + 1;
         let mut tried = 0;
         let found = loop {
-            if let Some(window) = self.fails_from(&mut place, start, limits) {
+            if let Some(window) = self.fails_from(&mut cursor, start, limits) {
                 break window;
             }
             if start == self.from || limits.steps == 0 {
@@ -283,7 +283,7 @@ impl<'p, 'm, M: Model, B: Bits> Approach<'p, 'm, M, B> {
             }
             start = start.saturating_sub(stride).max(self.from);
         };
-        let (window, start) = self.later_start(found, start, holds, &mut place, limits);
+        let (window, start) = self.later_start(found, start, holds, &mut cursor, limits);
         let states = self.states[start - self.from].clone();
         let window = self.without_idle_reads(window, &states, limits);
         Some((window, states))
@@ -295,12 +295,12 @@ impl<'p, 'm, M: Model, B: Bits> Approach<'p, 'm, M, B> {
         mut window: Calls<M>,
         mut fails: usize,
         mut holds: usize,
-        place: &mut Place<B>,
+        cursor: &mut Cursor<B>,
         limits: &mut Limits<'_>,
     ) -> (Calls<M>, usize) {
         while holds - fails > 1 {
             let middle = fails + (holds - fails) / 2;
-            match self.fails_from(place, middle, limits) {
+            match self.fails_from(cursor, middle, limits) {
                 Some(smaller) => (window, fails) = (smaller, middle),
                 None => holds = middle,
             }
@@ -309,25 +309,26 @@ impl<'p, 'm, M: Model, B: Bits> Approach<'p, 'm, M, B> {
     }
 
     /// The window that begins before the event at `start`, if it fails from all states there.
-    fn fails_from(&self, place: &mut Place<B>, start: usize, limits: &mut Limits<'_>) -> Option<Calls<M>> {
-        place.go_to(self.problem, start);
-        let window = self.calls_from(place);
+    fn fails_from(&self, cursor: &mut Cursor<B>, start: usize, limits: &mut Limits<'_>) -> Option<Calls<M>> {
+        cursor.go_to(self.problem, start);
+        let window = self.calls_from(cursor);
         fails(self.problem.model, &window, &self.states[start - self.from], limits).then_some(window)
     }
 
-    fn calls_from(&self, place: &Place<B>) -> Calls<M> {
+    fn calls_from(&self, cursor: &Cursor<B>) -> Calls<M> {
         let problem = self.problem;
         let free = |call: u32| {
             let mut call = problem.call(call).clone();
             call.ret = None;
             call
         };
-        let mut window: Calls<M> = problem.mays[..place.mays].iter().map(|&call| free(call)).collect();
-        let mut changing = place.in_flight.without(&place.reads);
+        let mut window: Calls<M> =
+            problem.optional[..cursor.optional].iter().map(|&call| free(call)).collect();
+        let mut changing = cursor.in_flight.without(&cursor.reads);
         while let Some(slot) = changing.pop() {
-            window.push(free(place.occupant[slot]));
+            window.push(free(cursor.occupant[slot]));
         }
-        let events = &problem.events[place.layer..=self.end];
+        let events = &problem.events[cursor.layer..=self.end];
         let mut returned: Vec<u32> = events.iter().filter(|e| e.returns).map(|e| e.call).collect();
         returned.sort_unstable();
         for event in events.iter().filter(|event| !event.returns) {
@@ -352,17 +353,17 @@ impl<'p, 'm, M: Model, B: Bits> Approach<'p, 'm, M, B> {
     ) -> Calls<M> {
         let model = self.problem.model;
         let blocked = self.problem.call(self.problem.events[self.end].call).call;
-        if window.len() > LEAN_WINDOW {
+        if window.len() > MAX_SHRUNK_WINDOW {
             return window;
         }
         let mut at = 0;
         while at < window.len() {
             let call = &window[at];
             if call.call != blocked && model.is_read_only(&call.input, call.output.as_ref()) {
-                let mut leaner = window.clone();
-                leaner.remove(at);
-                if fails(model, &leaner, states, limits) {
-                    window = leaner;
+                let mut smaller = window.clone();
+                smaller.remove(at);
+                if fails(model, &smaller, states, limits) {
+                    window = smaller;
                     continue;
                 }
             }

@@ -9,20 +9,20 @@
 //! |---|---|
 //! | `checker.rs` | **start here**: histories in, judgements out |
 //! | `special/` | near-linear checkers, asked first |
-//! | `registers.rs`, `named_register.rs` | from the tape to the columns of one of them, and on to the search |
+//! | `registers.rs`, `interned_register.rs` | from the tape to the columns of one of them, and on to the search |
 //! | `rounds.rs` | objects side by side, with one budget |
 //! | `parts.rs` | a long history of one object in parts, side by side |
 //! | `solve.rs` | one object, or a part of it |
 //! | `problem.rs`, `bits.rs` | its calls as a line of events with slots |
-//! | `search.rs`, `ahead.rs` | depth first, with a cache: the judge |
+//! | `search.rs`, `lookahead.rs` | depth first, with a cache: the judge |
 //! | `sweep.rs` | breadth first: all that is possible at an event |
-//! | `couple.rs`, `forget.rs` | what is exactly known late in a history, so that the rest can be forgotten |
+//! | `coalesce.rs`, `eviction.rs` | what is exactly known late in a history, so that the rest can be forgotten |
 //! | `explain.rs` | from a violation to evidence |
-//! | `judge.rs`, `report.rs` | from answers and evidence to a judgement |
-//! | `symptoms.rs`, `signs.rs` | what a violation of registers looks like, by name and in words |
+//! | `combine.rs`, `report.rs` | from answers and evidence to a judgement |
+//! | `symptoms.rs`, `symptom_text.rs` | what a violation of registers looks like, by name and in words |
 //! | `answers.rs` | what a read could have been told instead |
 //! | `unwritten.rs` | whether a blamed operation found a value that is never written |
-//! | `smallest.rs` | the smallest part of a history that is still a violation |
+//! | `shrink.rs` | the smallest part of a history that is still a violation |
 //!
 //! # Two algorithms, one space
 //!
@@ -38,33 +38,36 @@
 //! in flight, the place of the first return that is still to be explained stands for all but those in
 //! flight, and each such return allows exactly what Lowe's just-in-time rule allows.)
 
-mod ahead;
 mod answers;
 mod bits;
 mod checker;
-mod couple;
+mod coalesce;
+mod combine;
+mod eviction;
 mod explain;
-mod forget;
-mod judge;
-mod named_register;
+mod interned_register;
+mod lookahead;
 mod parts;
 mod problem;
 mod registers;
 mod report;
 mod rounds;
 mod search;
-mod signs;
-mod smallest;
+mod shrink;
 pub(crate) mod solve;
 pub mod special;
 mod sweep;
+mod symptom_text;
 mod symptoms;
 mod unwritten;
 
 pub use answers::possible_answers;
 pub use checker::{Linearizability, Object, check_operations, fails_from};
-pub use explain::{Refutation, WayOn};
-pub use smallest::{Smallest, smallest};
+pub use explain::{Refutation, Transition};
+pub use shrink::{Counterexample, shrink};
 pub use solve::Answer;
 pub use symptoms::{Symptom, register_symptoms};
 pub use unwritten::never_written;
+
+#[doc(hidden)]
+pub use crate::compat::models::linearizability::*;

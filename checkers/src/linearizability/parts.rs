@@ -15,12 +15,12 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::ahead::Ahead;
 use super::bits::Bits;
-use super::couple::{Conceivable, Window, same};
-use super::problem::{Place, Problem};
+use super::coalesce::{CandidateStates, Window, same};
+use super::lookahead::Lookahead;
+use super::problem::{Cursor, Problem};
 use super::rounds::map;
-use super::search::{Configuration, Limits, Possible};
+use super::search::{Configuration, Frontier, Limits};
 use super::solve::{Answer, Part, SEARCH, Solved, solve_part};
 use super::sweep::{Reached, Step, Sweep};
 use crate::hash::FastHash;
@@ -31,7 +31,7 @@ const CALLS: usize = if cfg!(test) { 20 } else { 20_000 };
 /// How many parts there are at most: each needs some memory.
 const PARTS: usize = 64;
 /// Among how many places a quiet one is looked for.
-const QUIET_AMONG: usize = 256;
+const QUIET_SCAN: usize = 256;
 /// Within how many events after a cut it must be forgotten what was before.
 const HORIZON: usize = 512;
 /// How many steps may be taken for it: less than a part takes in itself.
@@ -41,10 +41,10 @@ const ROOTS: usize = 512;
 /// How many bytes the configurations of one event may take meanwhile.
 const BYTES: usize = 4 << 20;
 /// After so many places in a row where it was in vain, the rest is one part.
-const IN_VAIN: usize = 3;
+const MAX_FAILED_CUTS: usize = 3;
 
 /// Where parts begin, with all that is possible there.
-pub(super) type Cuts<B, S> = Vec<Possible<B, S>>;
+pub(super) type Cuts<B, S> = Vec<Frontier<B, S>>;
 
 /// Cuts a long history; one that is short, or has no place to cut, has one part. And the steps that it took.
 pub(super) fn cuts<M: Model, B: Bits>(
@@ -53,30 +53,30 @@ pub(super) fn cuts<M: Model, B: Bits>(
 ) -> (Cuts<B, M::State>, u64) {
     let events = problem.events.len();
     let parts = (problem.calls.len() / CALLS).min(PARTS);
-    let mut cuts = vec![Possible::first(problem)];
+    let mut cuts = vec![Frontier::first(problem)];
     if parts < 2 || problem.model.any_other().is_none() {
         return (cuts, 0);
     }
     let mut windows: Vec<Window<B>> = Vec::new();
-    let mut place = Place::<B>::start(problem);
+    let mut cursor = Cursor::<B>::start(problem);
     for part in 1..parts {
         let from = (events as u128 * part as u128 / parts as u128) as usize;
-        place.go_to(problem, from.max(place.layer));
-        let Some(quiet) = quiet(problem, &mut place) else { break };
+        cursor.go_to(problem, from.max(cursor.layer));
+        let Some(quiet) = quiet(problem, &mut cursor) else { break };
         let end = (quiet.layer + HORIZON).min(events - 1);
         windows.push(Window { begin: quiet, end });
     }
-    let Some(conceivable) = Conceivable::new(problem, &windows) else { return (cuts, 0) };
-    let mut in_vain = 0;
+    let Some(candidates) = CandidateStates::new(problem, &windows) else { return (cuts, 0) };
+    let mut failed_cuts = 0;
     let mut steps = 0;
     for (at, window) in windows.iter().enumerate() {
-        if in_vain == IN_VAIN || steps >= limits.steps || limits.stopped() {
+        if failed_cuts == MAX_FAILED_CUTS || steps >= limits.steps || limits.stopped() {
             break;
         }
-        let roots = conceivable.at(at, &window.begin, ROOTS);
+        let roots = candidates.at(at, &window.begin, ROOTS);
         let cut =
-            roots.and_then(|roots| meet(problem, window, roots, &conceivable.any_other, limits, &mut steps));
-        in_vain = if cut.is_some() { 0 } else { in_vain + 1 };
+            roots.and_then(|roots| meet(problem, window, roots, &candidates.any_other, limits, &mut steps));
+        failed_cuts = if cut.is_some() { 0 } else { failed_cuts + 1 };
         if let Some(cut) = cut
             && cuts.last().is_some_and(|last| last.layer() < cut.layer())
         {
@@ -88,20 +88,20 @@ pub(super) fn cuts<M: Model, B: Bits>(
 
 /// The place among the next ones at which the fewest calls are in flight. `None` if by then some were invoked that
 /// never return: how many of them were used depends on the whole past.
-fn quiet<M: Model, B: Bits>(problem: &Problem<'_, M>, place: &mut Place<B>) -> Option<Place<B>> {
-    let mut best: Option<(usize, Place<B>)> = None;
-    let end = (place.layer + QUIET_AMONG).min(problem.events.len());
-    while place.layer < end && place.mays == 0 {
-        let in_flight = place.in_flight.len();
+fn quiet<M: Model, B: Bits>(problem: &Problem<'_, M>, cursor: &mut Cursor<B>) -> Option<Cursor<B>> {
+    let mut best: Option<(usize, Cursor<B>)> = None;
+    let end = (cursor.layer + QUIET_SCAN).min(problem.events.len());
+    while cursor.layer < end && cursor.optional == 0 {
+        let in_flight = cursor.in_flight.len();
         if best.as_ref().is_none_or(|(least, _)| in_flight < *least) {
-            best = Some((in_flight, place.clone()));
+            best = Some((in_flight, cursor.clone()));
         }
         if in_flight == 0 {
             break;
         }
-        place.forward(problem);
+        cursor.forward(problem);
     }
-    best.map(|(_, place)| place)
+    best.map(|(_, cursor)| cursor)
 }
 
 /// The place within a window from which on it does not matter in which of `roots` the history was, and all
@@ -113,14 +113,14 @@ fn meet<M: Model, B: Bits>(
     any_other: &M::State,
     limits: &Limits<'_>,
     spent: &mut u64,
-) -> Option<Possible<B, M::State>> {
-    let place = &window.begin;
+) -> Option<Frontier<B, M::State>> {
+    let cursor = &window.begin;
     let mut sweeps: Vec<Sweep<'_, '_, M, B>> = roots
         .into_iter()
-        .map(|root| Sweep::from(problem, Possible { place: place.clone(), all: vec![root] }))
+        .map(|root| Sweep::from(problem, Frontier { cursor: cursor.clone(), all: vec![root] }))
         .collect();
     let most = *spent + STEPS;
-    for at in place.layer..window.end {
+    for at in cursor.layer..window.end {
         let mut failed = limits.stopped();
         sweeps.retain_mut(|sweep| {
             if failed {
@@ -130,7 +130,7 @@ fn meet<M: Model, B: Bits>(
             let steps = before + most.saturating_sub(*spent);
             let step = sweep.step(&Limits { steps, bytes: BYTES, stop: limits.stop });
             *spent += sweep.steps - before;
-            failed |= matches!(step, Step::Spent(_)) || *spent >= most;
+            failed |= matches!(step, Step::Interrupted(_)) || *spent >= most;
             matches!(step, Step::Passed)
         });
         if failed {
@@ -143,10 +143,10 @@ fn meet<M: Model, B: Bits>(
         if let [one] = &sweeps[..] {
             // What goes on from the state that stands for others is not all that goes on from those.
             let real = one.reached.iter().all(|reached| reached.configuration.state != *any_other);
-            if real && one.place.mays == 0 {
+            if real && one.cursor.optional == 0 {
                 #[cfg(test)]
                 tests::CUT.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-                return Some(one.possible());
+                return Some(one.frontier());
             }
         }
     }
@@ -177,7 +177,7 @@ fn fingerprint<B: Bits, S: Clone + Eq + Hash>(reached: &[Reached<B, S>]) -> u64 
 /// Searches the parts between cuts. If that decides nothing: how many steps it took.
 pub(super) fn solve_parts<M: Model, B: Bits>(
     problem: &Problem<'_, M>,
-    ahead: Option<&Ahead<M>>,
+    lookahead: Option<&Lookahead<M>>,
     cuts: &Cuts<B, M::State>,
     limits: &Limits<'_>,
     threads: usize,
@@ -194,8 +194,8 @@ pub(super) fn solve_parts<M: Model, B: Bits>(
         if refuted.load(Ordering::Relaxed) < at {
             return None;
         }
-        let end = cuts.get(at + 1).map_or(problem.events.len(), Possible::layer);
-        let solved = solve_part(problem, ahead, &Part { known: &cuts[..=at], end }, &each);
+        let end = cuts.get(at + 1).map_or(problem.events.len(), Frontier::layer);
+        let solved = solve_part(problem, lookahead, &Part { known: &cuts[..=at], end }, &each);
         if matches!(solved.answer, Answer::NotLinearizable(_)) {
             refuted.fetch_min(at, Ordering::Relaxed);
         }

@@ -16,9 +16,9 @@ pub(super) enum Role {
     /// Returns, and changes no state: placed as soon as the state allows it.
     Read,
     /// Returns, and must be placed before it does.
-    Must,
+    Required,
     /// Never returns: may be placed at any time, or never.
-    May,
+    Optional,
 }
 
 /// A call or a return of `call`, an index into [`Problem::calls`].
@@ -29,7 +29,7 @@ pub(super) struct Event {
 }
 
 /// What a call asks for, and what it was answered.
-type Asked<'c, M> = (&'c <M as Model>::Input, Option<&'c <M as Model>::Output>);
+type Signature<'c, M> = (&'c <M as Model>::Input, Option<&'c <M as Model>::Output>);
 
 /// See the module.
 pub(super) struct Problem<'m, M: Model> {
@@ -41,7 +41,7 @@ pub(super) struct Problem<'m, M: Model> {
     pub(super) slots: Vec<u32>,
     pub(super) events: Vec<Event>,
     /// The call of each number, of those that never return.
-    pub(super) mays: Vec<u32>,
+    pub(super) optional: Vec<u32>,
     /// The previous number that asks for the same thing, or [`NONE`]. Calls that never return and
     /// ask for the same cannot be told apart, so a search takes the earlier one first.
     pub(super) same_before: Vec<u32>,
@@ -57,11 +57,11 @@ impl<'m, M: Model> Problem<'m, M> {
         calls.retain(|c| c.ret.is_some() || !model.is_read_only(&c.input, c.output.as_ref()));
         calls.sort_by_key(|call| call.call);
         let roles: Vec<Role> = calls.iter().map(|call| role(model, call)).collect();
-        let events = line_up(&calls);
+        let events = order_events(&calls);
         let mut problem = Problem {
             model,
             slots: vec![NONE; calls.len()],
-            mays: Vec::new(),
+            optional: Vec::new(),
             same_before: Vec::new(),
             width: 0,
             explanation: u64::MAX,
@@ -69,22 +69,22 @@ impl<'m, M: Model> Problem<'m, M> {
             roles,
             events,
         };
-        problem.hand_out_slots();
+        problem.assign_slots();
         problem
     }
 
-    fn hand_out_slots(&mut self) {
+    fn assign_slots(&mut self) {
         let mut free: Vec<u32> = Vec::new();
-        let mut last_same: HashMap<Asked<'_, M>, u32, FastHash> = HashMap::default();
+        let mut last_same: HashMap<Signature<'_, M>, u32, FastHash> = HashMap::default();
         for event in &self.events {
             let at = event.call as usize;
             let call = &self.calls[at];
             if event.returns {
                 free.push(self.slots[at]);
-            } else if self.roles[at] == Role::May {
-                let number = self.mays.len() as u32;
+            } else if self.roles[at] == Role::Optional {
+                let number = self.optional.len() as u32;
                 self.slots[at] = number;
-                self.mays.push(event.call);
+                self.optional.push(event.call);
                 let before = last_same.insert((&call.input, call.output.as_ref()), number);
                 self.same_before.push(before.unwrap_or(NONE));
             } else {
@@ -110,15 +110,15 @@ impl<'m, M: Model> Problem<'m, M> {
                 kept.ret = call.ret;
             }
         }
-        let says_something = |call: &Call<M::Input, M::Output>| {
+        let constrains = |call: &Call<M::Input, M::Output>| {
             call.ret.is_some() || !self.model.is_read_only(&call.input, call.output.as_ref())
         };
-        calls.into_iter().flatten().filter(says_something).collect()
+        calls.into_iter().flatten().filter(constrains).collect()
     }
 
     /// How many bits a set over slots, or over calls that never return, needs.
     pub(super) fn bits_needed(&self) -> usize {
-        self.width.max(self.mays.len())
+        self.width.max(self.optional.len())
     }
 
     pub(super) fn call(&self, at: u32) -> &Call<M::Input, M::Output> {
@@ -145,16 +145,16 @@ impl<'m, M: Model> Problem<'m, M> {
 
 fn role<M: Model>(model: &M, call: &Call<M::Input, M::Output>) -> Role {
     match call.ret {
-        None => Role::May,
+        None => Role::Optional,
         Some(_) if model.is_read_only(&call.input, call.output.as_ref()) => Role::Read,
-        Some(_) => Role::Must,
+        Some(_) => Role::Required,
     }
 }
 
 /// Calls, which are sorted, and returns in their order. At one position calls come first (intervals are closed), and
 /// returns of calls without an answer last: their dates were derived from those of others, whom
 /// a blocked search should blame.
-fn line_up<I, O>(calls: &[Call<I, O>]) -> Vec<Event> {
+fn order_events<I, O>(calls: &[Call<I, O>]) -> Vec<Event> {
     let mut returns: Vec<(u64, u32)> = Vec::with_capacity(calls.len());
     for (at, call) in calls.iter().enumerate() {
         if let Some(ret) = call.ret {
@@ -178,7 +178,7 @@ fn line_up<I, O>(calls: &[Call<I, O>]) -> Vec<Event> {
 
 /// A place in the line of events, with the calls in flight there.
 #[derive(Clone)]
-pub(super) struct Place<B> {
+pub(super) struct Cursor<B> {
     /// How many events lie behind.
     pub(super) layer: usize,
     /// The call in each slot.
@@ -188,18 +188,18 @@ pub(super) struct Place<B> {
     /// Those of them that change no state.
     pub(super) reads: B,
     /// How many calls that never return have been invoked.
-    pub(super) mays: usize,
+    pub(super) optional: usize,
 }
 
-impl<B: Bits> Place<B> {
+impl<B: Bits> Cursor<B> {
     pub(super) fn start<M: Model>(problem: &Problem<'_, M>) -> Self {
         let capacity = problem.bits_needed();
-        Place {
+        Cursor {
             layer: 0,
             occupant: vec![NONE; problem.width],
             in_flight: B::empty(capacity),
             reads: B::empty(capacity),
-            mays: 0,
+            optional: 0,
         }
     }
 
@@ -231,8 +231,8 @@ impl<B: Bits> Place<B> {
         let slot = problem.slots[at] as usize;
         let role = problem.roles[at];
         match (role, enters) {
-            (Role::May, true) => self.mays += 1,
-            (Role::May, false) => self.mays -= 1,
+            (Role::Optional, true) => self.optional += 1,
+            (Role::Optional, false) => self.optional -= 1,
             (_, true) => {
                 self.occupant[slot] = event.call;
                 self.in_flight.insert(slot);
@@ -249,12 +249,12 @@ impl<B: Bits> Place<B> {
 
     /// Numbers of the calls that never return which a configuration that has used `used` may take
     /// next.
-    pub(super) fn open_mays<'s, M: Model>(
+    pub(super) fn available_optional<'s, M: Model>(
         &self,
         problem: &'s Problem<'_, M>,
         used: &'s B,
     ) -> impl Iterator<Item = usize> + use<'s, B, M> {
-        (0..self.mays).filter(move |&number| {
+        (0..self.optional).filter(move |&number| {
             let before = problem.same_before[number];
             !used.contains(number) && (before == NONE || used.contains(before as usize))
         })

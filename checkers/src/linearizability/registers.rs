@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
 use super::rounds::map;
-use super::special::register::{Act, INITIAL, RegisterOp};
+use super::special::register::{Action, INITIAL, RegisterOp};
 use super::special::{NEVER, Span};
 use crate::encoding::ValueRef;
 use crate::event::EventType;
@@ -21,13 +21,13 @@ use crate::models::FailedCas;
 use crate::value::Value;
 
 /// Below this many events a thread costs more than it gains.
-const WORTH_A_THREAD: usize = 20_000;
+const PARALLEL_THRESHOLD: usize = 20_000;
 /// Integers as keys below this are found in a table.
-const NEAR_KEYS: i64 = 1 << 20;
+const DENSE_KEYS: i64 = 1 << 20;
 /// Marks the name of a value that is not a small integer.
-const NAMED: u64 = 1 << 63;
+const INTERNED: u64 = 1 << 63;
 /// The largest integer that is its own name, but for one.
-const LARGEST_PLAIN: i64 = i64::MAX - 1;
+const MAX_INLINE: i64 = i64::MAX - 1;
 
 /// A history as operations on registers.
 pub(super) struct Registers<'h> {
@@ -38,16 +38,16 @@ pub(super) struct Registers<'h> {
     /// Whether some operation found something.
     pub(super) observed: bool,
     /// The values that have names by number.
-    named: Vec<ValueRef<'h>>,
+    interned: Vec<ValueRef<'h>>,
 }
 
 impl Registers<'_> {
     /// The value of a name.
-    pub(super) fn value(&self, name: u64) -> Value {
-        match (name, name & NAMED) {
+    pub(super) fn value(&self, id: u64) -> Value {
+        match (id, id & INTERNED) {
             (INITIAL, _) => Value::Nil,
-            (_, 0) => Value::Int((name - 1) as i64),
-            _ => self.named.get((name & !NAMED) as usize).map_or(Value::Nil, |value| value.to_value()),
+            (_, 0) => Value::Int((id - 1) as i64),
+            _ => self.interned.get((id & !INTERNED) as usize).map_or(Value::Nil, |value| value.to_value()),
         }
     }
 }
@@ -81,7 +81,7 @@ struct Part<'h> {
     answered: bool,
     observed: bool,
     /// Values that are no small integers: their names mean nothing in another part.
-    named: Vec<ValueRef<'h>>,
+    interned: Vec<ValueRef<'h>>,
 }
 
 /// The history as registers; `None` if anything in it is unusual.
@@ -96,24 +96,24 @@ pub(super) fn decode(history: &History, family: RegisterFamily, threads: usize) 
         write: history.f_number("write"),
         cas: history.f_number("cas").filter(|_| family.cas.is_some()),
     };
-    let threads = threads.min(history.len() / WORTH_A_THREAD).max(1);
+    let threads = threads.min(history.len() / PARALLEL_THRESHOLD).max(1);
     let range = |at: usize| history.len() * at / threads..history.len() * (at + 1) / threads;
     let parts: Vec<Option<Part<'_>>> = map(threads, threads, |at| decoder.part(range(at)));
     let parts: Option<Vec<Part<'_>>> = parts.into_iter().collect();
     let mut parts = parts?;
-    if parts.len() > 1 && parts.iter().any(|part| !part.named.is_empty()) {
+    if parts.len() > 1 && parts.iter().any(|part| !part.interned.is_empty()) {
         parts = vec![decoder.part(0..history.len())?];
     }
     Some(merge(parts, family.keyed))
 }
 
 fn merge(parts: Vec<Part<'_>>, keyed: bool) -> Registers<'_> {
-    let mut all = Registers { registers: Vec::new(), answered: false, observed: false, named: Vec::new() };
+    let mut all = Registers { registers: Vec::new(), answered: false, observed: false, interned: Vec::new() };
     let mut table = Keys::default();
     for part in parts {
         all.answered |= part.answered;
         all.observed |= part.observed;
-        all.named.extend(part.named);
+        all.interned.extend(part.interned);
         for (key, ops) in part.keys.into_iter().zip(part.ops) {
             let at = table.number(key) as usize;
             if at == all.registers.len() {
@@ -131,8 +131,8 @@ fn merge(parts: Vec<Part<'_>>, keyed: bool) -> Registers<'_> {
 /// Numbers for keys, in the order of their first use.
 #[derive(Default)]
 struct Keys<'h> {
-    near: Vec<u32>,
-    far: HashMap<&'h [u8], u32, FastHash>,
+    dense: Vec<u32>,
+    sparse: HashMap<&'h [u8], u32, FastHash>,
     count: u32,
 }
 
@@ -140,17 +140,17 @@ impl<'h> Keys<'h> {
     fn number(&mut self, key: ValueRef<'h>) -> u32 {
         let new = self.count;
         let number = match key.as_int() {
-            Some(n @ 0..NEAR_KEYS) => {
+            Some(n @ 0..DENSE_KEYS) => {
                 let n = n as usize;
-                if self.near.len() <= n {
-                    self.near.resize(n + 1, NEVER);
+                if self.dense.len() <= n {
+                    self.dense.resize(n + 1, NEVER);
                 }
-                if self.near[n] == NEVER {
-                    self.near[n] = new;
+                if self.dense[n] == NEVER {
+                    self.dense[n] = new;
                 }
-                self.near[n]
+                self.dense[n]
             }
-            _ => *self.far.entry(key.as_bytes()).or_insert(new),
+            _ => *self.sparse.entry(key.as_bytes()).or_insert(new),
         };
         self.count += u32::from(number == new);
         number
@@ -159,25 +159,25 @@ impl<'h> Keys<'h> {
 
 /// Names for values: equal names mean equal values.
 #[derive(Default)]
-struct ValueNames<'h> {
+struct Interner<'h> {
     numbers: HashMap<&'h [u8], u64, FastHash>,
-    named: Vec<ValueRef<'h>>,
+    interned: Vec<ValueRef<'h>>,
 }
 
-impl<'h> ValueNames<'h> {
-    fn name(&mut self, value: ValueRef<'h>) -> u64 {
+impl<'h> Interner<'h> {
+    fn id(&mut self, value: ValueRef<'h>) -> u64 {
         if value.is_nil() {
             return INITIAL;
         }
         match value.as_int() {
-            Some(n @ 0..=LARGEST_PLAIN) => n as u64 + 1,
+            Some(n @ 0..=MAX_INLINE) => n as u64 + 1,
             _ => {
-                let new = self.named.len() as u64;
+                let new = self.interned.len() as u64;
                 let number = *self.numbers.entry(value.as_bytes()).or_insert(new);
                 if number == new {
-                    self.named.push(value);
+                    self.interned.push(value);
                 }
-                NAMED | number
+                INTERNED | number
             }
         }
     }
@@ -194,11 +194,16 @@ struct Decoder<'h> {
 impl<'h> Decoder<'h> {
     /// The operations that are invoked in a range of the events; `None` if anything is unusual.
     fn part(&self, range: Range<usize>) -> Option<Part<'h>> {
-        let mut part =
-            Part { keys: Vec::new(), ops: Vec::new(), answered: false, observed: false, named: Vec::new() };
+        let mut part = Part {
+            keys: Vec::new(),
+            ops: Vec::new(),
+            answered: false,
+            observed: false,
+            interned: Vec::new(),
+        };
         let mut keys = Keys::default();
-        let mut names = ValueNames::default();
-        let room = if self.family.keyed { 0 } else { range.len() / 2 + 1 };
+        let mut interner = Interner::default();
+        let capacity = if self.family.keyed { 0 } else { range.len() / 2 + 1 };
         let events = range.len();
         for (done, call) in range.enumerate() {
             let invocation = self.history.brief(call);
@@ -209,15 +214,15 @@ impl<'h> Decoder<'h> {
                 true => invocation.value.as_pair()?,
                 false => (ValueRef::NIL, invocation.value),
             };
-            let asked = Asked { call, key, argument, invocation };
+            let request = Request { call, key, argument, invocation };
             let completion = self.history.partner(call).map(|at| (at, self.history.brief(at)));
             part.answered |= completion.is_some_and(|(_, event)| event.event_type == EventType::Ok);
-            let Some(op) = self.operation(asked, completion, &mut names)? else { continue };
-            part.observed |= op.span.answered() && op.act != Act::Write;
+            let Some(op) = self.operation(request, completion, &mut interner)? else { continue };
+            part.observed |= op.span.answered() && op.act != Action::Write;
             let at = keys.number(key) as usize;
             if at == part.ops.len() {
                 part.keys.push(key);
-                part.ops.push(Vec::with_capacity(room));
+                part.ops.push(Vec::with_capacity(capacity));
             }
             let ops = &mut part.ops[at];
             if ops.len() == ops.capacity() {
@@ -229,7 +234,7 @@ impl<'h> Decoder<'h> {
             }
             ops.push(op);
         }
-        part.named = names.named;
+        part.interned = interner.interned;
         Some(part)
     }
 
@@ -237,12 +242,12 @@ impl<'h> Decoder<'h> {
     #[inline]
     fn operation(
         &self,
-        asked: Asked<'h>,
+        request: Request<'h>,
         completion: Option<(usize, Brief<'h>)>,
-        names: &mut ValueNames<'h>,
+        interner: &mut Interner<'h>,
     ) -> Option<Option<RegisterOp>> {
-        let Asked { call, key, argument, invocation } = asked;
-        let (fate, ret) = match completion {
+        let Request { call, key, argument, invocation } = request;
+        let (status, ret) = match completion {
             Some((at, event)) if event.event_type == EventType::Ok => (EventType::Ok, at as u32),
             Some((at, event)) if event.event_type == EventType::Fail => (EventType::Fail, at as u32),
             _ => (EventType::Info, NEVER),
@@ -254,31 +259,37 @@ impl<'h> Decoder<'h> {
             if !argument.is_nil() {
                 return None;
             }
-            if fate != EventType::Ok {
+            if status != EventType::Ok {
                 return Some(None);
             }
             let found = if self.family.keyed { result.paired_with(key)? } else { result };
-            return Some(Some(RegisterOp { span, act: Act::Read, value: names.name(found), from: INITIAL }));
+            return Some(Some(RegisterOp {
+                span,
+                act: Action::Read,
+                value: interner.id(found),
+                from: INITIAL,
+            }));
         }
         // Some systems answer a change with nothing.
-        if fate == EventType::Ok && !result.is_nil() && result != invocation.value {
+        if status == EventType::Ok && !result.is_nil() && result != invocation.value {
             return None;
         }
         if f == self.write {
-            let write = || RegisterOp { span, act: Act::Write, value: names.name(argument), from: INITIAL };
-            return Some((fate != EventType::Fail).then(write));
+            let write =
+                || RegisterOp { span, act: Action::Write, value: interner.id(argument), from: INITIAL };
+            return Some((status != EventType::Fail).then(write));
         }
         if f == self.cas {
             let (from, to) = argument.as_pair()?;
             if !self.family.keyed && (from.as_list().is_some() || to.as_list().is_some()) {
                 return None;
             }
-            let act = match (fate, self.family.cas?) {
+            let act = match (status, self.family.cas?) {
                 (EventType::Fail, FailedCas::SaysNothing) => return Some(None),
-                (EventType::Fail, FailedCas::SawOtherValue) => Act::FailedCas,
-                _ => Act::Cas,
+                (EventType::Fail, FailedCas::SawOtherValue) => Action::FailedCas,
+                _ => Action::Cas,
             };
-            return Some(Some(RegisterOp { span, act, value: names.name(to), from: names.name(from) }));
+            return Some(Some(RegisterOp { span, act, value: interner.id(to), from: interner.id(from) }));
         }
         None
     }
@@ -286,7 +297,7 @@ impl<'h> Decoder<'h> {
 
 /// An invocation, taken apart.
 #[derive(Clone, Copy)]
-struct Asked<'h> {
+struct Request<'h> {
     call: usize,
     key: ValueRef<'h>,
     argument: ValueRef<'h>,

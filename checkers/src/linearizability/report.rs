@@ -20,8 +20,8 @@ pub(super) fn report<M: Model>(
     let window = &whole[whole.len().saturating_sub(MAX_QUOTED)..];
     let quoted: Vec<QuotedOperation> = window.iter().map(|call| quote(model, history, key, call)).collect();
     let texts = |states: &[M::State]| states.iter().map(|state| model.describe_state(state)).collect();
-    let blocked = say(history, key, refutation.blocked);
-    let place = history
+    let blocked = describe_call(history, key, refutation.blocked);
+    let end = history
         .partner(refutation.blocked)
         .map(|ret| format!(" to {}", history.origin(ret)))
         .unwrap_or_default();
@@ -30,7 +30,7 @@ pub(super) fn report<M: Model>(
         key: key.cloned(),
         sentence: if refutation.located {
             let events = history.origin(refutation.blocked);
-            format!("{of}{blocked} (events {events}{place}) cannot be explained: {}", refutation.why)
+            format!("{of}{blocked} (events {events}{end}) cannot be explained: {}", refutation.why)
         } else {
             format!("{of}{}", refutation.why)
         },
@@ -50,8 +50,8 @@ pub(super) fn report<M: Model>(
 pub(super) fn report_contradiction(history: &History, key: Option<&Value>, found: &Contradiction) -> Finding {
     let name = |call: u32| {
         let call = call as usize;
-        let place = history.partner(call).map(|ret| format!("-{}", history.origin(ret))).unwrap_or_default();
-        format!("{} (events {}{place})", say(history, key, call), history.origin(call))
+        let end = history.partner(call).map(|ret| format!("-{}", history.origin(ret))).unwrap_or_default();
+        format!("{} (events {}{end})", describe_call(history, key, call), history.origin(call))
     };
     let of = key.map(|key| format!("key {key}: ")).unwrap_or_default();
     let calls: Vec<usize> = found.operations.iter().map(|&call| call as usize).collect();
@@ -75,18 +75,18 @@ fn steps<M: Model>(
     if !refutation.located {
         return steps;
     }
-    for way in &refutation.ways_on {
-        if way.call == refutation.blocked {
+    for transition in &refutation.ways_on {
+        if transition.call == refutation.blocked {
             continue;
         }
-        let from = model.describe_state(&way.from);
-        let what = say(history, key, way.call);
-        steps.push(if way.to.is_empty() {
+        let from = model.describe_state(&transition.from);
+        let what = describe_call(history, key, transition.call);
+        steps.push(if transition.to.is_empty() {
             format!("from {from}: {what} is impossible as well")
-        } else if way.to.iter().all(|to| *to == way.from) {
+        } else if transition.to.iter().all(|to| *to == transition.from) {
             format!("from {from}: {what} may come first, but changes nothing")
         } else {
-            let to: Vec<String> = way.to.iter().map(|to| model.describe_state(to)).collect();
+            let to: Vec<String> = transition.to.iter().map(|to| model.describe_state(to)).collect();
             format!("from {from}: {what} may come first, but leaves {}, which does not help", to.join(" or "))
         });
     }
@@ -112,13 +112,13 @@ fn quote<M: Model>(
 }
 
 /// `process 3's write 7`.
-fn say(history: &History, key: Option<&Value>, call: usize) -> String {
+fn describe_call(history: &History, key: Option<&Value>, call: usize) -> String {
     let quoted = QuotedOperation::at(history, call, key.is_some());
     let value = match &quoted.output {
         Some(output) if !output.is_nil() || quoted.input.is_nil() => output,
         _ => &quoted.input,
     };
     let info = quoted.fate == OpStatus::Info.as_str();
-    let fate = if info { " (which may or may not have happened)" } else { "" };
-    format!("process {}'s {} {value}{fate}", quoted.process, quoted.f)
+    let caveat = if info { " (which may or may not have happened)" } else { "" };
+    format!("process {}'s {} {value}{caveat}", quoted.process, quoted.f)
 }

@@ -13,13 +13,13 @@ use std::sync::{Mutex, PoisonError};
 
 use super::problem::Problem;
 use super::search::{Limits, Stop};
-use super::solve::{Answer, Solved, not_begun, solve};
-use super::special::{Contradiction, Special, from_models};
+use super::solve::{Answer, Solved, not_started, solve};
+use super::special::{Contradiction, SpecialResult, from_models};
 use crate::checker::Budget;
 use crate::model::{Calls, Model};
 
 /// Below this many calls a thread costs more than it gains.
-const WORTH_A_THREAD: usize = 2_000;
+const PARALLEL_THRESHOLD: usize = 2_000;
 
 /// What came of a search of many objects.
 pub(super) struct Searched<M: Model> {
@@ -40,11 +40,14 @@ pub(super) enum WhenHard {
     LookForUnwritten,
 }
 
-fn unwritten_in<M: Model>(problem: &Problem<'_, M>, answer: &Answer<M>) -> Option<(&'static str, Special)> {
+fn unwritten_in<M: Model>(
+    problem: &Problem<'_, M>,
+    answer: &Answer<M>,
+) -> Option<(&'static str, SpecialResult)> {
     match answer {
         Answer::Linearizable => None,
         Answer::NotLinearizable(refutation) if refutation.located => None,
-        _ => from_models::made_up(&problem.calls[problem.model.unwritten(&problem.calls)?]),
+        _ => from_models::unwritten_value(&problem.calls[problem.model.unwritten(&problem.calls)?]),
     }
 }
 
@@ -56,7 +59,7 @@ pub(super) fn solve_all<M: Model>(
     when_hard: WhenHard,
 ) -> Searched<M> {
     let total: usize = objects.iter().map(Vec::len).sum();
-    let all_threads = if total < WORTH_A_THREAD { 1 } else { budget.threads.max(1) };
+    let all_threads = if total < PARALLEL_THRESHOLD { 1 } else { budget.threads.max(1) };
     let threads = all_threads.min(objects.len().max(1));
     let objects: Vec<Mutex<Option<Calls<M>>>> = objects.into_iter().map(|c| Mutex::new(Some(c))).collect();
     // All explanations together may take as many steps as all searches.
@@ -71,7 +74,7 @@ pub(super) fn solve_all<M: Model>(
     // One object that is alone, or nearly, is searched in parts.
     let for_parts = all_threads / threads;
     let bytes = budget.max_bytes / threads;
-    let stopping = Stopping::new(budget.stop);
+    let poller = StopPoller::new(budget.stop);
     let mut answers: Vec<Option<Answer<M>>> = problems.iter().map(|_| None).collect();
     let mut open: Vec<usize> = (0..problems.len()).collect();
     // The largest first: nobody waits for it at the end.
@@ -85,8 +88,8 @@ pub(super) fn solve_all<M: Model>(
         let allowance = |at: usize| ((problems[at].events.len() as u64 * 2 + 4096) * factor).min(fair);
         let solved: Vec<Solved<M>> = map(threads, open.len(), |index| {
             let (problem, steps) = (&problems[open[index]], allowance(open[index]));
-            if let Some(reason) = stopping.before(problem.calls.len()) {
-                return not_begun(problem, reason);
+            if let Some(reason) = poller.before(problem.calls.len()) {
+                return not_started(problem, reason);
             }
             solve(problem, &Limits { steps, bytes, stop: budget.stop }, for_parts)
         });
@@ -106,7 +109,8 @@ pub(super) fn solve_all<M: Model>(
             if factor == 1
                 && !stopped
                 && when_hard == WhenHard::LookForUnwritten
-                && let Some((name, Special::Invalid(found))) = unwritten_in(&problems[at], &solved.answer)
+                && let Some((name, SpecialResult::Invalid(found))) =
+                    unwritten_in(&problems[at], &solved.answer)
             {
                 by.insert(name);
                 unwritten.insert(at, found);
@@ -127,18 +131,18 @@ pub(super) fn solve_all<M: Model>(
 }
 
 /// Asks between objects whether to stop, which none of them may be large enough to do.
-pub(super) struct Stopping<'b> {
+pub(super) struct StopPoller<'b> {
     stop: Stop<'b>,
     /// Operations since it was last asked.
     operations: AtomicUsize,
 }
 
-impl<'b> Stopping<'b> {
+impl<'b> StopPoller<'b> {
     /// How many operations pass between two questions.
     const EVERY: usize = 100_000;
 
     pub(super) fn new(stop: Stop<'b>) -> Self {
-        Stopping { stop, operations: AtomicUsize::new(0) }
+        StopPoller { stop, operations: AtomicUsize::new(0) }
     }
 
     /// Why to stop, before an object with so many operations. Once there is a reason, every object is told.

@@ -14,26 +14,26 @@
 //!   fewer of the operations that never return can do whatever the other can. Only it is kept.
 //! - Operations that never return and ask for the same are taken in the order of invocation.
 //!
-//! A search may also look [ahead](super::ahead). Then it decides, and one that does not explains.
+//! A search may also look [ahead](super::lookahead). Then it decides, and one that does not explains.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
-use super::ahead::Ahead;
 use super::bits::{Antichain, Bits, covered};
-use super::problem::{Place, Problem, Role};
+use super::lookahead::Lookahead;
+use super::problem::{Cursor, Problem, Role};
 use crate::hash::FastHash;
-use crate::model::{Blindness, Model};
+use crate::model::{Model, StateDependence};
 
 /// Every so many events all configurations are cached, not only blocked ones, so that those at
 /// these places can be asked for afterwards.
 pub(super) const CHECKPOINT: usize = 512;
 
 /// How many steps, or events, pass between two questions whether to stop.
-const ASK_EVERY: u64 = 4096;
+const POLL_INTERVAL: u64 = 4096;
 
 /// Among how many places in a row one with few calls in flight is looked for.
-const QUIET_AMONG: usize = 64;
+const QUIET_SCAN: usize = 64;
 
 /// See [`Budget::stop`](crate::checker::Budget::stop).
 pub(super) type Stop<'b> = Option<&'b (dyn Fn() -> Option<String> + Sync)>;
@@ -55,11 +55,11 @@ impl Limits<'_> {
 
 /// Why a search ended before its end.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Spent {
+pub(super) enum StopReason {
     Steps,
     Bytes,
-    /// See [`Search::patience`]; the search can go on.
-    Patience,
+    /// See [`Search::pause_at`]; the search can go on.
+    Paused,
     Stopped(String),
 }
 
@@ -73,28 +73,28 @@ pub(super) struct Configuration<B, S> {
     pub(super) state: S,
 }
 
-impl<B: Bits, S> Possible<B, S> {
+impl<B: Bits, S> Frontier<B, S> {
     /// Before the first event.
     pub(super) fn first<M: Model<State = S>>(problem: &Problem<'_, M>) -> Self {
         let empty = B::empty(problem.bits_needed());
         let first = Configuration { placed: empty.clone(), used: empty, state: problem.model.initial() };
-        Possible { place: Place::start(problem), all: vec![first] }
+        Frontier { cursor: Cursor::start(problem), all: vec![first] }
     }
 
     pub(super) fn layer(&self) -> usize {
-        self.place.layer
+        self.cursor.layer
     }
 }
 
 /// How a search ended.
-pub(super) enum Found {
+pub(super) enum SearchOutcome {
     /// Its end is reached.
     Linearizable,
     /// No configuration passes the event at `layer`.
     Stuck {
         layer: usize,
     },
-    Spent(Spent),
+    Interrupted(StopReason),
 }
 
 struct Frame<B, S> {
@@ -104,15 +104,15 @@ struct Frame<B, S> {
     slots: B,
     blocked_first: Option<usize>,
     /// Numbers still to be tried.
-    mays: B,
+    optional: B,
     /// Found to lead to a state that suits the blocked operation; tried before all.
-    suits: Option<Choice>,
+    enabler: Option<Choice>,
 }
 
 #[derive(Clone, Copy)]
 enum Choice {
     Slot(usize),
-    May(usize),
+    Optional(usize),
 }
 
 /// The visited configurations: place, placed slots and state, with the smallest sets of used calls.
@@ -120,44 +120,44 @@ type Visited<B, S> = HashMap<(u32, B, S), Antichain<B>, FastHash>;
 
 /// All that is possible at a place.
 #[derive(Clone)]
-pub(super) struct Possible<B, S> {
-    pub(super) place: Place<B>,
+pub(super) struct Frontier<B, S> {
+    pub(super) cursor: Cursor<B>,
     pub(super) all: Vec<Configuration<B, S>>,
 }
 
 /// A search through one problem, or through a part of it.
 pub(super) struct Search<'p, 'm, M: Model, B> {
     problem: &'p Problem<'m, M>,
-    pub(super) ahead: &'p Ahead<M>,
+    pub(super) lookahead: &'p Lookahead<M>,
     /// Where it began.
-    pub(super) base: Possible<B, M::State>,
+    pub(super) base: Frontier<B, M::State>,
     /// How many steps had been taken then.
     pub(super) steps_at_base: u64,
     /// The event before which it is at its end.
     pub(super) end: usize,
-    place: Place<B>,
+    cursor: Cursor<B>,
     visited: Visited<B, M::State>,
     stack: Vec<Frame<B, M::State>>,
     /// Successors, beyond the first, of operations that leave the system a choice.
     alternatives: Vec<(usize, Configuration<B, M::State>)>,
     /// Bytes that cached sets hold outside of the table.
-    outside: usize,
+    heap_bytes: usize,
     /// How many of those that it may begin at are left.
     roots: usize,
     /// Where to go on after a stall.
     next: Option<Configuration<B, M::State>>,
     /// How many events behind the furthest, and with how many bytes, it stalls, to ask whether there is
-    /// a shorter way: see [`couple`](super::couple).
-    pub(super) patience: Patience,
+    /// a shorter way: see [`coalesce`](super::coalesce).
+    pub(super) pause_at: PauseAt,
     /// Configurations visited.
     pub(super) steps: u64,
     /// The furthest event that blocked, or the end.
     pub(super) furthest: usize,
 }
 
-/// See [`Search::patience`].
+/// See [`Search::pause_at`].
 #[derive(Clone, Copy)]
-pub(super) struct Patience {
+pub(super) struct PauseAt {
     pub(super) events: usize,
     pub(super) bytes: usize,
 }
@@ -167,24 +167,24 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
     /// that is possible, until it succeeds.
     pub(super) fn from(
         problem: &'p Problem<'m, M>,
-        ahead: &'p Ahead<M>,
-        begin: Possible<B, M::State>,
+        lookahead: &'p Lookahead<M>,
+        begin: Frontier<B, M::State>,
         end: usize,
     ) -> Self {
         let mut search = Search {
             problem,
-            ahead,
-            base: Possible { place: begin.place.clone(), all: Vec::new() },
+            lookahead,
+            base: Frontier { cursor: begin.cursor.clone(), all: Vec::new() },
             steps_at_base: 0,
             end,
             roots: 0,
             next: None,
-            patience: Patience { events: usize::MAX, bytes: usize::MAX },
-            place: begin.place.clone(),
+            pause_at: PauseAt { events: usize::MAX, bytes: usize::MAX },
+            cursor: begin.cursor.clone(),
             visited: HashMap::default(),
             stack: Vec::new(),
             alternatives: Vec::new(),
-            outside: 0,
+            heap_bytes: 0,
             steps: 0,
             furthest: begin.layer(),
         };
@@ -193,82 +193,82 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
     }
 
     /// Searches from its beginning, or from where it stalled.
-    pub(super) fn run(&mut self, limits: &Limits<'_>) -> Found {
-        let mut asked = self.steps;
+    pub(super) fn run(&mut self, limits: &Limits<'_>) -> SearchOutcome {
+        let mut last_poll = self.steps;
         let mut events = 0;
         while let Some(configuration) = self.next.take() {
-            let from = self.place.layer;
+            let from = self.cursor.layer;
             match self.advance(configuration) {
                 Advance::End => {
                     self.furthest = self.end;
-                    return Found::Linearizable;
+                    return SearchOutcome::Linearizable;
                 }
                 Advance::Blocked(configuration) => self.visit(configuration),
-                Advance::Known => {}
+                Advance::Visited => {}
             }
-            events += (self.place.layer - from) as u64;
-            if self.steps + events >= asked + ASK_EVERY {
-                asked = self.steps + events;
+            events += (self.cursor.layer - from) as u64;
+            if self.steps + events >= last_poll + POLL_INTERVAL {
+                last_poll = self.steps + events;
                 if let Some(reason) = limits.stop.and_then(|stop| stop()) {
-                    return Found::Spent(Spent::Stopped(reason));
+                    return SearchOutcome::Interrupted(StopReason::Stopped(reason));
                 }
             }
             if self.steps >= limits.steps {
-                return Found::Spent(Spent::Steps);
+                return SearchOutcome::Interrupted(StopReason::Steps);
             }
             let bytes = self.bytes();
             if bytes > limits.bytes {
-                return Found::Spent(Spent::Bytes);
+                return SearchOutcome::Interrupted(StopReason::Bytes);
             }
             self.next = self.choose();
-            let impatient = self.is_behind(self.patience.events) || bytes > self.patience.bytes;
-            if impatient && self.next.is_some() {
-                return Found::Spent(Spent::Patience);
+            let should_pause = self.is_behind(self.pause_at.events) || bytes > self.pause_at.bytes;
+            if should_pause && self.next.is_some() {
+                return SearchOutcome::Interrupted(StopReason::Paused);
             }
         }
-        Found::Stuck { layer: self.furthest }
+        SearchOutcome::Stuck { layer: self.furthest }
     }
 
     /// Whether it has gone back by more than so many events.
     pub(super) fn is_behind(&self, events: usize) -> bool {
-        self.furthest.saturating_sub(self.place.layer) > events
+        self.furthest.saturating_sub(self.cursor.layer) > events
     }
 
     /// A configuration on the way to the current one, at least so many events behind the furthest, at a place where few
     /// calls are in flight; with that place.
-    pub(super) fn behind(&self, distance: usize) -> Option<Possible<B, M::State>> {
+    pub(super) fn behind(&self, distance: usize) -> Option<Frontier<B, M::State>> {
         let latest = self.furthest.saturating_sub(distance);
         let after = self.stack.partition_point(|frame| frame.layer <= latest);
-        let mut place = self.place.clone();
+        let mut cursor = self.cursor.clone();
         let mut best: Option<(usize, &Frame<B, M::State>)> = None;
-        for frame in self.stack[..after].iter().rev().take(QUIET_AMONG) {
-            place.go_to(self.problem, frame.layer);
-            let in_flight = place.in_flight.len();
+        for frame in self.stack[..after].iter().rev().take(QUIET_SCAN) {
+            cursor.go_to(self.problem, frame.layer);
+            let in_flight = cursor.in_flight.len();
             if best.is_none_or(|(least, _)| in_flight < least) {
                 best = Some((in_flight, frame));
             }
         }
         best.map(|(_, frame)| {
-            place.go_to(self.problem, frame.layer);
-            Possible { place, all: vec![frame.configuration.clone()] }
+            cursor.go_to(self.problem, frame.layer);
+            Frontier { cursor, all: vec![frame.configuration.clone()] }
         })
     }
 
     /// Forgets everything, and goes on from there.
-    pub(super) fn restart(&mut self, base: Possible<B, M::State>) {
+    pub(super) fn restart(&mut self, base: Frontier<B, M::State>) {
         self.visited = HashMap::default();
         self.stack = Vec::new();
         self.alternatives = Vec::new();
-        self.outside = 0;
+        self.heap_bytes = 0;
         self.roots = base.all.len();
         self.base = base;
         self.steps_at_base = self.steps;
-        self.place = self.base.place.clone();
+        self.cursor = self.base.cursor.clone();
         self.next = self.choose();
     }
 
     /// All that is possible at a checkpoint, if the search was complete, or nothing.
-    pub(super) fn at_checkpoint(&self, layer: usize) -> Possible<B, M::State> {
+    pub(super) fn at_checkpoint(&self, layer: usize) -> Frontier<B, M::State> {
         let here = self.visited.iter().filter(|((at, _, _), _)| *at as usize == layer);
         let all = here.flat_map(|((_, placed, state), antichain)| {
             antichain.sets().iter().map(|used| Configuration {
@@ -277,9 +277,9 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
                 state: state.clone(),
             })
         });
-        let mut place = self.base.place.clone();
-        place.go_to(self.problem, layer);
-        Possible { place, all: all.collect() }
+        let mut cursor = self.base.cursor.clone();
+        cursor.go_to(self.problem, layer);
+        Frontier { cursor, all: all.collect() }
     }
 
     fn bytes(&self) -> usize {
@@ -287,8 +287,8 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
         // A table keeps one slot in eight free, and doubles.
         self.visited.capacity() * entry * 8 / 7
             + self.stack.capacity() * size_of::<Frame<B, M::State>>()
-            + self.ahead.last_needs.capacity() * (size_of::<(M::State, usize)>() + 1) * 8 / 7
-            + self.outside
+            + self.lookahead.last_needs.capacity() * (size_of::<(M::State, usize)>() + 1) * 8 / 7
+            + self.heap_bytes
     }
 
     /// Passes events as long as they ask for nothing that is not placed.
@@ -296,52 +296,52 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
         let problem = self.problem;
         self.place_reads(&mut configuration);
         loop {
-            if self.place.layer == self.end {
+            if self.cursor.layer == self.end {
                 return Advance::End;
             }
-            let event = problem.events[self.place.layer];
+            let event = problem.events[self.cursor.layer];
             let at = event.call as usize;
             let slot = problem.slots[at] as usize;
             if event.returns && !configuration.placed.contains(slot) {
                 return Advance::Blocked(configuration);
             }
-            let checkpoint = self.place.layer > 0 && self.place.layer.is_multiple_of(CHECKPOINT);
-            if checkpoint && !self.remember(&configuration) {
-                return Advance::Known;
+            let checkpoint = self.cursor.layer > 0 && self.cursor.layer.is_multiple_of(CHECKPOINT);
+            if checkpoint && !self.cache(&configuration) {
+                return Advance::Visited;
             }
             if event.returns {
                 configuration.placed.remove(slot);
             } else if problem.roles[at] == Role::Read && problem.accepts(&configuration.state, event.call) {
                 configuration.placed.insert(slot);
             }
-            self.place.forward(problem);
+            self.cursor.forward(problem);
         }
     }
 
     fn place_reads(&self, configuration: &mut Configuration<B, M::State>) {
-        let mut reads = self.place.reads.without(&configuration.placed);
+        let mut reads = self.cursor.reads.without(&configuration.placed);
         while let Some(slot) = reads.pop() {
-            if self.problem.accepts(&configuration.state, self.place.occupant[slot]) {
+            if self.problem.accepts(&configuration.state, self.cursor.occupant[slot]) {
                 configuration.placed.insert(slot);
             }
         }
     }
 
     /// Caches a configuration at the current place; false if it, or a better one, was cached.
-    fn remember(&mut self, configuration: &Configuration<B, M::State>) -> bool {
+    fn cache(&mut self, configuration: &Configuration<B, M::State>) -> bool {
         self.steps += 1;
-        let key = (self.place.layer as u32, configuration.placed.clone(), configuration.state.clone());
+        let key = (self.cursor.layer as u32, configuration.placed.clone(), configuration.state.clone());
         match self.visited.entry(key) {
             Entry::Vacant(entry) => {
-                self.outside += configuration.placed.heap_bytes() + configuration.used.heap_bytes();
-                self.outside += self.problem.model.heap_bytes(&configuration.state);
+                self.heap_bytes += configuration.placed.heap_bytes() + configuration.used.heap_bytes();
+                self.heap_bytes += self.problem.model.heap_bytes(&configuration.state);
                 entry.insert(Antichain::One(configuration.used.clone()));
                 true
             }
             Entry::Occupied(mut entry) => {
                 let new = !covered(entry.get_mut(), &configuration.used);
                 if new {
-                    self.outside += size_of::<B>() + configuration.used.heap_bytes();
+                    self.heap_bytes += size_of::<B>() + configuration.used.heap_bytes();
                 }
                 new
             }
@@ -350,63 +350,69 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
 
     /// Puts a blocked configuration on the stack with all its ways on, unless it is known.
     fn visit(&mut self, configuration: Configuration<B, M::State>) {
-        self.furthest = self.furthest.max(self.place.layer);
-        if !self.remember(&configuration) {
+        self.furthest = self.furthest.max(self.cursor.layer);
+        if !self.cache(&configuration) {
             return;
         }
         let problem = self.problem;
         // All that could be placed here leaves the state.
-        let here = problem.position(self.place.layer);
-        if self.ahead.last_needs.get(&configuration.state).is_some_and(|&last| last > here) {
+        let here = problem.position(self.cursor.layer);
+        if self.lookahead.last_needs.get(&configuration.state).is_some_and(|&last| last > here) {
             return;
         }
         // A read in flight that is not placed is impossible in this state.
-        let mut slots = self.place.in_flight.without(&configuration.placed).without(&self.place.reads);
-        let mut mays = B::empty(problem.bits_needed());
-        for number in self.place.open_mays(problem, &configuration.used) {
-            mays.insert(number);
+        let mut slots = self.cursor.in_flight.without(&configuration.placed).without(&self.cursor.reads);
+        let mut optional = B::empty(problem.bits_needed());
+        for number in self.cursor.available_optional(problem, &configuration.used) {
+            optional.insert(number);
         }
-        if !self.ahead.only_from.is_empty() {
-            match self.now_or_never(&slots, &configuration.state) {
-                Turn::Nobodys(possible) => slots = possible,
-                Turn::Of(slot) => {
+        if !self.lookahead.only_from.is_empty() {
+            match self.forced_choice(&slots, &configuration.state) {
+                Forced::Free(possible) => slots = possible,
+                Forced::Slot(slot) => {
                     slots = B::empty(problem.bits_needed());
                     slots.insert(slot);
-                    mays = B::empty(problem.bits_needed());
+                    optional = B::empty(problem.bits_needed());
                 }
-                Turn::OfSeveral => return,
+                Forced::Conflict => return,
             }
         }
-        let blocked = problem.events[self.place.layer].call;
+        let blocked = problem.events[self.cursor.layer].call;
         let slot = problem.slots[blocked as usize] as usize;
         let first = slots.contains(slot).then_some(slot);
-        let mut frame =
-            Frame { layer: self.place.layer, blocked_first: first, suits: None, slots, mays, configuration };
+        let mut frame = Frame {
+            layer: self.cursor.layer,
+            blocked_first: first,
+            enabler: None,
+            slots,
+            optional,
+            configuration,
+        };
         if first.is_none() || !problem.accepts(&frame.configuration.state, blocked) {
-            frame.suits = self.what_suits(&frame, blocked);
+            frame.enabler = self.find_enabler(&frame, blocked);
         }
         self.stack.push(frame);
     }
 
     /// Of the calls in flight those that can be tried in a state, or the one that must be next
     /// because the state does not come back.
-    fn now_or_never(&self, slots: &B, state: &M::State) -> Turn<B> {
+    fn forced_choice(&self, slots: &B, state: &M::State) -> Forced<B> {
         let mut possible = slots.clone();
-        let mut turn = None;
+        let mut forced = None;
         let mut rest = slots.clone();
         while let Some(slot) = rest.pop() {
-            match self.ahead.only_from.get(self.place.occupant[slot] as usize) {
+            match self.lookahead.only_from.get(self.cursor.occupant[slot] as usize) {
                 Some(Some(only)) if only != state => possible.remove(slot),
-                Some(Some(_)) if turn.replace(slot).is_some() => return Turn::OfSeveral,
+                Some(Some(_)) if forced.replace(slot).is_some() => return Forced::Conflict,
                 _ => {}
             }
         }
-        turn.map_or(Turn::Nobodys(possible), Turn::Of)
+        forced.map_or(Forced::Free(possible), Forced::Slot)
     }
 
     /// An operation after which the blocked one is possible. Only the order of trials depends on
     /// it, not what is tried.
-    fn what_suits(&self, frame: &Frame<B, M::State>, blocked: u32) -> Option<Choice> {
+    fn find_enabler(&self, frame: &Frame<B, M::State>, blocked: u32) -> Option<Choice> {
         let problem = self.problem;
         let leads_there = |call: u32| {
             let after = problem.step(&frame.configuration.state, call);
@@ -414,14 +420,14 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
         };
         let mut slots = frame.slots.clone();
         while let Some(slot) = slots.pop() {
-            if leads_there(self.place.occupant[slot]) {
+            if leads_there(self.cursor.occupant[slot]) {
                 return Some(Choice::Slot(slot));
             }
         }
-        let mut mays = frame.mays.clone();
-        while let Some(number) = mays.pop() {
-            if leads_there(problem.mays[number]) {
-                return Some(Choice::May(number));
+        let mut optional = frame.optional.clone();
+        while let Some(number) = optional.pop() {
+            if leads_there(problem.optional[number]) {
+                return Some(Choice::Optional(number));
             }
         }
         None
@@ -436,15 +442,15 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
                 // A frame stays on the stack until its alternatives are used up, so they are the
                 // top frame's.
                 let (_, configuration) = self.alternatives.pop()?;
-                self.place.go_to(problem, self.stack.last()?.layer);
+                self.cursor.go_to(problem, self.stack.last()?.layer);
                 return Some(configuration);
             }
             let Some(frame) = self.stack.last_mut() else {
                 self.roots = self.roots.checked_sub(1)?;
-                self.place.go_to(problem, self.base.layer());
+                self.cursor.go_to(problem, self.base.layer());
                 return Some(self.base.all[self.roots].clone());
             };
-            self.place.go_to(problem, frame.layer);
+            self.cursor.go_to(problem, frame.layer);
             let Some(choice) = frame.next_choice() else {
                 self.stack.pop();
                 continue;
@@ -453,35 +459,36 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
             let call = match choice {
                 Choice::Slot(slot) => {
                     after.placed.insert(slot);
-                    self.place.occupant[slot]
+                    self.cursor.occupant[slot]
                 }
-                Choice::May(number) => {
+                Choice::Optional(number) => {
                     after.used.insert(number);
-                    problem.mays[number]
+                    problem.optional[number]
                 }
             };
-            if let Some(Some(only)) = self.ahead.only_from.get(call as usize)
+            if let Some(Some(only)) = self.lookahead.only_from.get(call as usize)
                 && *only != frame.configuration.state
             {
                 continue;
             }
-            if self.ahead.blindness.get(call as usize).is_some_and(|b| *b != Blindness::Sees) {
-                let mut others = self.place.in_flight.without(&after.placed).without(&self.place.reads);
+            if self.lookahead.dependence.get(call as usize).is_some_and(|b| *b != StateDependence::Sees) {
+                let mut others = self.cursor.in_flight.without(&after.placed).without(&self.cursor.reads);
                 while let Some(slot) = others.pop() {
-                    let other = self.place.occupant[slot] as usize;
-                    if self.ahead.blindness.get(other) == Some(&Blindness::Idle) {
+                    let other = self.cursor.occupant[slot] as usize;
+                    if self.lookahead.dependence.get(other) == Some(&StateDependence::Idle) {
                         after.placed.insert(slot);
                     }
                 }
             }
-            let hopeless = |state: &M::State| self.ahead.hopeless.as_ref().is_some_and(|h| h.is(state));
+            let is_dead =
+                |state: &M::State| self.lookahead.dead_states.as_ref().is_some_and(|h| h.contains(state));
             let mut states =
-                problem.step(&frame.configuration.state, call).into_iter().filter(|state| !hopeless(state));
+                problem.step(&frame.configuration.state, call).into_iter().filter(|state| !is_dead(state));
             let Some(first) = states.next() else { continue };
             for state in states {
                 self.alternatives.push((depth, Configuration { state, ..after.clone() }));
             }
-            if matches!(choice, Choice::May(_)) && first == after.state {
+            if matches!(choice, Choice::Optional(_)) && first == after.state {
                 // Nothing gained, and one operation less to go on with.
                 continue;
             }
@@ -493,14 +500,14 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
 
 impl<B: Bits, S> Frame<B, S> {
     fn next_choice(&mut self) -> Option<Choice> {
-        match self.suits.take() {
+        match self.enabler.take() {
             Some(Choice::Slot(slot)) => {
                 self.slots.remove(slot);
                 return Some(Choice::Slot(slot));
             }
-            Some(Choice::May(number)) => {
-                self.mays.remove(number);
-                return Some(Choice::May(number));
+            Some(Choice::Optional(number)) => {
+                self.optional.remove(number);
+                return Some(Choice::Optional(number));
             }
             None => {}
         }
@@ -510,18 +517,18 @@ impl<B: Bits, S> Frame<B, S> {
             self.slots.remove(slot);
             return Some(Choice::Slot(slot));
         }
-        self.slots.pop().map(Choice::Slot).or_else(|| self.mays.pop().map(Choice::May))
+        self.slots.pop().map(Choice::Slot).or_else(|| self.optional.pop().map(Choice::Optional))
     }
 }
 
 /// Whose turn it is in a state that does not come back.
-enum Turn<B> {
+enum Forced<B> {
     /// Nobody's in particular; these may be tried.
-    Nobodys(B),
+    Free(B),
     /// Only this slot's.
-    Of(usize),
+    Slot(usize),
     /// That of several, of which only one can have it.
-    OfSeveral,
+    Conflict,
 }
 
 enum Advance<B, S> {
@@ -530,5 +537,5 @@ enum Advance<B, S> {
     /// The next event returns what is not placed.
     Blocked(Configuration<B, S>),
     /// Visited before.
-    Known,
+    Visited,
 }

@@ -1,13 +1,13 @@
 //! One object: search, take the shorter way if there is one, fall back to the sweep when the cache is full, explain a violation.
 
-use super::ahead::Ahead;
 use super::bits::{Bits, Wide};
-use super::couple::couple;
-use super::explain::{Refutation, bare, explain, look_around, unlocated};
-use super::forget::catch_up;
+use super::coalesce::coalesce;
+use super::eviction::catch_up;
+use super::explain::{Refutation, add_nearby_calls, bare, explain, unlocated};
+use super::lookahead::Lookahead;
 use super::parts;
 use super::problem::Problem;
-use super::search::{CHECKPOINT, Found, Limits, Patience, Possible, Search, Spent};
+use super::search::{CHECKPOINT, Frontier, Limits, PauseAt, Search, SearchOutcome, StopReason};
 use super::sweep::{Step, Sweep};
 use crate::model::Model;
 
@@ -51,13 +51,13 @@ pub enum Answer<M: Model> {
 
 /// How many events a search goes back before it asks whether the end of the history alone cannot be explained.
 /// The next time it goes back eight times as far.
-const PATIENCE: usize = if cfg!(test) { 6 } else { 2048 };
+const BACKTRACK_LIMIT: usize = if cfg!(test) { 6 } else { 2048 };
 /// How much a search remembers before it asks what can be forgotten. If nothing can, twice as much.
-const MEMORY: usize = if cfg!(test) { 4 << 10 } else { 16 << 20 };
+const EVICTION_BYTES: usize = if cfg!(test) { 4 << 10 } else { 16 << 20 };
 
 /// The answer of whoever was told to stop before beginning.
-pub(super) fn not_begun<M: Model>(problem: &Problem<'_, M>, reason: String) -> Solved<M> {
-    Solved { answer: unknown(problem, Spent::Stopped(reason), 0), steps: 0, by: SEARCH }
+pub(super) fn not_started<M: Model>(problem: &Problem<'_, M>, reason: String) -> Solved<M> {
+    Solved { answer: unknown(problem, StopReason::Stopped(reason), 0), steps: 0, by: SEARCH }
 }
 
 /// Whether the calls of a problem are linearizable. Its parts are searched by so many threads.
@@ -67,23 +67,23 @@ pub(super) fn solve<M: Model>(problem: &Problem<'_, M>, limits: &Limits<'_>, thr
         _ => solve_with::<M, Wide>(problem, limits, threads),
     };
     if let Answer::NotLinearizable(refutation) = &mut solved.answer {
-        look_around(problem, refutation);
+        add_nearby_calls(problem, refutation);
     }
     solved
 }
 
 fn solve_with<M: Model, B: Bits>(problem: &Problem<'_, M>, limits: &Limits<'_>, threads: usize) -> Solved<M> {
-    let ahead = Ahead::of(problem);
+    let lookahead = Lookahead::of(problem);
     let (cuts, cutting) = parts::cuts::<M, B>(problem, limits);
     let rest = Limits { steps: limits.steps.saturating_sub(cutting), ..*limits };
-    let steps = match parts::solve_parts(problem, ahead.as_ref(), &cuts, &rest, threads) {
+    let steps = match parts::solve_parts(problem, lookahead.as_ref(), &cuts, &rest, threads) {
         Ok(solved) => return Solved { steps: solved.steps + cutting, ..solved },
         Err(steps) => steps + cutting,
     };
-    let begin: Possible<B, M::State> = Possible::first(problem);
+    let begin: Frontier<B, M::State> = Frontier::first(problem);
     let whole = Part { known: &[begin], end: problem.events.len() };
     let rest = Limits { steps: limits.steps.saturating_sub(steps), ..*limits };
-    let mut solved = solve_part(problem, ahead.as_ref(), &whole, &rest);
+    let mut solved = solve_part(problem, lookahead.as_ref(), &whole, &rest);
     solved.steps += steps;
     solved
 }
@@ -91,18 +91,18 @@ fn solve_with<M: Model, B: Bits>(problem: &Problem<'_, M>, limits: &Limits<'_>, 
 /// A part of a history.
 pub(super) struct Part<'c, B, S> {
     /// All that is possible at some places, the last of which is where the part begins.
-    pub(super) known: &'c [Possible<B, S>],
+    pub(super) known: &'c [Frontier<B, S>],
     /// The event before which it ends.
     pub(super) end: usize,
 }
 
 impl<B: Bits, S: Clone> Part<'_, B, S> {
-    fn begin(&self) -> &Possible<B, S> {
+    fn begin(&self) -> &Frontier<B, S> {
         &self.known[self.known.len() - 1]
     }
 
     /// The last place known that is not after `layer`.
-    fn before(&self, layer: usize) -> Possible<B, S> {
+    fn before(&self, layer: usize) -> Frontier<B, S> {
         let last = self.known.iter().rev().find(|known| known.layer() <= layer);
         last.unwrap_or(&self.known[0]).clone()
     }
@@ -110,23 +110,23 @@ impl<B: Bits, S: Clone> Part<'_, B, S> {
     fn search<'p, 'm, M: Model<State = S>>(
         &self,
         problem: &'p Problem<'m, M>,
-        ahead: &'p Ahead<M>,
+        lookahead: &'p Lookahead<M>,
     ) -> Search<'p, 'm, M, B> {
-        Search::from(problem, ahead, self.begin().clone(), self.end)
+        Search::from(problem, lookahead, self.begin().clone(), self.end)
     }
 }
 
 /// Whether a part can be passed.
 pub(super) fn solve_part<M: Model, B: Bits>(
     problem: &Problem<'_, M>,
-    ahead: Option<&Ahead<M>>,
+    lookahead: Option<&Lookahead<M>>,
     part: &Part<'_, B, M::State>,
     limits: &Limits<'_>,
 ) -> Solved<M> {
-    let Some(ahead) = ahead else {
-        return judge_and_explain(problem, part, limits);
+    let Some(lookahead) = lookahead else {
+        return search_and_explain(problem, part, limits);
     };
-    let mut search = part.search(problem, ahead);
+    let mut search = part.search(problem, lookahead);
     let found = match run(&mut search, problem, limits) {
         Ok(found) => found,
         Err(solved) => return solved,
@@ -135,16 +135,17 @@ pub(super) fn solve_part<M: Model, B: Bits>(
     drop(search);
     let rest = Limits { steps: limits.steps.saturating_sub(steps), ..*limits };
     match found {
-        Found::Linearizable => Solved { answer: Answer::Linearizable, steps, by: SEARCH },
-        Found::Stuck { .. } => {
+        SearchOutcome::Linearizable => Solved { answer: Answer::Linearizable, steps, by: SEARCH },
+        SearchOutcome::Stuck { .. } => {
             // It is decided. The explanation has an allowance of its own, so that a violation is
             // not less well explained for being found quickly.
             let most = EXPLAIN_STEPS + 2 * (part.end - part.begin().layer()) as u64;
             let most = most.min(problem.explanation);
             // Where most of the work was saved by knowing what comes, it is not done after all.
-            let allowance = if ahead.foresees() { most.min(steps.saturating_mul(8) + 2_000) } else { most };
+            let allowance =
+                if lookahead.restricts_calls() { most.min(steps.saturating_mul(8) + 2_000) } else { most };
             let limits = Limits { steps: allowance, ..*limits };
-            let answer = match judge_and_explain(problem, part, &limits).answer {
+            let answer = match search_and_explain(problem, part, &limits).answer {
                 Answer::NotLinearizable(refutation) => Answer::NotLinearizable(refutation),
                 Answer::Unknown { .. } => {
                     Answer::NotLinearizable(Box::new(locate(problem, furthest, &limits)))
@@ -158,8 +159,10 @@ pub(super) fn solve_part<M: Model, B: Bits>(
             };
             Solved { answer, steps, by: SEARCH }
         }
-        Found::Spent(Spent::Bytes) => sweep_part(problem, part, &rest, steps, furthest),
-        Found::Spent(spent) => Solved { answer: unknown(problem, spent, furthest), steps, by: SEARCH },
+        SearchOutcome::Interrupted(StopReason::Bytes) => sweep_part(problem, part, &rest, steps, furthest),
+        SearchOutcome::Interrupted(cause) => {
+            Solved { answer: unknown(problem, cause, furthest), steps, by: SEARCH }
+        }
     }
 }
 
@@ -169,18 +172,18 @@ fn run<M: Model, B: Bits>(
     search: &mut Search<'_, '_, M, B>,
     problem: &Problem<'_, M>,
     limits: &Limits<'_>,
-) -> Result<Found, Solved<M>> {
-    search.patience = Patience { events: PATIENCE, bytes: MEMORY };
+) -> Result<SearchOutcome, Solved<M>> {
+    search.pause_at = PauseAt { events: BACKTRACK_LIMIT, bytes: EVICTION_BYTES };
     loop {
         let (events, bytes) = match search.run(limits) {
-            Found::Spent(Spent::Patience) => (search.patience.events, search.patience.bytes),
+            SearchOutcome::Interrupted(StopReason::Paused) => (search.pause_at.events, search.pause_at.bytes),
             found => return Ok(found),
         };
         let went_back = search.is_behind(events);
         let end = search.furthest;
-        let known = search.behind(PATIENCE).and_then(|found| {
+        let known = search.behind(BACKTRACK_LIMIT).and_then(|found| {
             let rest = Limits { steps: limits.steps.saturating_sub(search.steps), ..*limits };
-            couple(problem, found, end, &rest)
+            coalesce(problem, found, end, &rest)
         });
         match known {
             Some(known) if went_back => {
@@ -190,20 +193,20 @@ fn run<M: Model, B: Bits>(
                 if let Some(answer) = answer {
                     return Err(Solved { answer, steps: search.steps, by: SEARCH });
                 }
-                search.patience.events = events.saturating_mul(8);
+                search.pause_at.events = events.saturating_mul(8);
             }
             Some(known) => {
-                search.restart(known.into_possible());
+                search.restart(known.into_frontier());
             }
-            None if went_back => search.patience.events = events.saturating_mul(8),
+            None if went_back => search.pause_at.events = events.saturating_mul(8),
             None => {
                 let rest = Limits { steps: limits.steps.saturating_sub(search.steps), ..*limits };
-                let layer = search.furthest.saturating_sub(PATIENCE);
-                let (possible, steps) = catch_up(problem, search, layer, &rest);
+                let layer = search.furthest.saturating_sub(BACKTRACK_LIMIT);
+                let (frontier, steps) = catch_up(problem, search, layer, &rest);
                 search.steps += steps;
-                match possible {
-                    Some(possible) => search.restart(possible),
-                    None => search.patience.bytes = bytes.saturating_mul(2),
+                match frontier {
+                    Some(frontier) => search.restart(frontier),
+                    None => search.pause_at.bytes = bytes.saturating_mul(2),
                 }
             }
         }
@@ -243,32 +246,32 @@ fn decide<M: Model>(problem: &Problem<'_, M>, limits: &Limits<'_>) -> Option<boo
 }
 
 fn decide_with<M: Model, B: Bits>(problem: &Problem<'_, M>, limits: &Limits<'_>) -> Option<bool> {
-    let ahead = Ahead::of(problem).unwrap_or_else(Ahead::nothing);
-    let begin = Possible::first(problem);
-    let mut search = Search::<M, B>::from(problem, &ahead, begin, problem.events.len());
+    let lookahead = Lookahead::of(problem).unwrap_or_else(Lookahead::disabled);
+    let begin = Frontier::first(problem);
+    let mut search = Search::<M, B>::from(problem, &lookahead, begin, problem.events.len());
     match search.run(limits) {
-        Found::Linearizable => Some(true),
-        Found::Stuck { .. } => Some(false),
-        Found::Spent(_) => None,
+        SearchOutcome::Linearizable => Some(true),
+        SearchOutcome::Stuck { .. } => Some(false),
+        SearchOutcome::Interrupted(_) => None,
     }
 }
 
 /// Without lookahead.
-fn judge_and_explain<M: Model, B: Bits>(
+fn search_and_explain<M: Model, B: Bits>(
     problem: &Problem<'_, M>,
     part: &Part<'_, B, M::State>,
     limits: &Limits<'_>,
 ) -> Solved<M> {
-    let nothing = Ahead::nothing();
-    let mut search = part.search(problem, &nothing);
+    let no_hints = Lookahead::disabled();
+    let mut search = part.search(problem, &no_hints);
     let found = match run(&mut search, problem, limits) {
         Ok(found) => found,
         Err(solved) => return solved,
     };
     let (steps, furthest) = (search.steps, search.furthest);
     let answer = match found {
-        Found::Linearizable => Answer::Linearizable,
-        Found::Stuck { layer } => {
+        SearchOutcome::Linearizable => Answer::Linearizable,
+        SearchOutcome::Stuck { layer } => {
             Answer::NotLinearizable(Box::new(explain(problem, layer, limits.stop, |before| {
                 let checkpoint = before / CHECKPOINT * CHECKPOINT;
                 let kept = search.at_checkpoint(checkpoint);
@@ -279,12 +282,12 @@ fn judge_and_explain<M: Model, B: Bits>(
                 }
             })))
         }
-        Found::Spent(Spent::Bytes) => {
+        SearchOutcome::Interrupted(StopReason::Bytes) => {
             drop(search);
             let rest = Limits { steps: limits.steps.saturating_sub(steps), ..*limits };
             return sweep_part(problem, part, &rest, steps, furthest);
         }
-        Found::Spent(spent) => unknown(problem, spent, furthest),
+        SearchOutcome::Interrupted(cause) => unknown(problem, cause, furthest),
     };
     Solved { answer, steps, by: SEARCH }
 }
@@ -300,19 +303,19 @@ fn sweep_part<M: Model, B: Bits>(
     let mut sweep = Sweep::from(problem, part.begin().clone());
     sweep.end = part.end;
     // The last two checkpoints, so that one is always some way behind.
-    let mut behind: Vec<Possible<B, M::State>> = Vec::new();
+    let mut behind: Vec<Frontier<B, M::State>> = Vec::new();
     let answer = loop {
-        let layer = sweep.place.layer;
+        let layer = sweep.cursor.layer;
         if layer > 0 && layer.is_multiple_of(CHECKPOINT) {
             if behind.len() == 2 {
                 behind.remove(0);
             }
-            behind.push(sweep.possible());
+            behind.push(sweep.frontier());
         }
         match sweep.step(limits) {
             Step::Passed => {}
             Step::End => break Answer::Linearizable,
-            Step::Spent(spent) => break unknown(problem, spent, furthest.max(layer)),
+            Step::Interrupted(cause) => break unknown(problem, cause, furthest.max(layer)),
             Step::Stuck => {
                 break Answer::NotLinearizable(Box::new(explain(problem, layer, limits.stop, |before| {
                     let kept = behind.iter().rev().find(|kept| kept.layer() <= before);
@@ -324,14 +327,14 @@ fn sweep_part<M: Model, B: Bits>(
     Solved { answer, steps: steps_before + sweep.steps, by: SWEEP }
 }
 
-fn unknown<M: Model>(problem: &Problem<'_, M>, spent: Spent, furthest: usize) -> Answer<M> {
+fn unknown<M: Model>(problem: &Problem<'_, M>, cause: StopReason, furthest: usize) -> Answer<M> {
     let returned = problem.events[..furthest].iter().filter(|event| event.returns).count();
-    let out_of_steps = spent == Spent::Steps;
-    let reason = match spent {
-        Spent::Steps => "the budget of steps is spent".to_owned(),
-        Spent::Bytes => "the budget of memory is spent".to_owned(),
-        Spent::Patience => "the search went far back".to_owned(),
-        Spent::Stopped(reason) => reason,
+    let out_of_steps = cause == StopReason::Steps;
+    let reason = match cause {
+        StopReason::Steps => "the budget of steps is spent".to_owned(),
+        StopReason::Bytes => "the budget of memory is spent".to_owned(),
+        StopReason::Paused => "the search went far back".to_owned(),
+        StopReason::Stopped(reason) => reason,
     };
     Answer::Unknown { reason, longest_prefix: returned, out_of_steps }
 }

@@ -7,15 +7,15 @@
 use std::collections::HashMap;
 
 use super::bits::{Antichain, Bits, covered};
-use super::problem::{NONE, Place, Problem, Role};
-use super::search::{Configuration, Limits, Possible, Spent};
+use super::problem::{Cursor, NONE, Problem, Role};
+use super::search::{Configuration, Frontier, Limits, StopReason};
 use crate::hash::FastHash;
-use crate::model::{Hopeless, Model};
+use crate::model::{DeadStates, Model};
 
 /// How many sets can be compared in the time of a step.
-const COMPARISONS_A_STEP: u64 = 16;
+const COMPARISONS_PER_STEP: u64 = 16;
 /// How many steps pass between two questions whether to stop.
-const ASK_EVERY: u64 = 4096;
+const POLL_INTERVAL: u64 = 4096;
 
 /// A configuration and, if a trail is kept, how it came about.
 #[derive(Clone, Debug)]
@@ -27,7 +27,7 @@ pub(super) struct Reached<B, S> {
 
 /// A placement: `call`, after those of the trail up to `before`.
 #[derive(Clone, Copy, Debug)]
-struct Footstep {
+struct TrailEntry {
     call: u32,
     before: u32,
 }
@@ -40,30 +40,39 @@ pub(super) enum Step {
     End,
     /// No configuration passes it; [`Sweep::reached`] holds all that came up to it.
     Stuck,
-    Spent(Spent),
+    Interrupted(StopReason),
 }
 
 /// A sweep through one problem.
 pub(super) struct Sweep<'p, 'm, M: Model, B> {
     problem: &'p Problem<'m, M>,
-    pub(super) place: Place<B>,
+    pub(super) cursor: Cursor<B>,
     /// The event before which it ends.
     pub(super) end: usize,
     /// States that it does not enter; then it does not reach all that is possible, but all that matters.
-    pub(super) hopeless: Option<&'p Hopeless<M::State>>,
+    pub(super) dead_states: Option<&'p DeadStates<M::State>>,
     /// All configurations at the place, smallest first in what they used.
     pub(super) reached: Vec<Reached<B, M::State>>,
-    trail: Option<Vec<Footstep>>,
+    trail: Option<Vec<TrailEntry>>,
     pub(super) steps: u64,
-    asked: u64,
+    last_poll: u64,
 }
 
 impl<'p, 'm, M: Model, B: Bits> Sweep<'p, 'm, M, B> {
     /// From all that is possible somewhere.
-    pub(super) fn from(problem: &'p Problem<'m, M>, begin: Possible<B, M::State>) -> Self {
+    pub(super) fn from(problem: &'p Problem<'m, M>, begin: Frontier<B, M::State>) -> Self {
         let reached = begin.all.into_iter().map(|configuration| Reached { configuration, trail: NONE });
         let (reached, end) = (reached.collect(), problem.events.len());
-        Sweep { problem, place: begin.place, end, hopeless: None, reached, trail: None, steps: 0, asked: 0 }
+        Sweep {
+            problem,
+            cursor: begin.cursor,
+            end,
+            dead_states: None,
+            reached,
+            trail: None,
+            steps: 0,
+            last_poll: 0,
+        }
     }
 
     /// The same, with a memory of the way.
@@ -75,22 +84,22 @@ impl<'p, 'm, M: Model, B: Bits> Sweep<'p, 'm, M, B> {
 
     /// From these states at the beginning.
     pub(super) fn from_states(problem: &'p Problem<'m, M>, states: &[M::State]) -> Self {
-        let mut begin = Possible::first(problem);
+        let mut begin = Frontier::first(problem);
         let first = begin.all.swap_remove(0);
         begin.all.extend(states.iter().map(|state| Configuration { state: state.clone(), ..first.clone() }));
         Sweep::from(problem, begin)
     }
 
     /// The place, and all that is possible there.
-    pub(super) fn possible(&self) -> Possible<B, M::State> {
+    pub(super) fn frontier(&self) -> Frontier<B, M::State> {
         let all = self.reached.iter().map(|reached| reached.configuration.clone());
-        Possible { place: self.place.clone(), all: all.collect() }
+        Frontier { cursor: self.cursor.clone(), all: all.collect() }
     }
 
     /// The same, without a copy.
-    pub(super) fn into_possible(self) -> Possible<B, M::State> {
+    pub(super) fn into_frontier(self) -> Frontier<B, M::State> {
         let all = self.reached.into_iter().map(|reached| reached.configuration);
-        Possible { place: self.place, all: all.collect() }
+        Frontier { cursor: self.cursor, all: all.collect() }
     }
 
     /// Passes events until something ends it.
@@ -106,16 +115,16 @@ impl<'p, 'm, M: Model, B: Bits> Sweep<'p, 'm, M, B> {
     /// Passes one event.
     pub(super) fn step(&mut self, limits: &Limits<'_>) -> Step {
         let problem = self.problem;
-        if self.place.layer == self.end {
+        if self.cursor.layer == self.end {
             return Step::End;
         }
-        let event = problem.events[self.place.layer];
+        let event = problem.events[self.cursor.layer];
         let at = event.call as usize;
         let slot = problem.slots[at] as usize;
         self.steps += self.reached.len() as u64;
         if event.returns {
-            let in_the_way = self.reached.iter().any(|r| !r.configuration.placed.contains(slot));
-            if in_the_way {
+            let blocked = self.reached.iter().any(|r| !r.configuration.placed.contains(slot));
+            if blocked {
                 match self.place_returning(slot, limits) {
                     Step::Passed => {}
                     other => return other,
@@ -128,29 +137,29 @@ impl<'p, 'm, M: Model, B: Bits> Sweep<'p, 'm, M, B> {
             for index in 0..self.reached.len() {
                 if problem.accepts(&self.reached[index].configuration.state, event.call) {
                     self.reached[index].configuration.placed.insert(slot);
-                    self.reached[index].trail = self.footstep(event.call, self.reached[index].trail);
+                    self.reached[index].trail = self.extend_trail(event.call, self.reached[index].trail);
                 }
             }
         }
-        self.place.forward(problem);
-        self.over(limits).map_or(Step::Passed, Step::Spent)
+        self.cursor.forward(problem);
+        self.over(limits).map_or(Step::Passed, Step::Interrupted)
     }
 
     /// The calls placed on the way to `trail`, in their order, since the sweep began.
-    pub(super) fn way(&self, mut trail: u32) -> Vec<u32> {
-        let mut way = Vec::new();
+    pub(super) fn path(&self, mut trail: u32) -> Vec<u32> {
+        let mut path = Vec::new();
         while let Some(step) = self.trail.as_ref().and_then(|steps| steps.get(trail as usize)) {
-            way.push(step.call);
+            path.push(step.call);
             trail = step.before;
         }
-        way.reverse();
-        way
+        path.reverse();
+        path
     }
 
-    fn footstep(&mut self, call: u32, before: u32) -> u32 {
+    fn extend_trail(&mut self, call: u32, before: u32) -> u32 {
         match &mut self.trail {
             Some(steps) => {
-                steps.push(Footstep { call, before });
+                steps.push(TrailEntry { call, before });
                 steps.len() as u32 - 1
             }
             None => NONE,
@@ -161,10 +170,10 @@ impl<'p, 'm, M: Model, B: Bits> Sweep<'p, 'm, M, B> {
     /// placed. If there are none: by all that were tried.
     fn place_returning(&mut self, slot: usize, limits: &Limits<'_>) -> Step {
         let problem = self.problem;
-        let mut known = Known::default();
+        let mut visited = Visited::default();
         let mut tried: Vec<Reached<B, M::State>> = Vec::new();
         for reached in std::mem::take(&mut self.reached) {
-            if known.is_new(&reached.configuration) {
+            if visited.is_new(&reached.configuration) {
                 tried.push(reached);
             }
         }
@@ -178,21 +187,22 @@ impl<'p, 'm, M: Model, B: Bits> Sweep<'p, 'm, M, B> {
                 through.push(from);
                 continue;
             }
-            let hopeless = self.hopeless;
-            let enters = |state: &M::State| hopeless.is_none_or(|hopeless| !hopeless.is(state));
+            let dead_states = self.dead_states;
+            let enters =
+                |state: &M::State| dead_states.is_none_or(|dead_states| !dead_states.contains(state));
             let mut choices: Vec<(u32, Configuration<B, M::State>)> = Vec::new();
             let mut slots =
-                self.place.in_flight.without(&from.configuration.placed).without(&self.place.reads);
+                self.cursor.in_flight.without(&from.configuration.placed).without(&self.cursor.reads);
             while let Some(slot) = slots.pop() {
-                let call = self.place.occupant[slot];
+                let call = self.cursor.occupant[slot];
                 for state in problem.step(&from.configuration.state, call).into_iter().filter(enters) {
                     let mut after = Configuration { state, ..from.configuration.clone() };
                     after.placed.insert(slot);
                     choices.push((call, after));
                 }
             }
-            for number in self.place.open_mays(problem, &from.configuration.used) {
-                let call = problem.mays[number];
+            for number in self.cursor.available_optional(problem, &from.configuration.used) {
+                let call = problem.optional[number];
                 for state in problem.step(&from.configuration.state, call) {
                     if state != from.configuration.state && enters(&state) {
                         let mut after = Configuration { state, ..from.configuration.clone() };
@@ -208,21 +218,21 @@ impl<'p, 'm, M: Model, B: Bits> Sweep<'p, 'm, M, B> {
                 for &(slot, _) in &reads {
                     configuration.placed.insert(slot);
                 }
-                if known.is_new(&configuration) {
-                    known.outside += problem.model.heap_bytes(&configuration.state);
-                    let mut trail = self.footstep(call, from.trail);
+                if visited.is_new(&configuration) {
+                    visited.heap_bytes += problem.model.heap_bytes(&configuration.state);
+                    let mut trail = self.extend_trail(call, from.trail);
                     for &(_, read) in &reads {
-                        trail = self.footstep(read, trail);
+                        trail = self.extend_trail(read, trail);
                     }
                     tried.push(Reached { configuration, trail });
                 }
             }
-            self.steps += std::mem::take(&mut known.compared) / COMPARISONS_A_STEP;
+            self.steps += std::mem::take(&mut visited.compared) / COMPARISONS_PER_STEP;
             if let Some(spent) = self.over(limits) {
-                return Step::Spent(spent);
+                return Step::Interrupted(spent);
             }
-            if known.bytes() > limits.bytes {
-                return Step::Spent(Spent::Bytes);
+            if visited.bytes() > limits.bytes {
+                return Step::Interrupted(StopReason::Bytes);
             }
         }
         if through.is_empty() {
@@ -234,43 +244,43 @@ impl<'p, 'm, M: Model, B: Bits> Sweep<'p, 'm, M, B> {
     }
 
     fn reads_possible(&self, configuration: &Configuration<B, M::State>) -> Vec<(usize, u32)> {
-        let mut reads = self.place.reads.without(&configuration.placed);
+        let mut reads = self.cursor.reads.without(&configuration.placed);
         std::iter::from_fn(|| reads.pop())
-            .map(|slot| (slot, self.place.occupant[slot]))
+            .map(|slot| (slot, self.cursor.occupant[slot]))
             .filter(|&(_, call)| self.problem.accepts(&configuration.state, call))
             .collect()
     }
 
-    fn over(&mut self, limits: &Limits<'_>) -> Option<Spent> {
+    fn over(&mut self, limits: &Limits<'_>) -> Option<StopReason> {
         if self.steps >= limits.steps {
-            return Some(Spent::Steps);
+            return Some(StopReason::Steps);
         }
-        if self.trail.as_ref().is_some_and(|steps| steps.len() * size_of::<Footstep>() > limits.bytes) {
-            return Some(Spent::Bytes);
+        if self.trail.as_ref().is_some_and(|steps| steps.len() * size_of::<TrailEntry>() > limits.bytes) {
+            return Some(StopReason::Bytes);
         }
-        if self.steps >= self.asked + ASK_EVERY {
-            self.asked = self.steps;
-            return limits.stop.and_then(|stop| stop()).map(Spent::Stopped);
+        if self.steps >= self.last_poll + POLL_INTERVAL {
+            self.last_poll = self.steps;
+            return limits.stop.and_then(|stop| stop()).map(StopReason::Stopped);
         }
         None
     }
 }
 
 /// The configurations of one event that have been seen, as in the search's cache.
-struct Known<B, S> {
+struct Visited<B, S> {
     seen: HashMap<(B, S), Antichain<B>, FastHash>,
-    outside: usize,
+    heap_bytes: usize,
     /// How many sets were looked at since somebody asked.
     compared: u64,
 }
 
-impl<B, S> Default for Known<B, S> {
+impl<B, S> Default for Visited<B, S> {
     fn default() -> Self {
-        Known { seen: HashMap::default(), outside: 0, compared: 0 }
+        Visited { seen: HashMap::default(), heap_bytes: 0, compared: 0 }
     }
 }
 
-impl<B: Bits, S: Clone + Eq + std::hash::Hash> Known<B, S> {
+impl<B: Bits, S: Clone + Eq + std::hash::Hash> Visited<B, S> {
     fn is_new(&mut self, configuration: &Configuration<B, S>) -> bool {
         let mut new = true;
         self.seen
@@ -281,13 +291,13 @@ impl<B: Bits, S: Clone + Eq + std::hash::Hash> Known<B, S> {
             })
             .or_insert_with(|| Antichain::One(configuration.used.clone()));
         if new {
-            self.outside += configuration.used.heap_bytes() + configuration.placed.heap_bytes();
+            self.heap_bytes += configuration.used.heap_bytes() + configuration.placed.heap_bytes();
         }
         new
     }
 
     fn bytes(&self) -> usize {
         // The configurations are held once more in the list of those tried.
-        2 * (self.seen.capacity() * size_of::<((B, S), Antichain<B>)>() + self.outside)
+        2 * (self.seen.capacity() * size_of::<((B, S), Antichain<B>)>() + self.heap_bytes)
     }
 }

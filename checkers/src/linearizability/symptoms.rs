@@ -15,7 +15,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::signs::{Newer, Shown, Sign};
+use super::symptom_text::{Anomaly, Newer, Occurrence};
 use crate::encoding::ValueRef;
 use crate::evidence::Finding;
 use crate::hash::FastHash;
@@ -85,35 +85,36 @@ struct Register<'h> {
 /// is written twice.
 pub fn register_symptoms(history: &History, keyed: bool) -> Vec<Symptom> {
     let Some(registers) = registers(history, keyed) else { return Vec::new() };
-    let mut met: HashMap<&'static str, (usize, &[u8], Sign), FastHash> = HashMap::default();
-    let mut having: HashMap<&'static str, HashSet<&[u8], FastHash>, FastHash> = HashMap::default();
+    let mut by_name: HashMap<&'static str, (usize, &[u8], Occurrence), FastHash> = HashMap::default();
+    let mut affected: HashMap<&'static str, HashSet<&[u8], FastHash>, FastHash> = HashMap::default();
     for (key, register) in registers.iter().filter(|(_, register)| !register.ambiguous) {
-        for sign in register.signs() {
-            let (count, first_key, first) = met.entry(sign.shown.name()).or_insert((0, *key, sign));
+        for occurrence in register.occurrences() {
+            let (count, first_key, first) =
+                by_name.entry(occurrence.anomaly.name()).or_insert((0, *key, occurrence));
             *count += 1;
-            having.entry(sign.shown.name()).or_default().insert(*key);
-            if sign.at < first.at {
-                (*first_key, *first) = (*key, sign);
+            affected.entry(occurrence.anomaly.name()).or_default().insert(*key);
+            if occurrence.at < first.at {
+                (*first_key, *first) = (*key, occurrence);
             }
         }
     }
-    let mut symptoms: Vec<Symptom> = met
+    let mut symptoms: Vec<Symptom> = by_name
         .into_iter()
-        .map(|(name, (count, key, sign))| {
-            let read = match sign.shown {
-                Shown::Old { read, .. } | Shown::Unwritten { read } | Shown::AbortedRead { read, .. } => {
-                    Some(read)
-                }
-                Shown::LostUpdate { .. } | Shown::ComesBack { .. } => None,
+        .map(|(name, (count, key, occurrence))| {
+            let read = match occurrence.anomaly {
+                Anomaly::Old { read, .. }
+                | Anomaly::Unwritten { read }
+                | Anomaly::AbortedRead { read, .. } => Some(read),
+                Anomaly::LostUpdate { .. } | Anomaly::NonMonotonic { .. } => None,
             };
             // What a compare-and-set has found decided on what it did.
             let read = read.filter(|read| history.event(*read).f.as_str() == "read");
             let mut candidates = read.map_or(Vec::new(), |read| registers[key].candidates(read));
             let more_candidates = candidates.len().saturating_sub(MAX_CANDIDATES);
             candidates.truncate(MAX_CANDIDATES);
-            let example = sign.tell(history, keyed.then(|| ValueRef::new(key)));
+            let example = occurrence.describe(history, keyed.then(|| ValueRef::new(key)));
             let value = |key: &[u8]| if keyed { ValueRef::new(key).to_value() } else { Value::Nil };
-            let registers = having[name].iter().map(|key| value(key)).collect();
+            let registers = affected[name].iter().map(|key| value(key)).collect();
             Symptom { name, count, example, read, candidates, more_candidates, registers }
         })
         .collect();
@@ -130,15 +131,15 @@ type Registers<'h> = HashMap<&'h [u8], Register<'h>, FastHash>;
 fn registers(history: &History, keyed: bool) -> Option<Registers<'_>> {
     let mut registers = Registers::default();
     for operation in history.operations() {
-        let asked = operation.invocation.value;
+        let argument = operation.invocation.value;
         let (key, value) = if keyed {
-            let (key, value) = asked.as_pair()?;
+            let (key, value) = argument.as_pair()?;
             (key.as_bytes(), value)
         } else {
-            (&[][..], asked)
+            (&[][..], argument)
         };
         let register = registers.entry(key).or_default();
-        let (call, ret, fate) = (operation.call, operation.ret(), operation.status());
+        let (call, ret, status) = (operation.call, operation.ret(), operation.status());
         let (found, written) = match operation.invocation.f.as_str() {
             "read" => {
                 let answer = operation.completion.map(|(_, event)| event.value);
@@ -152,12 +153,12 @@ fn registers(history: &History, keyed: bool) -> Option<Registers<'_>> {
             }
             _ => return None,
         };
-        if let Some(found) = found.filter(|_| fate == OpStatus::Ok) {
+        if let Some(found) = found.filter(|_| status == OpStatus::Ok) {
             let (value, ret) = (found.as_bytes(), ret.unwrap_or(call));
             let entry = register.values.entry(value).or_default();
             if written.is_some() {
-                if let Some(place) = entry.replacers.get_mut(entry.replaced) {
-                    *place = call;
+                if let Some(slot) = entry.replacers.get_mut(entry.replaced) {
+                    *slot = call;
                 }
                 entry.replaced += 1;
             }
@@ -170,8 +171,8 @@ fn registers(history: &History, keyed: bool) -> Option<Registers<'_>> {
             register.ambiguous |= written.is_nil();
             let entry = register.values.entry(written.as_bytes()).or_default();
             register.ambiguous |= entry.call.replace(call).is_some();
-            entry.failed = fate == OpStatus::Fail;
-            entry.ret = ret.filter(|_| fate == OpStatus::Ok);
+            entry.failed = status == OpStatus::Fail;
+            entry.ret = ret.filter(|_| status == OpStatus::Ok);
         }
     }
     Some(registers)
@@ -179,7 +180,7 @@ fn registers(history: &History, keyed: bool) -> Option<Registers<'_>> {
 
 /// From a moment on a value had certainly been there.
 #[derive(Clone, Copy)]
-struct There<'h> {
+struct Confirmed<'h> {
     value: &'h [u8],
     /// The moment.
     at: usize,
@@ -215,13 +216,13 @@ impl Newest {
 }
 
 impl<'h> Register<'h> {
-    fn signs(&self) -> Vec<Sign> {
-        let mut signs = Vec::new();
+    fn occurrences(&self) -> Vec<Occurrence> {
+        let mut occurrences = Vec::new();
         for written in self.values.values().filter(|written| written.replaced > 1) {
             let [one, other] = written.replacers;
-            signs.push(Sign { at: one.max(other), shown: Shown::LostUpdate { one, other } });
+            occurrences.push(Occurrence { at: one.max(other), anomaly: Anomaly::LostUpdate { one, other } });
         }
-        signs.extend(self.comes_back());
+        occurrences.extend(self.non_monotonic_read());
         let newest = self.newest();
         let later = self.seen_later();
         for (seen, later) in self.seen.iter().zip(later) {
@@ -229,29 +230,33 @@ impl<'h> Register<'h> {
             let (read, at) = (seen.call, seen.ret);
             let unwritten = written.call.is_none_or(|call| seen.ret < call);
             if unwritten && !ValueRef::new(seen.value).is_nil() {
-                signs.push(Sign { at, shown: Shown::Unwritten { read } });
+                occurrences.push(Occurrence { at, anomaly: Anomaly::Unwritten { read } });
                 continue;
             }
             if let (true, Some(write)) = (written.failed, written.call) {
-                signs.push(Sign { at, shown: Shown::AbortedRead { write, read } });
+                occurrences.push(Occurrence { at, anomaly: Anomaly::AbortedRead { write, read } });
                 continue;
             }
-            let before = newest.partition_point(|there| there.at < seen.call);
-            let Some(there) = before.checked_sub(1).map(|at| newest[at]) else { continue };
+            let before = newest.partition_point(|confirmed| confirmed.at < seen.call);
+            let Some(confirmed) = before.checked_sub(1).map(|at| newest[at]) else { continue };
             // What was there from the beginning was there before everything.
             let end = match (written.call, written.ret) {
                 (None, _) => 0,
                 (Some(_), Some(ret)) => ret,
                 (Some(_), None) => continue,
             };
-            if end < there.call || written.call.is_none() {
-                let comes_again = self.values[there.value].last_seen.is_some_and(|last| last > seen.call);
-                let is_lost = !comes_again && later.is_some_and(|newest| newest < there.call);
-                let newer = Newer { write: there.call, since: there.since, seen_by: there.seen_by };
-                signs.push(Sign { at, shown: Shown::Old { older: written.call, newer, read, is_lost } });
+            if end < confirmed.call || written.call.is_none() {
+                let comes_again = self.values[confirmed.value].last_seen.is_some_and(|last| last > seen.call);
+                let is_lost = !comes_again && later.is_some_and(|newest| newest < confirmed.call);
+                let newer =
+                    Newer { write: confirmed.call, since: confirmed.since, seen_by: confirmed.seen_by };
+                occurrences.push(Occurrence {
+                    at,
+                    anomaly: Anomaly::Old { older: written.call, newer, read, is_lost },
+                });
             }
         }
-        signs
+        occurrences
     }
 
     /// Whether what was found had been written, and not in vain.
@@ -261,21 +266,27 @@ impl<'h> Register<'h> {
     }
 
     /// For each moment at which something was certain, the value whose write had begun last.
-    fn newest(&self) -> Vec<There<'h>> {
+    fn newest(&self) -> Vec<Confirmed<'h>> {
         let written =
             self.values.iter().filter(|(_, written)| !written.failed).filter_map(|(value, written)| {
                 let (call, ret) = written.call.zip(written.ret)?;
-                Some(There { value, at: ret, call, since: ret, seen_by: None })
+                Some(Confirmed { value, at: ret, call, since: ret, seen_by: None })
             });
         let seen = self.seen.iter().filter(|seen| self.is_sound(seen)).filter_map(|seen| {
             let call = self.values[seen.value].call?;
-            Some(There { value: seen.value, at: seen.ret, call, since: seen.ret, seen_by: Some(seen.call) })
+            Some(Confirmed {
+                value: seen.value,
+                at: seen.ret,
+                call,
+                since: seen.ret,
+                seen_by: Some(seen.call),
+            })
         });
-        let mut newest: Vec<There<'h>> = written.chain(seen).collect();
-        newest.sort_unstable_by_key(|there| (there.at, there.call));
+        let mut newest: Vec<Confirmed<'h>> = written.chain(seen).collect();
+        newest.sort_unstable_by_key(|confirmed| (confirmed.at, confirmed.call));
         for at in 1..newest.len() {
             if newest[at - 1].call >= newest[at].call {
-                newest[at] = There { at: newest[at].at, ..newest[at - 1] };
+                newest[at] = Confirmed { at: newest[at].at, ..newest[at - 1] };
             }
         }
         newest
@@ -300,7 +311,7 @@ impl<'h> Register<'h> {
     }
 
     /// A value that was seen again after another one, if there is one; the first of them.
-    fn comes_back(&self) -> Option<Sign> {
+    fn non_monotonic_read(&self) -> Option<Occurrence> {
         // Who had seen a value first, and who began to see it last, by the ends and beginnings of their looks.
         let mut times: HashMap<&'h [u8], (&Seen<'h>, &Seen<'h>), FastHash> = HashMap::default();
         for seen in self.seen.iter().filter(|seen| self.is_sound(seen)) {
@@ -312,38 +323,42 @@ impl<'h> Register<'h> {
             let written = &self.values[value];
             // It was there when its write was over, also if nobody had seen it.
             let by_write = written.ret.filter(|ret| *ret < first.ret);
-            let there = by_write.unwrap_or(first.ret);
+            let confirmed = by_write.unwrap_or(first.ret);
             let before = if by_write.is_some() { written.call? } else { first.call };
-            let after = self.seen.partition_point(|seen| seen.call < there);
+            let after = self.seen.partition_point(|seen| seen.call < confirmed);
             let between = self.seen[after..].iter().take_while(|seen| seen.call < last.call);
             let other = between.into_iter().filter(|seen| self.is_sound(seen)).find(|seen| {
                 // Then what was seen instead must not be something older.
                 let is_newer = self.values[seen.value].call > written.call;
                 seen.value != *value && seen.ret < last.call && (seen.call >= first.ret || is_newer)
             })?;
-            let shown = Shown::ComesBack { before, other: other.call, again: last.call };
-            Some(Sign { at: last.ret, shown })
+            let anomaly = Anomaly::NonMonotonic { before, other: other.call, again: last.call };
+            Some(Occurrence { at: last.ret, anomaly })
         });
-        back.min_by_key(|sign| sign.at)
+        back.min_by_key(|occurrence| occurrence.at)
     }
 
     /// The values that may have been there during a look, the newest first; for somebody to try. What an answered write
     /// had replaced before is not among them.
     fn candidates(&self, read: usize) -> Vec<Value> {
-        let Some(look) = self.seen.iter().find(|seen| seen.call == read) else { return Vec::new() };
-        let settled = self.values.values().filter(|written| written.ret.is_some_and(|ret| ret < look.call));
+        let Some(observation) = self.seen.iter().find(|seen| seen.call == read) else { return Vec::new() };
+        let settled =
+            self.values.values().filter(|written| written.ret.is_some_and(|ret| ret < observation.call));
         let latest = settled.filter_map(|written| written.call).max();
         let may_be = |written: &Written| {
             let replaced = written.ret.is_some_and(|ret| Some(ret) < latest);
-            !written.failed && !replaced && written.call.is_some_and(|call| call < look.ret)
+            !written.failed && !replaced && written.call.is_some_and(|call| call < observation.ret)
         };
-        let written = self.values.iter().filter(|(value, written)| **value != look.value && may_be(written));
+        let written =
+            self.values.iter().filter(|(value, written)| **value != observation.value && may_be(written));
         let mut written: Vec<_> = written.map(|(value, written)| (written.call, *value)).collect();
         written.sort_unstable_by_key(|(call, _)| std::cmp::Reverse(*call));
         let written = written.into_iter().map(|(_, value)| ValueRef::new(value).to_value());
         // What was there in the beginning is so until something else is.
         let untouched = latest.is_none().then_some(Value::Nil);
-        written.chain(untouched.filter(|value| *value != ValueRef::new(look.value).to_value())).collect()
+        written
+            .chain(untouched.filter(|value| *value != ValueRef::new(observation.value).to_value()))
+            .collect()
     }
 }
 
@@ -382,8 +397,8 @@ mod tests {
         assert_eq!(symptoms(&[&ONE_THEN_TWO[..], &read("1")].concat()), ["stale-read"]);
         assert_eq!(symptoms(&[&ONE_THEN_TWO[..], &read("1"), &read("2")].concat()), ["stale-read"]);
         let other = [(2, "invoke", "read", "null"), (2, "ok", "read", "1")];
-        let nobody = [&ONE_THEN_TWO[..], &read("1"), &other, &read("null")].concat();
-        assert_eq!(symptoms(&nobody)[0], "lost-write");
+        let never_seen = [&ONE_THEN_TWO[..], &read("1"), &other, &read("null")].concat();
+        assert_eq!(symptoms(&never_seen)[0], "lost-write");
         let back = [&ONE_THEN_TWO[..], &read("1"), &read("2"), &read("1")].concat();
         assert!(symptoms(&back).contains(&"non-monotonic-read"));
         // The first write was over before the second value was seen, though nobody had seen the first one.
@@ -535,7 +550,7 @@ mod tests {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             (state >> 33) as usize % below
         };
-        let (mut healthy, mut named, mut ill) = (0, 0, 0);
+        let (mut valid, mut named, mut invalid) = (0, 0, 0);
         for _ in 0..20_000 {
             let lines = random(&mut draw);
             let history = jsonl::read(lines.as_bytes(), TornTail::Refuse).unwrap().history;
@@ -543,16 +558,16 @@ mod tests {
             let found = register_symptoms(&history, false);
             match checker.check(&history, &Budget::default()).verdict {
                 Verdict::Valid => {
-                    healthy += 1;
+                    valid += 1;
                     assert!(found.is_empty(), "{found:?}\n{lines}");
                 }
                 Verdict::Invalid => {
-                    ill += 1;
+                    invalid += 1;
                     named += usize::from(!found.is_empty());
                 }
                 Verdict::Unknown => {}
             }
         }
-        assert!(healthy > 2_000 && ill > 2_000 && named * 2 > ill, "{healthy} {ill} {named}");
+        assert!(valid > 2_000 && invalid > 2_000 && named * 2 > invalid, "{valid} {invalid} {named}");
     }
 }

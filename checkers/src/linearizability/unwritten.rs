@@ -1,6 +1,6 @@
 //! Whether a blamed operation found a value that the history never writes.
 
-use super::smallest::{is_of_key, operation_at};
+use super::shrink::{is_of_key, operation_at};
 use crate::checker::Checker;
 use crate::history::History;
 use crate::value::Value;

@@ -51,6 +51,8 @@ pub(crate) fn first_unwritten<M: Model + ?Sized>(
     calls.iter().position(|call| {
         let (Some(ret), Some(output)) = (call.ret, &call.output) else { return false };
         let unwritten = |item: &Item| !item.1.is_nil() && first_write.get(item).is_none_or(|at| *at > ret);
-        model.footprint(&call.input, Some(output)).is_some_and(|print| print.found.iter().any(unwritten))
+        model
+            .footprint(&call.input, Some(output))
+            .is_some_and(|footprint| footprint.found.iter().any(unwritten))
     })
 }

@@ -11,10 +11,10 @@ use std::sync::Arc;
 
 use crate::checker::Budget;
 use crate::history::History;
-use crate::linearizability::special::Special;
+use crate::linearizability::special::SpecialResult;
 use crate::model::{
-    Call, Calls, DecodeError, Decoded, Effect, Footprint, Foresight, Hopeless, Model, Recorded,
-    RegisterFamily,
+    Call, Calls, DeadStates, DecodeError, Decoded, Effect, Footprint, Model, Recorded, RegisterFamily,
+    SearchHints,
 };
 
 /// Any model.
@@ -23,24 +23,24 @@ pub struct AnyModel(Arc<dyn Erased>);
 
 /// A state, an input or an output of some model.
 #[derive(Clone)]
-pub struct Thing(Arc<dyn ErasedThing>);
+pub struct AnyValue(Arc<dyn ErasedValue>);
 
 /// The calls of an [`AnyModel`].
-type AnyCall = Call<Thing, Thing>;
+type AnyCall = Call<AnyValue, AnyValue>;
 
 /// The states after a step.
 #[derive(Debug)]
 pub enum AnyNext {
     /// At most one, as most models have it.
-    One(Option<Thing>),
+    One(Option<AnyValue>),
     /// Whatever a non-deterministic model allows.
-    Many(std::vec::IntoIter<Thing>),
+    Many(std::vec::IntoIter<AnyValue>),
 }
 
 impl Iterator for AnyNext {
-    type Item = Thing;
+    type Item = AnyValue;
 
-    fn next(&mut self) -> Option<Thing> {
+    fn next(&mut self) -> Option<AnyValue> {
         match self {
             AnyNext::One(state) => state.take(),
             AnyNext::Many(states) => states.next(),
@@ -48,14 +48,14 @@ impl Iterator for AnyNext {
     }
 }
 
-trait ErasedThing: Send + Sync {
+trait ErasedValue: Send + Sync {
     fn as_any(&self) -> &dyn Any;
     fn is(&self, other: &dyn Any) -> bool;
     fn hash_into(&self, hasher: &mut dyn Hasher);
     fn debug(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result;
 }
 
-impl<T: Eq + Hash + Debug + Send + Sync + 'static> ErasedThing for T {
+impl<T: Eq + Hash + Debug + Send + Sync + 'static> ErasedValue for T {
     fn as_any(&self) -> &dyn Any {
         self
     }
@@ -70,9 +70,9 @@ impl<T: Eq + Hash + Debug + Send + Sync + 'static> ErasedThing for T {
     }
 }
 
-impl Thing {
-    fn new(thing: impl Eq + Hash + Debug + Send + Sync + 'static) -> Self {
-        Thing(Arc::new(thing))
+impl AnyValue {
+    fn new(value: impl Eq + Hash + Debug + Send + Sync + 'static) -> Self {
+        AnyValue(Arc::new(value))
     }
 
     /// What it holds, if that is a `T`. The things of one model are; those of another are none of
@@ -84,22 +84,22 @@ impl Thing {
     /// The same, behind however many pointers: a model with keys may stand before another one that
     /// was chosen by name.
     pub(crate) fn inmost<T: 'static>(&self) -> Option<&T> {
-        self.get().or_else(|| self.get::<Thing>()?.inmost())
+        self.get().or_else(|| self.get::<AnyValue>()?.inmost())
     }
 }
 
-impl PartialEq for Thing {
+impl PartialEq for AnyValue {
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0) || (*self.0).is((*other.0).as_any())
     }
 }
-impl Eq for Thing {}
-impl Hash for Thing {
+impl Eq for AnyValue {}
+impl Hash for AnyValue {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (*self.0).hash_into(state);
     }
 }
-impl Debug for Thing {
+impl Debug for AnyValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         (*self.0).debug(f)
     }
@@ -107,37 +107,37 @@ impl Debug for Thing {
 
 trait Erased: Send + Sync {
     fn name(&self) -> &str;
-    fn initial(&self) -> Thing;
-    fn step(&self, state: &Thing, input: &Thing, output: Option<&Thing>) -> AnyNext;
-    fn is_read_only(&self, input: &Thing, output: Option<&Thing>) -> bool;
-    fn accepts(&self, state: &Thing, input: &Thing, output: Option<&Thing>) -> bool;
+    fn initial(&self) -> AnyValue;
+    fn step(&self, state: &AnyValue, input: &AnyValue, output: Option<&AnyValue>) -> AnyNext;
+    fn is_read_only(&self, input: &AnyValue, output: Option<&AnyValue>) -> bool;
+    fn accepts(&self, state: &AnyValue, input: &AnyValue, output: Option<&AnyValue>) -> bool;
     fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<AnyModel>>, DecodeError>;
     fn settle(&self, calls: &mut Vec<AnyCall>);
-    fn foresight(&self, calls: &[AnyCall]) -> Foresight<Thing>;
-    fn effect(&self, input: &Thing, output: Option<&Thing>) -> Effect<Thing>;
-    fn tells_of(&self, input: &Thing, output: Option<&Thing>, told: &mut Vec<Thing>);
-    fn any_other(&self) -> Option<Thing>;
-    fn heap_bytes(&self, state: &Thing) -> usize;
+    fn foresight(&self, calls: &[AnyCall]) -> SearchHints<AnyValue>;
+    fn effect(&self, input: &AnyValue, output: Option<&AnyValue>) -> Effect<AnyValue>;
+    fn tells_of(&self, input: &AnyValue, output: Option<&AnyValue>, states: &mut Vec<AnyValue>);
+    fn any_other(&self) -> Option<AnyValue>;
+    fn heap_bytes(&self, state: &AnyValue) -> usize;
     fn observes(&self, calls: &[AnyCall]) -> bool;
     fn register_family(&self) -> Option<RegisterFamily>;
-    fn special(&self, calls: &[AnyCall], history: &History) -> Option<(&'static str, Special)>;
-    fn describe(&self, input: &Thing, output: Option<&Thing>) -> String;
-    fn describe_state(&self, state: &Thing) -> String;
+    fn special(&self, calls: &[AnyCall], history: &History) -> Option<(&'static str, SpecialResult)>;
+    fn describe(&self, input: &AnyValue, output: Option<&AnyValue>) -> String;
+    fn describe_state(&self, state: &AnyValue) -> String;
     fn special_within(
         &self,
         calls: &[AnyCall],
         history: &History,
         budget: &Budget<'_>,
-    ) -> Option<(&'static str, Special)>;
-    fn footprint(&self, input: &Thing, output: Option<&Thing>) -> Option<Footprint>;
+    ) -> Option<(&'static str, SpecialResult)>;
+    fn footprint(&self, input: &AnyValue, output: Option<&AnyValue>) -> Option<Footprint>;
     fn unwritten(&self, calls: &[AnyCall]) -> Option<usize>;
     fn object(&self) -> &str;
-    fn requirement(&self, input: &Thing, output: Option<&Thing>) -> Option<String>;
+    fn requirement(&self, input: &AnyValue, output: Option<&AnyValue>) -> Option<String>;
 }
 
-struct Behind<M>(M);
+struct Adapter<M>(M);
 
-impl<M: Model + 'static> Behind<M> {
+impl<M: Model + 'static> Adapter<M> {
     fn typed(calls: &[AnyCall]) -> Calls<M> {
         let typed = |call: &AnyCall| {
             Some(Call {
@@ -154,8 +154,8 @@ impl<M: Model + 'static> Behind<M> {
         let erased = |call: Call<M::Input, M::Output>| Call {
             call: call.call,
             ret: call.ret,
-            input: Thing::new(call.input),
-            output: call.output.map(Thing::new),
+            input: AnyValue::new(call.input),
+            output: call.output.map(AnyValue::new),
         };
         calls.into_iter().map(erased).collect()
     }
@@ -169,34 +169,34 @@ macro_rules! with_types {
     };
 }
 
-impl<M: Model + 'static> Erased for Behind<M> {
+impl<M: Model + 'static> Erased for Adapter<M> {
     fn name(&self) -> &str {
         self.0.name()
     }
 
-    fn initial(&self) -> Thing {
-        Thing::new(self.0.initial())
+    fn initial(&self) -> AnyValue {
+        AnyValue::new(self.0.initial())
     }
 
-    fn step(&self, state: &Thing, input: &Thing, output: Option<&Thing>) -> AnyNext {
+    fn step(&self, state: &AnyValue, input: &AnyValue, output: Option<&AnyValue>) -> AnyNext {
         with_types!(input, output, AnyNext::One(None));
         let Some(state) = state.get::<M::State>() else { return AnyNext::One(None) };
         let mut next = self.0.step(state, input, output).into_iter();
         match (next.next(), next.next()) {
-            (one, None) => AnyNext::One(one.map(Thing::new)),
+            (one, None) => AnyNext::One(one.map(AnyValue::new)),
             (one, two) => {
-                let all: Vec<Thing> = one.into_iter().chain(two).chain(next).map(Thing::new).collect();
+                let all: Vec<AnyValue> = one.into_iter().chain(two).chain(next).map(AnyValue::new).collect();
                 AnyNext::Many(all.into_iter())
             }
         }
     }
 
-    fn is_read_only(&self, input: &Thing, output: Option<&Thing>) -> bool {
+    fn is_read_only(&self, input: &AnyValue, output: Option<&AnyValue>) -> bool {
         with_types!(input, output, false);
         self.0.is_read_only(input, output)
     }
 
-    fn accepts(&self, state: &Thing, input: &Thing, output: Option<&Thing>) -> bool {
+    fn accepts(&self, state: &AnyValue, input: &AnyValue, output: Option<&AnyValue>) -> bool {
         with_types!(input, output, false);
         state.get::<M::State>().is_some_and(|state| self.0.accepts(state, input, output))
     }
@@ -205,8 +205,8 @@ impl<M: Model + 'static> Erased for Behind<M> {
         let decoded = self.0.decode(operation)?;
         Ok(decoded.map(|Decoded { key, input, output }| Decoded {
             key,
-            input: Thing::new(input),
-            output: output.map(Thing::new),
+            input: AnyValue::new(input),
+            output: output.map(AnyValue::new),
         }))
     }
 
@@ -216,40 +216,43 @@ impl<M: Model + 'static> Erased for Behind<M> {
         *calls = Self::erased(typed);
     }
 
-    fn foresight(&self, calls: &[AnyCall]) -> Foresight<Thing> {
-        let Foresight { last_needs, blindness, only_from, hopeless } = self.0.foresight(&Self::typed(calls));
-        Foresight {
-            last_needs: last_needs.into_iter().map(|(state, at)| (Thing::new(state), at)).collect(),
+    fn foresight(&self, calls: &[AnyCall]) -> SearchHints<AnyValue> {
+        let SearchHints { last_needs, blindness, only_from, hopeless } =
+            self.0.foresight(&Self::typed(calls));
+        SearchHints {
+            last_needs: last_needs.into_iter().map(|(state, at)| (AnyValue::new(state), at)).collect(),
             blindness,
-            only_from: only_from.into_iter().map(|state| state.map(Thing::new)).collect(),
+            only_from: only_from.into_iter().map(|state| state.map(AnyValue::new)).collect(),
             hopeless: hopeless.map(|hopeless| {
-                Hopeless::new(move |state: &Thing| state.get().is_some_and(|state| hopeless.is(state)))
+                DeadStates::new(move |state: &AnyValue| {
+                    state.get().is_some_and(|state| hopeless.contains(state))
+                })
             }),
         }
     }
 
-    fn effect(&self, input: &Thing, output: Option<&Thing>) -> Effect<Thing> {
+    fn effect(&self, input: &AnyValue, output: Option<&AnyValue>) -> Effect<AnyValue> {
         with_types!(input, output, Effect::Depends);
         match self.0.effect(input, output) {
             Effect::Nothing => Effect::Nothing,
-            Effect::Replaces(state) => Effect::Replaces(Thing::new(state)),
+            Effect::Replaces(state) => Effect::Replaces(AnyValue::new(state)),
             Effect::Depends => Effect::Depends,
         }
     }
 
-    fn tells_of(&self, input: &Thing, output: Option<&Thing>, told: &mut Vec<Thing>) {
+    fn tells_of(&self, input: &AnyValue, output: Option<&AnyValue>, states: &mut Vec<AnyValue>) {
         let Some(input) = input.get::<M::Input>() else { return };
         let output = output.and_then(|output| output.get::<M::Output>());
         let mut typed = Vec::new();
         self.0.tells_of(input, output, &mut typed);
-        told.extend(typed.into_iter().map(Thing::new));
+        states.extend(typed.into_iter().map(AnyValue::new));
     }
 
-    fn any_other(&self) -> Option<Thing> {
-        self.0.any_other().map(Thing::new)
+    fn any_other(&self) -> Option<AnyValue> {
+        self.0.any_other().map(AnyValue::new)
     }
 
-    fn heap_bytes(&self, state: &Thing) -> usize {
+    fn heap_bytes(&self, state: &AnyValue) -> usize {
         let outside = state.get().map_or(0, |state| self.0.heap_bytes(state));
         // Behind the pointer stand its two counts as well.
         outside + size_of::<M::State>() + 2 * size_of::<usize>()
@@ -263,16 +266,16 @@ impl<M: Model + 'static> Erased for Behind<M> {
         self.0.register_family()
     }
 
-    fn special(&self, calls: &[AnyCall], history: &History) -> Option<(&'static str, Special)> {
+    fn special(&self, calls: &[AnyCall], history: &History) -> Option<(&'static str, SpecialResult)> {
         self.0.special(&Self::typed(calls), history)
     }
 
-    fn describe(&self, input: &Thing, output: Option<&Thing>) -> String {
+    fn describe(&self, input: &AnyValue, output: Option<&AnyValue>) -> String {
         with_types!(input, output, format!("{input:?}"));
         self.0.describe(input, output)
     }
 
-    fn describe_state(&self, state: &Thing) -> String {
+    fn describe_state(&self, state: &AnyValue) -> String {
         state.get::<M::State>().map_or_else(String::new, |state| self.0.describe_state(state))
     }
 
@@ -281,11 +284,11 @@ impl<M: Model + 'static> Erased for Behind<M> {
         calls: &[AnyCall],
         history: &History,
         budget: &Budget<'_>,
-    ) -> Option<(&'static str, Special)> {
+    ) -> Option<(&'static str, SpecialResult)> {
         self.0.special_within(&Self::typed(calls), history, budget)
     }
 
-    fn footprint(&self, input: &Thing, output: Option<&Thing>) -> Option<Footprint> {
+    fn footprint(&self, input: &AnyValue, output: Option<&AnyValue>) -> Option<Footprint> {
         self.0.footprint(input.get::<M::Input>()?, output.and_then(|output| output.get::<M::Output>()))
     }
 
@@ -297,7 +300,7 @@ impl<M: Model + 'static> Erased for Behind<M> {
         self.0.object()
     }
 
-    fn requirement(&self, input: &Thing, output: Option<&Thing>) -> Option<String> {
+    fn requirement(&self, input: &AnyValue, output: Option<&AnyValue>) -> Option<String> {
         let output = output.and_then(|output| output.get::<M::Output>());
         self.0.requirement(input.get::<M::Input>()?, output)
     }
@@ -306,7 +309,7 @@ impl<M: Model + 'static> Erased for Behind<M> {
 impl AnyModel {
     /// This model, behind a pointer.
     pub fn new(model: impl Model + 'static) -> Self {
-        AnyModel(Arc::new(Behind(model)))
+        AnyModel(Arc::new(Adapter(model)))
     }
 }
 
@@ -317,24 +320,24 @@ impl Debug for AnyModel {
 }
 
 impl Model for AnyModel {
-    type State = Thing;
-    type Input = Thing;
-    type Output = Thing;
+    type State = AnyValue;
+    type Input = AnyValue;
+    type Output = AnyValue;
     type Next = AnyNext;
 
     fn name(&self) -> &str {
         self.0.name()
     }
-    fn initial(&self) -> Thing {
+    fn initial(&self) -> AnyValue {
         self.0.initial()
     }
-    fn step(&self, state: &Thing, input: &Thing, output: Option<&Thing>) -> AnyNext {
+    fn step(&self, state: &AnyValue, input: &AnyValue, output: Option<&AnyValue>) -> AnyNext {
         self.0.step(state, input, output)
     }
-    fn is_read_only(&self, input: &Thing, output: Option<&Thing>) -> bool {
+    fn is_read_only(&self, input: &AnyValue, output: Option<&AnyValue>) -> bool {
         self.0.is_read_only(input, output)
     }
-    fn accepts(&self, state: &Thing, input: &Thing, output: Option<&Thing>) -> bool {
+    fn accepts(&self, state: &AnyValue, input: &AnyValue, output: Option<&AnyValue>) -> bool {
         self.0.accepts(state, input, output)
     }
     fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<Self>>, DecodeError> {
@@ -343,19 +346,19 @@ impl Model for AnyModel {
     fn settle(&self, calls: &mut Vec<AnyCall>) {
         self.0.settle(calls);
     }
-    fn foresight(&self, calls: &[AnyCall]) -> Foresight<Thing> {
+    fn foresight(&self, calls: &[AnyCall]) -> SearchHints<AnyValue> {
         self.0.foresight(calls)
     }
-    fn effect(&self, input: &Thing, output: Option<&Thing>) -> Effect<Thing> {
+    fn effect(&self, input: &AnyValue, output: Option<&AnyValue>) -> Effect<AnyValue> {
         self.0.effect(input, output)
     }
-    fn tells_of(&self, input: &Thing, output: Option<&Thing>, told: &mut Vec<Thing>) {
-        self.0.tells_of(input, output, told);
+    fn tells_of(&self, input: &AnyValue, output: Option<&AnyValue>, states: &mut Vec<AnyValue>) {
+        self.0.tells_of(input, output, states);
     }
-    fn any_other(&self) -> Option<Thing> {
+    fn any_other(&self) -> Option<AnyValue> {
         self.0.any_other()
     }
-    fn heap_bytes(&self, state: &Thing) -> usize {
+    fn heap_bytes(&self, state: &AnyValue) -> usize {
         self.0.heap_bytes(state)
     }
 
@@ -365,13 +368,13 @@ impl Model for AnyModel {
     fn register_family(&self) -> Option<RegisterFamily> {
         self.0.register_family()
     }
-    fn special(&self, calls: &[AnyCall], history: &History) -> Option<(&'static str, Special)> {
+    fn special(&self, calls: &[AnyCall], history: &History) -> Option<(&'static str, SpecialResult)> {
         self.0.special(calls, history)
     }
-    fn describe(&self, input: &Thing, output: Option<&Thing>) -> String {
+    fn describe(&self, input: &AnyValue, output: Option<&AnyValue>) -> String {
         self.0.describe(input, output)
     }
-    fn describe_state(&self, state: &Thing) -> String {
+    fn describe_state(&self, state: &AnyValue) -> String {
         self.0.describe_state(state)
     }
     fn special_within(
@@ -379,10 +382,10 @@ impl Model for AnyModel {
         calls: &[AnyCall],
         history: &History,
         budget: &Budget<'_>,
-    ) -> Option<(&'static str, Special)> {
+    ) -> Option<(&'static str, SpecialResult)> {
         self.0.special_within(calls, history, budget)
     }
-    fn footprint(&self, input: &Thing, output: Option<&Thing>) -> Option<Footprint> {
+    fn footprint(&self, input: &AnyValue, output: Option<&AnyValue>) -> Option<Footprint> {
         self.0.footprint(input, output)
     }
     fn unwritten(&self, calls: &[AnyCall]) -> Option<usize> {
@@ -391,7 +394,7 @@ impl Model for AnyModel {
     fn object(&self) -> &str {
         self.0.object()
     }
-    fn requirement(&self, input: &Thing, output: Option<&Thing>) -> Option<String> {
+    fn requirement(&self, input: &AnyValue, output: Option<&AnyValue>) -> Option<String> {
         self.0.requirement(input, output)
     }
 }
@@ -407,15 +410,16 @@ mod tests {
     #[test]
     fn a_model_behind_a_pointer_is_the_same_model() {
         let any = AnyModel::new(Register);
-        let (write, done) = (Thing::new(Input::Write(Value::Int(7))), Thing::new(Output::<Value>::Done));
-        let after: Vec<Thing> = any.step(&any.initial(), &write, Some(&done)).collect();
-        assert_eq!(after, [Thing::new(Value::Int(7))]);
-        let read = Thing::new(Input::<Value>::Read);
+        let (write, done) =
+            (AnyValue::new(Input::Write(Value::Int(7))), AnyValue::new(Output::<Value>::Done));
+        let after: Vec<AnyValue> = any.step(&any.initial(), &write, Some(&done)).collect();
+        assert_eq!(after, [AnyValue::new(Value::Int(7))]);
+        let read = AnyValue::new(Input::<Value>::Read);
         for (seen, possible) in [(7, true), (8, false)] {
-            let output = Thing::new(Output::Holds(Value::Int(seen)));
+            let output = AnyValue::new(Output::Holds(Value::Int(seen)));
             assert_eq!(any.accepts(&after[0], &read, Some(&output)), possible);
         }
         assert_eq!(any.describe(&write, Some(&done)), "write 7");
-        assert_ne!(Thing::new(7_i64), Thing::new(7_i32), "things of two models are not the same");
+        assert_ne!(AnyValue::new(7_i64), AnyValue::new(7_i32), "things of two models are not the same");
     }
 }

@@ -1,10 +1,10 @@
 //! A register with compare-and-set.
 
 use crate::history::OpStatus;
-use crate::model::{Blindness, Call, DecodeError, Decoded, Footprint, Model, Recorded, RegisterFamily};
+use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded, RegisterFamily, StateDependence};
 use crate::models::footprints;
-use crate::models::indefinite;
 use crate::models::register::{self, RegisterInput, RegisterOutput};
+use crate::models::register_hints;
 use crate::value::Value;
 
 /// A register with `read`, `write v` and `cas [from, to]`. It holds [`Value::Nil`] until it is
@@ -57,7 +57,7 @@ impl Model for CasRegister {
             ("read", _) => register::read(operation, "per-key-cas-register"),
             ("write", OpStatus::Fail) => Ok(None),
             ("write", _) => register::write(operation).map(Some),
-            ("cas", fate) => {
+            ("cas", status) => {
                 let Some((from, to)) = operation.argument.as_pair() else {
                     if let Some(key) = operation.key {
                         return Err(operation.bad_call(format!(
@@ -80,7 +80,7 @@ impl Model for CasRegister {
                     )));
                 }
                 register::repeats_argument(operation)?;
-                let output = match fate {
+                let output = match status {
                     OpStatus::Fail if self.failed_cas == FailedCas::SaysNothing => return Ok(None),
                     OpStatus::Ok => Some(RegisterOutput::Done),
                     OpStatus::Fail => Some(RegisterOutput::Mismatch),
@@ -96,15 +96,15 @@ impl Model for CasRegister {
     }
 
     fn settle(&self, calls: &mut Vec<Call<RegisterInput, RegisterOutput>>) {
-        indefinite::settle(&self.initial(), calls);
+        register_hints::settle(&self.initial(), calls);
     }
 
     fn last_needs(&self, calls: &[Call<RegisterInput, RegisterOutput>]) -> Vec<(Value, usize)> {
-        indefinite::last_needs(&self.initial(), calls)
+        register_hints::last_needs(&self.initial(), calls)
     }
 
-    fn blind_and_idle(&self, calls: &[Call<RegisterInput, RegisterOutput>]) -> Vec<Blindness> {
-        indefinite::blind_and_idle(calls)
+    fn blind_and_idle(&self, calls: &[Call<RegisterInput, RegisterOutput>]) -> Vec<StateDependence> {
+        register_hints::blind_and_idle(calls)
     }
 
     fn register_family(&self) -> Option<RegisterFamily> {

@@ -1,7 +1,7 @@
 //! A counter: blind additions, and reads of the sum.
 
 use crate::history::{History, OpStatus};
-use crate::linearizability::special::{Special, from_models};
+use crate::linearizability::special::{SpecialResult, from_models};
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::models::register::repeats_argument;
 use crate::models::shape::{self, decoded};
@@ -120,7 +120,7 @@ impl Model for Counter {
         &self,
         calls: &[Call<CounterInput, CounterOutput>],
         _history: &History,
-    ) -> Option<(&'static str, Special)> {
+    ) -> Option<(&'static str, SpecialResult)> {
         from_models::counter(calls)
     }
 

@@ -1,7 +1,7 @@
 //! A fenced lock: every acquisition answers a token larger than all before.
 
 use crate::history::{History, OpStatus};
-use crate::linearizability::special::{Special, from_models};
+use crate::linearizability::special::{SpecialResult, from_models};
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::models::shape::{self, decoded};
 
@@ -128,7 +128,7 @@ impl Model for FencedLock {
         &self,
         calls: &[Call<FencedLockInput, FencedLockOutput>],
         history: &History,
-    ) -> Option<(&'static str, Special)> {
+    ) -> Option<(&'static str, SpecialResult)> {
         from_models::fenced_lock(calls, history)
     }
 

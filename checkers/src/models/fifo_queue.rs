@@ -4,12 +4,12 @@ use std::hash::{BuildHasher, Hash, Hasher};
 
 use crate::hash::FastHash;
 use crate::history::History;
-use crate::linearizability::special::{Special, from_models};
+use crate::linearizability::special::{SpecialResult, from_models};
 use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::footprints;
+use crate::models::persistent_map::PersistentMap;
 use crate::models::queue::{self, QueueInput, QueueOutput};
 use crate::models::shape;
-use crate::models::sharing::Shared;
 use crate::value::Value;
 
 /// A queue, empty at first: `enqueue v`, and `dequeue`, which answers the oldest, or null or
@@ -25,7 +25,7 @@ pub struct FifoQueue;
 #[derive(Clone, Debug, Default)]
 pub struct FifoState {
     /// By the number of the enqueue.
-    items: Shared<u64, Value>,
+    items: PersistentMap<u64, Value>,
     /// The number of the next enqueue.
     next: u64,
     /// Of all elements, as a polynomial modulo 2^64 (Karp and Rabin 1987), so that it can follow both
@@ -124,7 +124,7 @@ impl Model for FifoQueue {
         &self,
         calls: &[Call<QueueInput, QueueOutput>],
         _history: &History,
-    ) -> Option<(&'static str, Special)> {
+    ) -> Option<(&'static str, SpecialResult)> {
         from_models::fifo_queue(calls)
     }
 

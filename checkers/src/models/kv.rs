@@ -5,8 +5,8 @@ mod pieces;
 
 use crate::encoding::ValueRef;
 use crate::history::{History, OpStatus};
-use crate::linearizability::special::{Special, from_models};
-use crate::model::{Call, DecodeError, Decoded, Effect, Footprint, Foresight, Model, Recorded, footprint};
+use crate::linearizability::special::{SpecialResult, from_models};
+use crate::model::{Call, DecodeError, Decoded, Effect, Footprint, Model, Recorded, SearchHints, footprint};
 use crate::models::PerKey;
 use crate::models::footprints;
 use crate::models::register::repeats_argument;
@@ -116,7 +116,7 @@ enum Kind {
 
 impl KvInput {
     /// What the key may hold after it; `None` for nothing, or no other thing than before.
-    fn leaves(&self) -> Option<Kind> {
+    fn written_kind(&self) -> Option<Kind> {
         match self {
             KvInput::Get | KvInput::Delete => None,
             KvInput::Append(_) => Some(Kind::Text),
@@ -307,13 +307,13 @@ impl Model for KvEntry {
             })
             .collect();
         calls.retain(|call| {
-            let leaves = match &call.input {
+            let written = match &call.input {
                 KvInput::Put(KvValue::Text(text)) if text.is_empty() => &absent,
                 KvInput::Put(value) => value,
                 KvInput::Delete => &absent,
                 _ => return true,
             };
-            call.ret.is_some() || read.contains(leaves)
+            call.ret.is_some() || read.contains(written)
         });
     }
 
@@ -322,12 +322,12 @@ impl Model for KvEntry {
         &self,
         calls: &[Call<KvInput, KvOutput>],
         _history: &History,
-    ) -> Option<(&'static str, Special)> {
-        from_models::made_up(order::made_up(calls)?)
+    ) -> Option<(&'static str, SpecialResult)> {
+        from_models::unwritten_value(order::unwritten_value(calls)?)
     }
 
-    fn foresight(&self, calls: &[Call<KvInput, KvOutput>]) -> Foresight<KvValue> {
-        order::foresight(calls)
+    fn foresight(&self, calls: &[Call<KvInput, KvOutput>]) -> SearchHints<KvValue> {
+        order::search_hints(calls)
     }
 
     fn effect(&self, input: &KvInput, output: Option<&KvOutput>) -> Effect<KvValue> {
@@ -340,15 +340,15 @@ impl Model for KvEntry {
         }
     }
 
-    fn tells_of(&self, input: &KvInput, output: Option<&KvOutput>, told: &mut Vec<KvValue>) {
+    fn tells_of(&self, input: &KvInput, output: Option<&KvOutput>, states: &mut Vec<KvValue>) {
         match (input, output) {
             (KvInput::Cas { from: value, .. }, _) | (KvInput::Get, Some(KvOutput::Holds(value))) => {
-                told.push(value.clone());
+                states.push(value.clone());
                 if matches!(value, KvValue::Text(text) if text.is_empty()) {
-                    told.push(KvValue::Absent);
+                    states.push(KvValue::Absent);
                 }
             }
-            (KvInput::Delete, _) => told.push(KvValue::Absent),
+            (KvInput::Delete, _) => states.push(KvValue::Absent),
             _ => {}
         }
     }
@@ -361,8 +361,8 @@ impl Model for KvEntry {
     /// That an append was possible says that the key held text or nothing, which is news only where it
     /// can have held something else; so with an increment.
     fn observes(&self, calls: &[Call<KvInput, KvOutput>]) -> bool {
-        let leaves = |kinds: [Kind; 2]| {
-            calls.iter().any(|call| call.input.leaves().is_some_and(|kind| kinds.contains(&kind)))
+        let writes = |kinds: [Kind; 2]| {
+            calls.iter().any(|call| call.input.written_kind().is_some_and(|kind| kinds.contains(&kind)))
         };
         let mut appends = false;
         let mut increments = false;
@@ -375,8 +375,8 @@ impl Model for KvEntry {
             }
         }
         let too_large = || calls.iter().map(|call| call.input.size()).sum::<i128>() > i128::from(i64::MAX);
-        appends && leaves([Kind::Number, Kind::Neither])
-            || increments && (leaves([Kind::Text, Kind::Neither]) || too_large())
+        appends && writes([Kind::Number, Kind::Neither])
+            || increments && (writes([Kind::Text, Kind::Neither]) || too_large())
     }
 
     fn describe(&self, input: &KvInput, output: Option<&KvOutput>) -> String {

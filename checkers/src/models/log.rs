@@ -4,8 +4,8 @@ use crate::encoding::ValueRef;
 use crate::history::OpStatus;
 use crate::model::{DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::footprints;
+use crate::models::persistent_map::PersistentMap;
 use crate::models::shape::{self, brackets, decoded};
-use crate::models::sharing::Shared;
 use crate::value::Value;
 
 /// A log, empty at first. Offsets are counted from 0 and have no gaps.
@@ -46,17 +46,17 @@ pub enum LogOutput {
 
 impl Model for Log {
     /// The entries by offset.
-    type State = Shared<u64, Value>;
+    type State = PersistentMap<u64, Value>;
     type Input = LogInput;
     type Output = LogOutput;
-    type Next = Option<Shared<u64, Value>>;
+    type Next = Option<PersistentMap<u64, Value>>;
 
     fn name(&self) -> &str {
         "log"
     }
 
     fn initial(&self) -> Self::State {
-        Shared::default()
+        PersistentMap::default()
     }
 
     fn step(&self, state: &Self::State, input: &LogInput, output: Option<&LogOutput>) -> Self::Next {
@@ -71,8 +71,8 @@ impl Model for Log {
         match (input, output) {
             (LogInput::Append(_) | LogInput::Size, Some(LogOutput::Offset(offset))) => *offset == end,
             (LogInput::Range(from, to), Some(LogOutput::Entries(entries))) => {
-                let there = end.min(*to).saturating_sub(*from);
-                entries.len() as u64 == there && has(state, *from, entries)
+                let present = end.min(*to).saturating_sub(*from);
+                entries.len() as u64 == present && has(state, *from, entries)
             }
             (LogInput::Poll(from), Some(LogOutput::Entries(entries))) => has(state, *from, entries),
             _ => true,
@@ -170,7 +170,7 @@ impl Model for Log {
     }
 
     fn describe(&self, input: &LogInput, output: Option<&LogOutput>) -> String {
-        let said = match output {
+        let result = match output {
             Some(LogOutput::Offset(offset)) => format!(": {offset}"),
             Some(LogOutput::Entries(entries)) => {
                 format!(": {}", brackets(entries.iter().map(Value::to_string)))
@@ -178,11 +178,11 @@ impl Model for Log {
             _ => String::new(),
         };
         match input {
-            LogInput::Append(value) => format!("append {value}{said}"),
-            LogInput::Range(from, to) if from.checked_add(1) == Some(*to) => format!("read {from}{said}"),
-            LogInput::Range(from, to) => format!("range {from} to {to}{said}"),
-            LogInput::Poll(from) => format!("poll from {from}{said}"),
-            LogInput::Size => format!("size{said}"),
+            LogInput::Append(value) => format!("append {value}{result}"),
+            LogInput::Range(from, to) if from.checked_add(1) == Some(*to) => format!("read {from}{result}"),
+            LogInput::Range(from, to) => format!("range {from} to {to}{result}"),
+            LogInput::Poll(from) => format!("poll from {from}{result}"),
+            LogInput::Size => format!("size{result}"),
         }
     }
 
@@ -241,6 +241,6 @@ fn natural(value: ValueRef<'_>) -> Option<u64> {
 }
 
 /// Whether these entries stand from `from` on.
-fn has(state: &Shared<u64, Value>, from: u64, entries: &[Value]) -> bool {
+fn has(state: &PersistentMap<u64, Value>, from: u64, entries: &[Value]) -> bool {
     entries.iter().zip(from..).all(|(entry, at)| state.get(&at) == Some(entry))
 }

@@ -4,8 +4,8 @@ use crate::encoding::ValueRef;
 use crate::history::OpStatus;
 use crate::model::{DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::footprints;
+use crate::models::persistent_map::PersistentMap;
 use crate::models::shape::{self, decoded};
-use crate::models::sharing::Shared;
 use crate::value::Value;
 
 /// Registers by name, each null until it is written; an operation reads and writes several of them
@@ -33,17 +33,17 @@ pub type ValuesRead = Vec<Value>;
 
 impl Model for MultiRegister {
     /// What the registers hold that hold something.
-    type State = Shared<Value, Value>;
+    type State = PersistentMap<Value, Value>;
     type Input = Vec<Access>;
     type Output = ValuesRead;
-    type Next = Option<Shared<Value, Value>>;
+    type Next = Option<PersistentMap<Value, Value>>;
 
     fn name(&self) -> &str {
         "multi-register"
     }
 
     fn initial(&self) -> Self::State {
-        Shared::default()
+        PersistentMap::default()
     }
 
     fn step(&self, state: &Self::State, input: &Vec<Access>, output: Option<&ValuesRead>) -> Self::Next {
@@ -156,9 +156,9 @@ impl Model for MultiRegister {
 }
 
 /// What a transaction asked and, if it was answered, read.
-type Asked = (Vec<Access>, Option<ValuesRead>);
+type Transaction = (Vec<Access>, Option<ValuesRead>);
 
-fn txn(operation: &Recorded<'_>) -> Result<Asked, DecodeError> {
+fn txn(operation: &Recorded<'_>) -> Result<Transaction, DecodeError> {
     let bad = || {
         operation.bad_call(format!(
             "`txn` needs a list of [\"r\", register, null] and [\"w\", register, value], not {}",
@@ -177,21 +177,22 @@ fn txn(operation: &Recorded<'_>) -> Result<Asked, DecodeError> {
         });
         parts.collect()
     };
-    let asked = parts(operation.argument).ok_or_else(bad)?;
-    let input = asked.iter().map(|(reads, name, value)| {
+    let requested = parts(operation.argument).ok_or_else(bad)?;
+    let input = requested.iter().map(|(reads, name, value)| {
         if *reads { Access::Read(name.clone()) } else { Access::Write(name.clone(), value.clone()) }
     });
     let input: Vec<Access> = input.collect();
     let Some(answer) = shape::answer(operation)? else { return Ok((input, None)) };
-    let told = parts(answer).filter(|told| {
-        told.len() == asked.len()
-            && told
-                .iter()
-                .zip(&asked)
-                .all(|(told, asked)| told.0 == asked.0 && told.1 == asked.1 && (told.0 || told.2 == asked.2))
+    let returned = parts(answer).filter(|returned| {
+        returned.len() == requested.len()
+            && returned.iter().zip(&requested).all(|(returned, requested)| {
+                returned.0 == requested.0
+                    && returned.1 == requested.1
+                    && (returned.0 || returned.2 == requested.2)
+            })
     });
-    let told = told.ok_or_else(|| shape::bad_answer(operation, "the same, with the values read"))?;
-    let values = told.into_iter().filter(|(reads, ..)| *reads).map(|(_, _, value)| value).collect();
+    let returned = returned.ok_or_else(|| shape::bad_answer(operation, "the same, with the values read"))?;
+    let values = returned.into_iter().filter(|(reads, ..)| *reads).map(|(_, _, value)| value).collect();
     Ok((input, Some(values)))
 }
 
@@ -214,11 +215,12 @@ fn values_of(
     answer: ValueRef<'_>,
 ) -> Result<ValuesRead, DecodeError> {
     let bad = || shape::bad_answer(operation, "a map with the value of each register asked for");
-    let told: Vec<(Value, Value)> =
+    let returned: Vec<(Value, Value)> =
         answer.as_map().ok_or_else(bad)?.map(|(name, value)| (name.to_value(), value.to_value())).collect();
-    if told.len() != names.iter().collect::<std::collections::BTreeSet<_>>().len() {
+    if returned.len() != names.iter().collect::<std::collections::BTreeSet<_>>().len() {
         return Err(bad());
     }
-    let value = |name: &Value| told.iter().find(|(told, _)| told == name).map(|(_, value)| value.clone());
+    let value =
+        |name: &Value| returned.iter().find(|(returned, _)| returned == name).map(|(_, value)| value.clone());
     names.iter().map(|name| value(name).ok_or_else(bad)).collect()
 }

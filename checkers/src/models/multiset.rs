@@ -5,9 +5,9 @@ use std::hash::Hash;
 use crate::history::OpStatus;
 use crate::model::{DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::footprints;
-use crate::models::set::yes_or_no;
+use crate::models::persistent_map::PersistentMap;
+use crate::models::set::boolean_result;
 use crate::models::shape::{self, decoded};
-use crate::models::sharing::Shared;
 use crate::value::Value;
 
 /// A multiset, empty at first.
@@ -47,21 +47,21 @@ pub enum MultisetOutput {
     /// To a count: so often.
     Times(u64),
     /// To a read: these, so often.
-    Elements(Shared<Value, u64>),
+    Elements(PersistentMap<Value, u64>),
 }
 
 impl Model for Multiset {
-    type State = Shared<Value, u64>;
+    type State = PersistentMap<Value, u64>;
     type Input = MultisetInput;
     type Output = MultisetOutput;
-    type Next = Option<Shared<Value, u64>>;
+    type Next = Option<PersistentMap<Value, u64>>;
 
     fn name(&self) -> &str {
         "multiset"
     }
 
     fn initial(&self) -> Self::State {
-        Shared::default()
+        PersistentMap::default()
     }
 
     fn step(
@@ -71,16 +71,16 @@ impl Model for Multiset {
         output: Option<&MultisetOutput>,
     ) -> Self::Next {
         self.accepts(state, input, output).then(|| match input {
-            MultisetInput::Add(element) => more(state, element.clone()),
-            MultisetInput::Remove(element) => less(state, element),
+            MultisetInput::Add(element) => add_one(state, element.clone()),
+            MultisetInput::Remove(element) => remove_one(state, element),
             _ => state.clone(),
         })
     }
 
     fn accepts(&self, state: &Self::State, input: &MultisetInput, output: Option<&MultisetOutput>) -> bool {
         match (input, output) {
-            (MultisetInput::Remove(e) | MultisetInput::Contains(e), Some(MultisetOutput::Is(there))) => {
-                state.get(e).is_some() == *there
+            (MultisetInput::Remove(e) | MultisetInput::Contains(e), Some(MultisetOutput::Is(present))) => {
+                state.get(e).is_some() == *present
             }
             (MultisetInput::Count(e), Some(MultisetOutput::Times(n))) => state.get(e).unwrap_or(&0) == n,
             (MultisetInput::Read, Some(MultisetOutput::Elements(elements))) => elements == state,
@@ -111,8 +111,8 @@ impl Model for Multiset {
                 })
             }
             "remove" => {
-                let output = match yes_or_no(operation, true)? {
-                    Some(there) => Some(MultisetOutput::Is(there)),
+                let output = match boolean_result(operation, true)? {
+                    Some(present) => Some(MultisetOutput::Is(present)),
                     None => shape::is_ok(operation).then_some(MultisetOutput::Done),
                 };
                 (operation.fate != OpStatus::Fail).then_some(Decoded {
@@ -121,8 +121,8 @@ impl Model for Multiset {
                     output,
                 })
             }
-            "contains" => match yes_or_no(operation, false)? {
-                Some(there) => decoded(MultisetInput::Contains(element), Some(MultisetOutput::Is(there))),
+            "contains" => match boolean_result(operation, false)? {
+                Some(present) => decoded(MultisetInput::Contains(element), Some(MultisetOutput::Is(present))),
                 None => None,
             },
             "count" => {
@@ -137,7 +137,7 @@ impl Model for Multiset {
                 let Some(answer) = shape::answer(operation)? else { return Ok(None) };
                 let elements = answer.as_list().ok_or_else(|| shape::bad_answer(operation, "a list"))?;
                 let elements =
-                    elements.fold(Shared::default(), |bag, element| more(&bag, element.to_value()));
+                    elements.fold(PersistentMap::default(), |bag, element| add_one(&bag, element.to_value()));
                 decoded(MultisetInput::Read, Some(MultisetOutput::Elements(elements)))
             }
             _ => {
@@ -184,10 +184,10 @@ impl Model for Multiset {
 
     fn requirement(&self, input: &MultisetInput, output: Option<&MultisetOutput>) -> Option<String> {
         match (input, output) {
-            (MultisetInput::Remove(e) | MultisetInput::Contains(e), Some(MultisetOutput::Is(there))) => {
+            (MultisetInput::Remove(e) | MultisetInput::Contains(e), Some(MultisetOutput::Is(present))) => {
                 let what = if matches!(input, MultisetInput::Remove(_)) { "removing" } else { "asking for" };
-                let has = if *there { "to have it" } else { "not to have it" };
-                Some(format!("{what} {e} with the answer {there} needs the multiset {has}"))
+                let has = if *present { "to have it" } else { "not to have it" };
+                Some(format!("{what} {e} with the answer {present} needs the multiset {has}"))
             }
             (MultisetInput::Count(e), Some(MultisetOutput::Times(n))) => {
                 Some(format!("counting {e} {n} times needs the multiset to have it {n} times"))
@@ -201,13 +201,19 @@ impl Model for Multiset {
 }
 
 /// The bag with one more of an element.
-pub(super) fn more<K: Clone + Ord + Hash>(bag: &Shared<K, u64>, element: K) -> Shared<K, u64> {
+pub(super) fn add_one<K: Clone + Ord + Hash>(
+    bag: &PersistentMap<K, u64>,
+    element: K,
+) -> PersistentMap<K, u64> {
     let times = bag.get(&element).copied().unwrap_or(0);
     bag.with(element, times + 1)
 }
 
 /// The bag with one less of an element, if there is one.
-pub(super) fn less<K: Clone + Ord + Hash>(bag: &Shared<K, u64>, element: &K) -> Shared<K, u64> {
+pub(super) fn remove_one<K: Clone + Ord + Hash>(
+    bag: &PersistentMap<K, u64>,
+    element: &K,
+) -> PersistentMap<K, u64> {
     match bag.get(element) {
         Some(&times) if times > 1 => bag.with(element.clone(), times - 1),
         _ => bag.without(element),
@@ -215,7 +221,7 @@ pub(super) fn less<K: Clone + Ord + Hash>(bag: &Shared<K, u64>, element: &K) -> 
 }
 
 /// `{1 2×3}`: the element 2 is there three times.
-pub(super) fn listed(bag: &Shared<Value, u64>) -> String {
+pub(super) fn listed(bag: &PersistentMap<Value, u64>) -> String {
     shape::braces(bag.iter().map(|(element, times)| match times {
         1 => element.to_string(),
         n => format!("{element}×{n}"),

@@ -1,7 +1,7 @@
 //! A mutex: `acquire` and `release`.
 
 use crate::history::{History, OpStatus};
-use crate::linearizability::special::{Special, from_models};
+use crate::linearizability::special::{SpecialResult, from_models};
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::models::shape;
 
@@ -76,7 +76,7 @@ impl Model for Mutex {
         &self,
         calls: &[Call<MutexInput, MutexDone>],
         history: &History,
-    ) -> Option<(&'static str, Special)> {
+    ) -> Option<(&'static str, SpecialResult)> {
         from_models::mutex(calls, history)
     }
 

@@ -3,9 +3,9 @@
 use crate::checker::Budget;
 use crate::encoding::ValueRef;
 use crate::history::History;
-use crate::linearizability::special::Special;
+use crate::linearizability::special::SpecialResult;
 use crate::model::{
-    Call, DecodeError, Decoded, Effect, Footprint, Foresight, Model, Recorded, RegisterFamily,
+    Call, DecodeError, Decoded, Effect, Footprint, Model, Recorded, RegisterFamily, SearchHints,
 };
 use crate::value::Value;
 
@@ -115,7 +115,7 @@ impl<M: Model> Model for PerKey<M> {
         self.inner.settle(calls);
     }
 
-    fn foresight(&self, calls: &[Call<M::Input, M::Output>]) -> Foresight<M::State> {
+    fn foresight(&self, calls: &[Call<M::Input, M::Output>]) -> SearchHints<M::State> {
         self.inner.foresight(calls)
     }
 
@@ -123,8 +123,8 @@ impl<M: Model> Model for PerKey<M> {
         self.inner.effect(input, output)
     }
 
-    fn tells_of(&self, input: &M::Input, output: Option<&M::Output>, told: &mut Vec<M::State>) {
-        self.inner.tells_of(input, output, told);
+    fn tells_of(&self, input: &M::Input, output: Option<&M::Output>, states: &mut Vec<M::State>) {
+        self.inner.tells_of(input, output, states);
     }
 
     fn any_other(&self) -> Option<M::State> {
@@ -148,7 +148,7 @@ impl<M: Model> Model for PerKey<M> {
         &self,
         calls: &[Call<M::Input, M::Output>],
         history: &History,
-    ) -> Option<(&'static str, Special)> {
+    ) -> Option<(&'static str, SpecialResult)> {
         self.inner.special(calls, history)
     }
 
@@ -165,7 +165,7 @@ impl<M: Model> Model for PerKey<M> {
         calls: &[Call<Self::Input, Self::Output>],
         history: &History,
         budget: &Budget<'_>,
-    ) -> Option<(&'static str, Special)> {
+    ) -> Option<(&'static str, SpecialResult)> {
         self.inner.special_within(calls, history, budget)
     }
 

@@ -2,9 +2,9 @@
 
 use crate::model::{DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::footprints;
-use crate::models::multiset::{less, listed, more};
+use crate::models::multiset::{add_one, listed, remove_one};
+use crate::models::persistent_map::PersistentMap;
 use crate::models::queue::{self, QueueInput, QueueOutput};
-use crate::models::sharing::Shared;
 use crate::value::Value;
 
 /// A priority queue, empty at first.
@@ -33,7 +33,7 @@ fn ranked(value: &Value) -> Ranked {
 
 impl PriorityQueue {
     /// The elements that may come out next.
-    fn candidates<'s>(state: &'s Shared<Ranked, u64>, input: &QueueInput) -> Vec<&'s Ranked> {
+    fn candidates<'s>(state: &'s PersistentMap<Ranked, u64>, input: &QueueInput) -> Vec<&'s Ranked> {
         let best = if matches!(input, QueueInput::DequeueMax) { state.last() } else { state.first() };
         let Some(((best, _), _)) = best else { return Vec::new() };
         state.iter().map(|(key, _)| key).filter(|(priority, _)| priority == best).collect()
@@ -42,17 +42,17 @@ impl PriorityQueue {
 
 impl Model for PriorityQueue {
     /// The elements by priority, each with how often it is there.
-    type State = Shared<Ranked, u64>;
+    type State = PersistentMap<Ranked, u64>;
     type Input = QueueInput;
     type Output = QueueOutput;
-    type Next = Vec<Shared<Ranked, u64>>;
+    type Next = Vec<PersistentMap<Ranked, u64>>;
 
     fn name(&self) -> &str {
         "priority-queue"
     }
 
     fn initial(&self) -> Self::State {
-        Shared::default()
+        PersistentMap::default()
     }
 
     fn step(&self, state: &Self::State, input: &QueueInput, output: Option<&QueueOutput>) -> Self::Next {
@@ -60,9 +60,11 @@ impl Model for PriorityQueue {
             return Vec::new();
         }
         match (input, output) {
-            (QueueInput::Enqueue(value), _) => vec![more(state, ranked(value))],
-            (_, None) => Self::candidates(state, input).into_iter().map(|key| less(state, key)).collect(),
-            (_, Some(QueueOutput::Value(value))) => vec![less(state, &ranked(value))],
+            (QueueInput::Enqueue(value), _) => vec![add_one(state, ranked(value))],
+            (_, None) => {
+                Self::candidates(state, input).into_iter().map(|key| remove_one(state, key)).collect()
+            }
+            (_, Some(QueueOutput::Value(value))) => vec![remove_one(state, &ranked(value))],
             (_, Some(_)) => vec![state.clone()],
         }
     }
@@ -98,7 +100,9 @@ impl Model for PriorityQueue {
 
     fn describe_state(&self, state: &Self::State) -> String {
         listed(
-            &state.iter().fold(Shared::default(), |bag, ((_, value), times)| bag.with(value.clone(), *times)),
+            &state
+                .iter()
+                .fold(PersistentMap::default(), |bag, ((_, value), times)| bag.with(value.clone(), *times)),
         )
     }
 

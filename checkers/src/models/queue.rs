@@ -33,14 +33,14 @@ pub enum QueueOutput {
 pub(super) fn decode<M>(
     operation: &Recorded<'_>,
     model: &M,
-    knows: &str,
+    supported: &str,
 ) -> Result<Option<Decoded<M>>, DecodeError>
 where
     M: Model<Input = QueueInput, Output = QueueOutput>,
 {
-    let takes_in = if knows.contains("push") { ["push", "push"] } else { ["enqueue", "insert"] };
+    let insert_verb = if supported.contains("push") { ["push", "push"] } else { ["enqueue", "insert"] };
     let f = operation.f;
-    if takes_in.contains(&f) {
+    if insert_verb.contains(&f) {
         if operation.argument.is_nil() || is_empty(operation.argument) {
             // A queue that answers with it could mean that it is empty.
             return Err(operation.bad_call(format!(
@@ -53,9 +53,9 @@ where
         let input = QueueInput::Enqueue(operation.argument.to_value());
         return Ok(if operation.fate == OpStatus::Fail { None } else { decoded(input, output) });
     }
-    let names = knows.split('`').skip(1).step_by(2);
+    let names = supported.split('`').skip(1).step_by(2);
     if !names.into_iter().any(|name| name == f) {
-        return Err(shape::unknown_function(operation, model.name(), knows));
+        return Err(shape::unknown_function(operation, model.name(), supported));
     }
     let input = if f == "dequeue-max" { QueueInput::DequeueMax } else { QueueInput::Dequeue };
     shape::no_argument(operation, model.name())?;
@@ -76,15 +76,15 @@ pub(super) fn is_read_only(output: Option<&QueueOutput>) -> bool {
 }
 
 pub(super) fn describe(input: &QueueInput, output: Option<&QueueOutput>, verbs: [&str; 2]) -> String {
-    let [takes_in, gives_out] = verbs;
+    let [insert_verb, remove_verb] = verbs;
     match (input, output) {
-        (QueueInput::Enqueue(value), _) => format!("{takes_in} {value}"),
-        (QueueInput::DequeueMax, Some(QueueOutput::Value(value))) => format!("{gives_out}-max {value}"),
-        (QueueInput::DequeueMax, Some(_)) => format!("{gives_out}-max of nothing"),
-        (QueueInput::DequeueMax, None) => format!("{gives_out}-max"),
-        (QueueInput::Dequeue, Some(QueueOutput::Value(value))) => format!("{gives_out} {value}"),
-        (QueueInput::Dequeue, Some(_)) => format!("{gives_out} of nothing"),
-        (QueueInput::Dequeue, None) => gives_out.to_owned(),
+        (QueueInput::Enqueue(value), _) => format!("{insert_verb} {value}"),
+        (QueueInput::DequeueMax, Some(QueueOutput::Value(value))) => format!("{remove_verb}-max {value}"),
+        (QueueInput::DequeueMax, Some(_)) => format!("{remove_verb}-max of nothing"),
+        (QueueInput::DequeueMax, None) => format!("{remove_verb}-max"),
+        (QueueInput::Dequeue, Some(QueueOutput::Value(value))) => format!("{remove_verb} {value}"),
+        (QueueInput::Dequeue, Some(_)) => format!("{remove_verb} of nothing"),
+        (QueueInput::Dequeue, None) => remove_verb.to_owned(),
     }
 }
 

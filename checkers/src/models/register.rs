@@ -2,9 +2,9 @@
 
 use crate::encoding::ValueRef;
 use crate::history::OpStatus;
-use crate::model::{Blindness, Call, DecodeError, Decoded, Footprint, Model, Recorded, RegisterFamily};
+use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded, RegisterFamily, StateDependence};
 use crate::models::footprints;
-use crate::models::indefinite;
+use crate::models::register_hints;
 use crate::value::Value;
 
 /// A register with `read` and `write v`. It holds [`Value::Nil`] until it is written.
@@ -76,15 +76,15 @@ impl Model for Register {
     }
 
     fn settle(&self, calls: &mut Vec<Call<RegisterInput, RegisterOutput>>) {
-        indefinite::settle(&self.initial(), calls);
+        register_hints::settle(&self.initial(), calls);
     }
 
     fn last_needs(&self, calls: &[Call<RegisterInput, RegisterOutput>]) -> Vec<(Value, usize)> {
-        indefinite::last_needs(&self.initial(), calls)
+        register_hints::last_needs(&self.initial(), calls)
     }
 
-    fn blind_and_idle(&self, calls: &[Call<RegisterInput, RegisterOutput>]) -> Vec<Blindness> {
-        indefinite::blind_and_idle(calls)
+    fn blind_and_idle(&self, calls: &[Call<RegisterInput, RegisterOutput>]) -> Vec<StateDependence> {
+        register_hints::blind_and_idle(calls)
     }
 
     fn register_family(&self) -> Option<RegisterFamily> {

@@ -1,11 +1,11 @@
 //! A set: elements are there or not.
 
 use crate::history::{History, OpStatus};
-use crate::linearizability::special::{Special, from_models};
+use crate::linearizability::special::{SpecialResult, from_models};
 use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::footprints;
+use crate::models::persistent_map::PersistentMap;
 use crate::models::shape::{self, decoded};
-use crate::models::sharing::Shared;
 use crate::value::Value;
 
 /// A set, empty at first.
@@ -40,21 +40,21 @@ pub enum SetOutput {
     /// To an add: whether it was new. To a remove or contains: whether it was there.
     Is(bool),
     /// To a read: these.
-    Elements(Shared<Value, ()>),
+    Elements(PersistentMap<Value, ()>),
 }
 
 impl Model for Set {
-    type State = Shared<Value, ()>;
+    type State = PersistentMap<Value, ()>;
     type Input = SetInput;
     type Output = SetOutput;
-    type Next = Option<Shared<Value, ()>>;
+    type Next = Option<PersistentMap<Value, ()>>;
 
     fn name(&self) -> &str {
         "set"
     }
 
     fn initial(&self) -> Self::State {
-        Shared::default()
+        PersistentMap::default()
     }
 
     fn step(&self, state: &Self::State, input: &SetInput, output: Option<&SetOutput>) -> Self::Next {
@@ -68,8 +68,8 @@ impl Model for Set {
     fn accepts(&self, state: &Self::State, input: &SetInput, output: Option<&SetOutput>) -> bool {
         match (input, output) {
             (SetInput::Add(element), Some(SetOutput::Is(new))) => state.get(element).is_none() == *new,
-            (SetInput::Remove(element) | SetInput::Contains(element), Some(SetOutput::Is(there))) => {
-                state.get(element).is_some() == *there
+            (SetInput::Remove(element) | SetInput::Contains(element), Some(SetOutput::Is(present))) => {
+                state.get(element).is_some() == *present
             }
             (SetInput::Read, Some(SetOutput::Elements(elements))) => elements == state,
             _ => true,
@@ -94,7 +94,7 @@ impl Model for Set {
                 shape::no_argument(operation, self.name())?;
                 let Some(answer) = shape::answer(operation)? else { return Ok(None) };
                 let elements = answer.as_list().ok_or_else(|| shape::bad_answer(operation, "a list"))?;
-                let mut set = Shared::default();
+                let mut set = PersistentMap::default();
                 for element in elements {
                     let element = element.to_value();
                     if set.get(&element).is_some() {
@@ -115,7 +115,7 @@ impl Model for Set {
                 ));
             }
         };
-        let output = yes_or_no(operation, operation.f != "contains")?;
+        let output = boolean_result(operation, operation.f != "contains")?;
         Ok(match (operation.fate, output) {
             (OpStatus::Fail, _) => None,
             (OpStatus::Ok, None) => decoded(input, Some(SetOutput::Done)),
@@ -127,7 +127,7 @@ impl Model for Set {
         &self,
         calls: &[Call<SetInput, SetOutput>],
         _history: &History,
-    ) -> Option<(&'static str, Special)> {
+    ) -> Option<(&'static str, SpecialResult)> {
         from_models::set(calls)
     }
 
@@ -162,24 +162,27 @@ impl Model for Set {
     }
 
     fn requirement(&self, input: &SetInput, output: Option<&SetOutput>) -> Option<String> {
-        let (what, element, there) = match (input, output) {
+        let (what, element, present) = match (input, output) {
             (SetInput::Read, Some(SetOutput::Elements(set))) => {
                 return Some(format!("reading {0} needs the set to be {0}", listed(set)));
             }
             (SetInput::Add(element), Some(SetOutput::Is(new))) => ("adding", element, !new),
-            (SetInput::Remove(element), Some(SetOutput::Is(there))) => ("removing", element, *there),
-            (SetInput::Contains(element), Some(SetOutput::Is(there))) => ("asking for", element, *there),
+            (SetInput::Remove(element), Some(SetOutput::Is(present))) => ("removing", element, *present),
+            (SetInput::Contains(element), Some(SetOutput::Is(present))) => ("asking for", element, *present),
             _ => return None,
         };
         let result = matches!(output, Some(SetOutput::Is(true)));
-        let has = if there { "to have it" } else { "not to have it" };
+        let has = if present { "to have it" } else { "not to have it" };
         Some(format!("{what} {element} with the answer {result} needs the set {has}"))
     }
 }
 
 /// An answer that is a truth value, alone or beside the argument. Null, and where `may_repeat` the
 /// argument itself, are none.
-pub(super) fn yes_or_no(operation: &Recorded<'_>, may_repeat: bool) -> Result<Option<bool>, DecodeError> {
+pub(super) fn boolean_result(
+    operation: &Recorded<'_>,
+    may_repeat: bool,
+) -> Result<Option<bool>, DecodeError> {
     let Some(answer) = shape::answer_or_nothing(operation, may_repeat)? else { return Ok(None) };
     let beside = answer.as_pair().filter(|(element, _)| *element == operation.argument);
     let result = beside.and_then(|(_, result)| result.as_bool()).or_else(|| answer.as_bool());
@@ -194,6 +197,6 @@ pub(super) fn yes_or_no(operation: &Recorded<'_>, may_repeat: bool) -> Result<Op
 }
 
 /// `{1 2 3}`, and how many more.
-fn listed(set: &Shared<Value, ()>) -> String {
+fn listed(set: &PersistentMap<Value, ()>) -> String {
     shape::braces(set.iter().map(|(element, ())| element.to_string()))
 }

@@ -66,9 +66,9 @@ pub(super) fn no_argument(operation: &Recorded<'_>, model: &str) -> Result<(), D
 }
 
 /// A function that the model does not know.
-pub(super) fn unknown_function(operation: &Recorded<'_>, model: &str, knows: &str) -> DecodeError {
+pub(super) fn unknown_function(operation: &Recorded<'_>, model: &str, supported: &str) -> DecodeError {
     operation.bad_call(format!(
-        "the model `{model}` knows {knows}, not `{}`; choose a model that does",
+        "the model `{model}` knows {supported}, not `{}`; choose a model that does",
         operation.f
     ))
 }
@@ -91,8 +91,8 @@ pub(super) fn answer_or_nothing<'h>(
     if !may_repeat {
         return answer(operation);
     }
-    let said = operation.result.filter(|result| !result.is_nil() && *result != operation.argument);
-    Ok(said.filter(|_| is_ok(operation)))
+    let result = operation.result.filter(|result| !result.is_nil() && *result != operation.argument);
+    Ok(result.filter(|_| is_ok(operation)))
 }
 
 /// How many elements of a state are written out.

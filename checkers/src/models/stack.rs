@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 
 use crate::hash::FastHash;
-use crate::model::{Call, DecodeError, Decoded, Footprint, Foresight, Hopeless, Model, Recorded};
+use crate::model::{Call, DeadStates, DecodeError, Decoded, Footprint, Model, Recorded, SearchHints};
 use crate::models::footprints;
+use crate::models::persistent_map::PersistentMap;
 use crate::models::queue::{self, QueueInput, QueueOutput};
 use crate::models::shape;
-use crate::models::sharing::Shared;
 use crate::value::Value;
 
 /// A stack, empty at first: `push v`, and `pop`, which answers the newest, or null or "empty" if
@@ -16,65 +16,66 @@ use crate::value::Value;
 pub struct Stack;
 
 /// How many elements below the top are looked at.
-const DEEP: u64 = 64;
+const PRUNE_DEPTH: u64 = 64;
 
 /// When elements are popped.
 struct Elements {
     /// For each element the first position at which somebody asks for what turns out to be one like it.
-    asked: HashMap<Value, usize, FastHash>,
+    first_pop: HashMap<Value, usize, FastHash>,
     /// The position by which it was popped, of those that are pushed once and certainly popped.
     popped: HashMap<Value, usize, FastHash>,
     /// The first position at which somebody asks who is never answered.
-    asked_unanswered: usize,
+    first_indeterminate_pop: usize,
 }
 
 impl Elements {
     fn of(calls: &[Call<QueueInput, QueueOutput>]) -> Self {
         let mut pushed: HashMap<&Value, usize, FastHash> = HashMap::default();
-        let mut asked: HashMap<Value, usize, FastHash> = HashMap::default();
+        let mut first_pop: HashMap<Value, usize, FastHash> = HashMap::default();
         let mut popped: HashMap<Value, usize, FastHash> = HashMap::default();
-        let mut asked_unanswered = usize::MAX;
+        let mut first_indeterminate_pop = usize::MAX;
         for call in calls {
             match (&call.input, &call.output) {
                 (QueueInput::Enqueue(value), _) => *pushed.entry(value).or_default() += 1,
                 (_, Some(QueueOutput::Value(value))) => {
-                    let first = asked.entry(value.clone()).or_insert(usize::MAX);
+                    let first = first_pop.entry(value.clone()).or_insert(usize::MAX);
                     *first = call.call.min(*first);
                     if let Some(ret) = call.ret {
                         let by = popped.entry(value.clone()).or_insert(usize::MAX);
                         *by = ret.min(*by);
                     }
                 }
-                (_, None) => asked_unanswered = asked_unanswered.min(call.call),
+                (_, None) => first_indeterminate_pop = first_indeterminate_pop.min(call.call),
                 _ => {}
             }
         }
         popped.retain(|value, _| pushed.get(value) == Some(&1));
-        Elements { asked, popped, asked_unanswered }
+        Elements { first_pop, popped, first_indeterminate_pop }
     }
 
     /// Whether what is on top cannot be popped before something below it must be.
-    fn cannot_be_popped(&self, state: &Shared<u64, Value>) -> bool {
+    fn cannot_be_popped(&self, state: &PersistentMap<u64, Value>) -> bool {
         let Some((&top, value)) = state.last() else { return false };
-        let asked = self.asked.get(value).copied().unwrap_or(usize::MAX).min(self.asked_unanswered);
-        let below = (top.saturating_sub(DEEP)..top).filter_map(|height| state.get(&height));
-        below.filter_map(|value| self.popped.get(value)).any(|&by| by < asked)
+        let first_pop =
+            self.first_pop.get(value).copied().unwrap_or(usize::MAX).min(self.first_indeterminate_pop);
+        let below = (top.saturating_sub(PRUNE_DEPTH)..top).filter_map(|height| state.get(&height));
+        below.filter_map(|value| self.popped.get(value)).any(|&by| by < first_pop)
     }
 }
 
 impl Model for Stack {
     /// The elements by their height.
-    type State = Shared<u64, Value>;
+    type State = PersistentMap<u64, Value>;
     type Input = QueueInput;
     type Output = QueueOutput;
-    type Next = Option<Shared<u64, Value>>;
+    type Next = Option<PersistentMap<u64, Value>>;
 
     fn name(&self) -> &str {
         "stack"
     }
 
     fn initial(&self) -> Self::State {
-        Shared::default()
+        PersistentMap::default()
     }
 
     fn step(&self, state: &Self::State, input: &QueueInput, output: Option<&QueueOutput>) -> Self::Next {
@@ -107,10 +108,10 @@ impl Model for Stack {
 
     /// Of two elements on the stack the upper is popped first. So if the lower one was certainly popped before
     /// anybody asked for what can be the upper one, nothing goes on from there.
-    fn foresight(&self, calls: &[Call<QueueInput, QueueOutput>]) -> Foresight<Self::State> {
+    fn foresight(&self, calls: &[Call<QueueInput, QueueOutput>]) -> SearchHints<Self::State> {
         let elements = Elements::of(calls);
-        let hopeless = Hopeless::new(move |state: &Self::State| elements.cannot_be_popped(state));
-        Foresight {
+        let hopeless = DeadStates::new(move |state: &Self::State| elements.cannot_be_popped(state));
+        SearchHints {
             last_needs: Vec::new(),
             blindness: Vec::new(),
             only_from: Vec::new(),

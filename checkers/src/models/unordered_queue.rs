@@ -1,12 +1,12 @@
 //! A queue that gives out its elements in any order.
 
 use crate::history::History;
-use crate::linearizability::special::{Special, from_models};
+use crate::linearizability::special::{SpecialResult, from_models};
 use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::footprints;
-use crate::models::multiset::{less, listed, more};
+use crate::models::multiset::{add_one, listed, remove_one};
+use crate::models::persistent_map::PersistentMap;
 use crate::models::queue::{self, QueueInput, QueueOutput};
-use crate::models::sharing::Shared;
 use crate::value::Value;
 
 /// A queue in any order, empty at first, as Knossos' `unordered-queue`: `enqueue v`, and `dequeue`,
@@ -18,24 +18,26 @@ pub struct UnorderedQueue;
 
 impl Model for UnorderedQueue {
     /// The elements, each with how often it is there.
-    type State = Shared<Value, u64>;
+    type State = PersistentMap<Value, u64>;
     type Input = QueueInput;
     type Output = QueueOutput;
-    type Next = Vec<Shared<Value, u64>>;
+    type Next = Vec<PersistentMap<Value, u64>>;
 
     fn name(&self) -> &str {
         "unordered-queue"
     }
 
     fn initial(&self) -> Self::State {
-        Shared::default()
+        PersistentMap::default()
     }
 
     fn step(&self, state: &Self::State, input: &QueueInput, output: Option<&QueueOutput>) -> Self::Next {
         match (input, output) {
-            (QueueInput::Enqueue(value), _) => vec![more(state, value.clone())],
-            (_, None) => state.iter().map(|(value, _)| less(state, value)).collect(),
-            (_, Some(QueueOutput::Value(value))) if state.get(value).is_some() => vec![less(state, value)],
+            (QueueInput::Enqueue(value), _) => vec![add_one(state, value.clone())],
+            (_, None) => state.iter().map(|(value, _)| remove_one(state, value)).collect(),
+            (_, Some(QueueOutput::Value(value))) if state.get(value).is_some() => {
+                vec![remove_one(state, value)]
+            }
             (_, Some(QueueOutput::Empty)) if state.is_empty() => vec![state.clone()],
             _ => Vec::new(),
         }
@@ -62,7 +64,7 @@ impl Model for UnorderedQueue {
         &self,
         calls: &[Call<QueueInput, QueueOutput>],
         _history: &History,
-    ) -> Option<(&'static str, Special)> {
+    ) -> Option<(&'static str, SpecialResult)> {
         from_models::unordered_queue(calls)
     }
 

@@ -9,10 +9,10 @@ mod revision;
 
 use crate::checker::Budget;
 use crate::history::History;
-use crate::linearizability::special::Special;
+use crate::linearizability::special::SpecialResult;
 use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded};
+use crate::models::persistent_map::PersistentMap;
 use crate::models::shape;
-use crate::models::sharing::Shared;
 use crate::value::Value;
 use revision::Base;
 
@@ -85,7 +85,7 @@ pub struct Compare {
 
 /// What a transaction does.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Act {
+pub enum Action {
     /// What does this key hold?
     Get(Value),
     /// Hold this.
@@ -98,49 +98,52 @@ pub enum Act {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Transaction {
     compare: Vec<Compare>,
-    then: Vec<Act>,
-    otherwise: Vec<Act>,
+    then: Vec<Action>,
+    otherwise: Vec<Action>,
 }
 
-type StoreCall = Call<Transaction, Answered>;
+type StoreCall = Call<Transaction, Response>;
 
 impl Transaction {
     /// Whether the comparisons held, if that is known.
-    fn held(&self, output: Option<&Answered>) -> Option<bool> {
+    fn held(&self, output: Option<&Response>) -> Option<bool> {
         output?.succeeded.or(self.compare.is_empty().then_some(true))
     }
 
     /// The acts that may have run.
-    fn possible_acts(&self, output: Option<&Answered>) -> impl Iterator<Item = &Act> + use<'_> {
+    fn possible_actions(&self, output: Option<&Response>) -> impl Iterator<Item = &Action> + use<'_> {
         let held = self.held(output);
         let then = self.then.iter().filter(move |_| held != Some(false));
         then.chain(self.otherwise.iter().filter(move |_| held != Some(true)))
     }
 
     /// The acts that certainly ran, with their results.
-    fn results<'c>(&'c self, output: Option<&'c Answered>) -> impl Iterator<Item = (&'c Act, &'c Told)> {
+    fn results<'c>(
+        &'c self,
+        output: Option<&'c Response>,
+    ) -> impl Iterator<Item = (&'c Action, &'c ActionResult)> {
         let certain = self.held(output).is_some();
         let results = output.into_iter().flat_map(|output| &output.results);
-        self.possible_acts(output)
+        self.possible_actions(output)
             .filter(move |_| certain)
-            .zip(results.chain(std::iter::repeat(&Told::Nothing)))
+            .zip(results.chain(std::iter::repeat(&ActionResult::Nothing)))
     }
 }
 
 /// What is answered; what nobody saw is `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Answered {
+pub struct Response {
     /// Whether the comparisons held.
     succeeded: Option<bool>,
     /// The store's revision after it.
     revision: Option<i64>,
     /// What each act answered.
-    results: Vec<Told>,
+    results: Vec<ActionResult>,
 }
 
 /// What an act answers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Told {
+pub enum ActionResult {
     /// Nothing that anybody saw.
     Nothing,
     /// To a get: the key is absent.
@@ -176,7 +179,7 @@ pub struct StoreState {
     base: Base,
     /// How many changes there have been since.
     changes: i64,
-    keys: Shared<Value, Entry>,
+    keys: PersistentMap<Value, Entry>,
 }
 
 impl StoreState {
@@ -225,15 +228,15 @@ impl StoreState {
         }
     }
 
-    /// The state after `acts` that were told `results`.
-    fn after(&self, base: Base, acts: &[Act], results: &[Told]) -> Option<StoreState> {
+    /// The state after `actions` that were told `results`.
+    fn after(&self, base: Base, actions: &[Action], results: &[ActionResult]) -> Option<StoreState> {
         let mut state = StoreState { base, changes: self.changes, keys: self.keys.clone() };
         let now = self.changes + 1;
-        for (at, act) in acts.iter().enumerate() {
-            let told = results.get(at).unwrap_or(&Told::Nothing);
-            match act {
-                Act::Get(key) => state.base = seen(&state.base, state.keys.get(key), told)?,
-                Act::Put(key, value) => {
+        for (at, action) in actions.iter().enumerate() {
+            let reported = results.get(at).unwrap_or(&ActionResult::Nothing);
+            match action {
+                Action::Get(key) => state.base = seen(&state.base, state.keys.get(key), reported)?,
+                Action::Put(key, value) => {
                     let (created, version) = match state.keys.get(key) {
                         Some(entry) => (entry.created, entry.version + 1),
                         None => (now, 1),
@@ -242,12 +245,12 @@ impl StoreState {
                     state.keys = state.keys.with(key.clone(), entry);
                     state.changes = now;
                 }
-                Act::Delete(key) => {
-                    let there = state.keys.get(key).is_some();
-                    if matches!(told, Told::Deleted(n) if *n != i64::from(there)) {
+                Action::Delete(key) => {
+                    let present = state.keys.get(key).is_some();
+                    if matches!(reported, ActionResult::Deleted(n) if *n != i64::from(present)) {
                         return None;
                     }
-                    if there {
+                    if present {
                         state.keys = state.keys.without(key);
                         state.changes = now;
                     }
@@ -259,21 +262,21 @@ impl StoreState {
 }
 
 /// What having seen this of a key says of the base, if it is possible.
-fn seen(base: &Base, entry: Option<&Entry>, told: &Told) -> Option<Base> {
+fn seen(base: &Base, entry: Option<&Entry>, reported: &ActionResult) -> Option<Base> {
     let mut base = base.clone();
-    match (told, entry) {
-        (Told::Holds(seen), Some(entry)) => {
+    match (reported, entry) {
+        (ActionResult::Holds(seen), Some(entry)) => {
             let value = seen.value.as_ref().is_none_or(|value| *value == entry.value);
             if !value || seen.version.is_some_and(|version| version != entry.version) {
                 return None;
             }
-            for (told, counted) in [(seen.created, entry.created), (seen.modified, entry.modified)] {
-                if let Some(told) = told {
-                    base = base.is(told.saturating_sub(counted))?;
+            for (reported, counted) in [(seen.created, entry.created), (seen.modified, entry.modified)] {
+                if let Some(reported) = reported {
+                    base = base.is(reported.saturating_sub(counted))?;
                 }
             }
         }
-        (Told::Holds(_), None) | (Told::Absent, Some(_)) => return None,
+        (ActionResult::Holds(_), None) | (ActionResult::Absent, Some(_)) => return None,
         _ => {}
     }
     Some(base)
@@ -282,7 +285,7 @@ fn seen(base: &Base, entry: Option<&Entry>, told: &Told) -> Option<Base> {
 impl Model for VersionedKv {
     type State = StoreState;
     type Input = Transaction;
-    type Output = Answered;
+    type Output = Response;
     type Next = Vec<StoreState>;
 
     fn name(&self) -> &str {
@@ -290,19 +293,19 @@ impl Model for VersionedKv {
     }
 
     fn initial(&self) -> StoreState {
-        StoreState { base: Base::any(), changes: 0, keys: Shared::default() }
+        StoreState { base: Base::any(), changes: 0, keys: PersistentMap::default() }
     }
 
-    fn step(&self, state: &StoreState, input: &Transaction, output: Option<&Answered>) -> Vec<StoreState> {
-        let nothing = Answered::default();
+    fn step(&self, state: &StoreState, input: &Transaction, output: Option<&Response>) -> Vec<StoreState> {
+        let nothing = Response::default();
         let output = output.unwrap_or(&nothing);
         let mut after: Vec<StoreState> = Vec::new();
         for (succeeded, base) in state.branches(&input.compare) {
-            if output.succeeded.is_some_and(|told| told != succeeded) {
+            if output.succeeded.is_some_and(|reported| reported != succeeded) {
                 continue;
             }
-            let acts = if succeeded { &input.then } else { &input.otherwise };
-            let Some(mut next) = state.after(base, acts, &output.results) else { continue };
+            let actions = if succeeded { &input.then } else { &input.otherwise };
+            let Some(mut next) = state.after(base, actions, &output.results) else { continue };
             if let Some(revision) = output.revision {
                 match next.base.is(revision.saturating_sub(next.changes)) {
                     Some(base) => next.base = base,
@@ -317,21 +320,21 @@ impl Model for VersionedKv {
     }
 
     /// What narrows the base is a change, too.
-    fn is_read_only(&self, input: &Transaction, output: Option<&Answered>) -> bool {
-        let reads = |acts: &[Act]| acts.iter().all(|act| matches!(act, Act::Get(_)));
+    fn is_read_only(&self, input: &Transaction, output: Option<&Response>) -> bool {
+        let reads = |actions: &[Action]| actions.iter().all(|action| matches!(action, Action::Get(_)));
         let branches = match output.and_then(|output| output.succeeded) {
             Some(true) => reads(&input.then),
             Some(false) => reads(&input.otherwise),
             None => reads(&input.then) && reads(&input.otherwise),
         };
         let by_revision = |compare: &Compare| matches!(compare.target, Target::Modified | Target::Created);
-        let told = output.is_some_and(|output| {
+        let reported = output.is_some_and(|output| {
             output.revision.is_some()
-                || output.results.iter().any(|told| {
-                    matches!(told, Told::Holds(seen) if seen.created.is_some() || seen.modified.is_some())
+                || output.results.iter().any(|reported| {
+                    matches!(reported, ActionResult::Holds(seen) if seen.created.is_some() || seen.modified.is_some())
                 })
         });
-        branches && !told && !input.compare.iter().any(by_revision)
+        branches && !reported && !input.compare.iter().any(by_revision)
     }
 
     fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<Self>>, DecodeError> {
@@ -342,15 +345,17 @@ impl Model for VersionedKv {
         state.keys.heap_bytes() + size_of_val(state)
     }
 
-    fn describe(&self, input: &Transaction, output: Option<&Answered>) -> String {
-        let acts = |acts: &[Act], results: &[Told]| {
-            let words = acts.iter().enumerate().map(|(at, act)| match (act, results.get(at)) {
-                (Act::Get(key), Some(Told::Absent)) => format!("get {key}: absent"),
-                (Act::Get(key), Some(Told::Holds(seen))) => format!("get {key}: {}", words_of(seen)),
-                (Act::Get(key), _) => format!("get {key}"),
-                (Act::Put(key, value), _) => format!("put {key} = {value}"),
-                (Act::Delete(key), Some(Told::Deleted(n))) => format!("delete {key}: {n} deleted"),
-                (Act::Delete(key), _) => format!("delete {key}"),
+    fn describe(&self, input: &Transaction, output: Option<&Response>) -> String {
+        let actions = |actions: &[Action], results: &[ActionResult]| {
+            let words = actions.iter().enumerate().map(|(at, action)| match (action, results.get(at)) {
+                (Action::Get(key), Some(ActionResult::Absent)) => format!("get {key}: absent"),
+                (Action::Get(key), Some(ActionResult::Holds(seen))) => {
+                    format!("get {key}: {}", describe_seen(seen))
+                }
+                (Action::Get(key), _) => format!("get {key}"),
+                (Action::Put(key, value), _) => format!("put {key} = {value}"),
+                (Action::Delete(key), Some(ActionResult::Deleted(n))) => format!("delete {key}: {n} deleted"),
+                (Action::Delete(key), _) => format!("delete {key}"),
             });
             words.collect::<Vec<_>>().join(", ")
         };
@@ -358,15 +363,15 @@ impl Model for VersionedKv {
         let at = output.and_then(|output| output.revision).map(|r| format!(" at revision {r}"));
         let at = at.unwrap_or_default();
         if input.compare.is_empty() {
-            return format!("{}{at}", acts(&input.then, results));
+            return format!("{}{at}", actions(&input.then, results));
         }
-        let conditions: Vec<String> = input.compare.iter().map(Compare::words).collect();
+        let conditions: Vec<String> = input.compare.iter().map(Compare::describe).collect();
         let conditions = conditions.join(" and ");
         match output.and_then(|output| output.succeeded) {
-            Some(true) => format!("as {conditions}: {}{at}", acts(&input.then, results)),
-            Some(false) => format!("as not {conditions}: {}{at}", acts(&input.otherwise, results)),
+            Some(true) => format!("as {conditions}: {}{at}", actions(&input.then, results)),
+            Some(false) => format!("as not {conditions}: {}{at}", actions(&input.otherwise, results)),
             None => {
-                let (then, otherwise) = (acts(&input.then, results), acts(&input.otherwise, results));
+                let (then, otherwise) = (actions(&input.then, results), actions(&input.otherwise, results));
                 format!("if {conditions}: {then}; else: {otherwise}{at}")
             }
         }
@@ -385,17 +390,17 @@ impl Model for VersionedKv {
         calls: &[Call<Self::Input, Self::Output>],
         _history: &History,
         budget: &Budget<'_>,
-    ) -> Option<(&'static str, Special)> {
+    ) -> Option<(&'static str, SpecialResult)> {
         replay::decide(calls, budget)
     }
 
     fn footprint(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<Footprint> {
-        let written = input.possible_acts(output).filter_map(|act| match act {
-            Act::Put(key, value) => Some((key.clone(), value.clone())),
+        let written = input.possible_actions(output).filter_map(|action| match action {
+            Action::Put(key, value) => Some((key.clone(), value.clone())),
             _ => None,
         });
         let read = input.results(output).filter_map(|result| match result {
-            (Act::Get(key), Told::Holds(seen)) => Some((key.clone(), seen.value.clone()?)),
+            (Action::Get(key), ActionResult::Holds(seen)) => Some((key.clone(), seen.value.clone()?)),
             _ => None,
         });
         let held = output.is_some_and(|output| output.succeeded == Some(true));
@@ -411,17 +416,18 @@ impl Model for VersionedKv {
         "the store"
     }
 
-    fn requirement(&self, input: &Transaction, output: Option<&Answered>) -> Option<String> {
+    fn requirement(&self, input: &Transaction, output: Option<&Response>) -> Option<String> {
         let output = output?;
-        let says = output.revision.is_some()
-            || output.results.iter().any(|told| *told != Told::Nothing)
+        let observes = output.revision.is_some()
+            || output.results.iter().any(|reported| *reported != ActionResult::Nothing)
             || output.succeeded.is_some() && !input.compare.is_empty();
-        says.then(|| format!("`{}` needs a store in which that is so", self.describe(input, Some(output))))
+        observes
+            .then(|| format!("`{}` needs a store in which that is so", self.describe(input, Some(output))))
     }
 }
 
 impl Compare {
-    fn words(&self) -> String {
+    fn describe(&self) -> String {
         let target = match self.target {
             Target::Value => "value",
             Target::Version => "version",
@@ -438,7 +444,7 @@ impl Compare {
     }
 }
 
-fn words_of(seen: &Seen) -> String {
+fn describe_seen(seen: &Seen) -> String {
     let mut words: Vec<String> = seen.value.iter().map(Value::to_string).collect();
     let numbers = [("version", seen.version), ("created at", seen.created), ("modified at", seen.modified)];
     words.extend(numbers.iter().filter_map(|(name, n)| n.map(|n| format!("{name} {n}"))));

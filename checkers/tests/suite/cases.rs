@@ -5,7 +5,7 @@ use checkers::{Budget, CheckResult, Checker, Evidence, Linearizability, Verdict}
 
 use crate::text::history;
 
-fn judge(text: &str) -> CheckResult {
+fn check(text: &str) -> CheckResult {
     Linearizability::new(CasRegister::default()).check(&history(text), &Budget::default())
 }
 
@@ -230,17 +230,17 @@ fn verdicts_are_a_persons() {
         ),
     ];
     for (name, expected, text) in cases {
-        let judgement = judge(text);
-        assert_eq!(judgement.verdict, *expected, "{name}: {}", judgement.reason);
-        assert_eq!(judgement.evidence.is_empty(), *expected != Verdict::Invalid, "{name}");
-        let judgement = search(text);
-        assert_eq!(judgement.verdict, *expected, "{name}: {}", judgement.reason);
+        let result = check(text);
+        assert_eq!(result.verdict, *expected, "{name}: {}", result.reason);
+        assert_eq!(result.evidence.is_empty(), *expected != Verdict::Invalid, "{name}");
+        let result = search(text);
+        assert_eq!(result.verdict, *expected, "{name}: {}", result.reason);
     }
 }
 
 #[test]
 fn evidence_reads_as_an_argument() {
-    let judgement = search(
+    let result = search(
         "0 :invoke :write 5
          0 :ok :write 5
          0 :invoke :read nil
@@ -250,7 +250,7 @@ fn evidence_reads_as_an_argument() {
          0 :ok :read 3
          1 :ok :write 7",
     );
-    let Evidence::Linearizability(evidence) = &judgement.evidence[0] else { panic!("{judgement:?}") };
+    let Evidence::Linearizability(evidence) = &result.evidence[0] else { panic!("{result:?}") };
     assert_eq!(
         evidence.sentence,
         "process 0's read 3 (events 5 to 6) cannot be explained: \
@@ -281,25 +281,25 @@ fn a_key_that_fails_is_named() {
         (checker.clone().general_only(), "Wing-Gong-Lowe", "key 1: process 0's read 6 (events 4 to 5)"),
         (checker, "zones", "key 1: process 0's read 6 (events 4-5) found a value that nothing had written"),
     ] {
-        let judgement = checker.check(&history(text), &Budget::default());
-        assert_eq!((judgement.verdict, &*judgement.algorithm), (Verdict::Invalid, algorithm));
-        assert!(judgement.reason.starts_with(begins), "{}", judgement.reason);
-        assert_eq!(judgement.details["objects_linearizable"], 1);
+        let result = checker.check(&history(text), &Budget::default());
+        assert_eq!((result.verdict, &*result.algorithm), (Verdict::Invalid, algorithm));
+        assert!(result.reason.starts_with(begins), "{}", result.reason);
+        assert_eq!(result.details["objects_linearizable"], 1);
     }
 }
 
 #[test]
 fn a_history_in_which_nothing_was_observed_says_so() {
-    let judgement = judge("0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :read nil\n1 :info :read nil");
+    let result = check("0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :read nil\n1 :info :read nil");
     assert!(
-        judgement.reason.starts_with("nothing was observed: no read and no cas succeeded"),
+        result.reason.starts_with("nothing was observed: no read and no cas succeeded"),
         "{}",
-        judgement.reason
+        result.reason
     );
     // One object that nobody looked at does not spoil the others.
     let keyed = "0 :invoke :write [1 5]\n0 :ok :write [1 5]\n0 :invoke :read [2 nil]\n0 :ok :read [2 nil]";
-    let judgement = Linearizability::new(PerKey::new(Register)).check(&history(keyed), &Budget::default());
-    assert_eq!(judgement.verdict, Verdict::Valid, "{}", judgement.reason);
+    let result = Linearizability::new(PerKey::new(Register)).check(&history(keyed), &Budget::default());
+    assert_eq!(result.verdict, Verdict::Valid, "{}", result.reason);
 }
 
 #[test]
@@ -314,8 +314,8 @@ fn several_keys_are_not_taken_for_one_register() {
     );
     let error = Linearizability::new(CasRegister::default()).objects(&history(keyed)).unwrap_err();
     assert!(error.to_string().ends_with("choose `per-key-cas-register`"), "{error}");
-    let judgement = Linearizability::new(PerKey::new(Register)).check(&history(keyed), &Budget::default());
-    assert_eq!(judgement.verdict, Verdict::Valid, "{}", judgement.reason);
+    let result = Linearizability::new(PerKey::new(Register)).check(&history(keyed), &Budget::default());
+    assert_eq!(result.verdict, Verdict::Valid, "{}", result.reason);
 
     let cas = "0 :invoke :cas [1 [2 3]]\n0 :ok :cas [1 [2 3]]";
     let error = Linearizability::new(CasRegister::default()).objects(&history(cas)).unwrap_err();
@@ -352,7 +352,7 @@ fn a_change_that_answers_something_else_is_not_judged() {
         }
     }
     let silent = "0 :invoke :write 1\n0 :ok :write nil\n1 :invoke :read nil\n1 :ok :read 1";
-    assert_eq!(judge(silent).verdict, Verdict::Valid);
+    assert_eq!(check(silent).verdict, Verdict::Valid);
 }
 
 #[test]
@@ -369,9 +369,9 @@ fn what_a_model_does_not_know_is_not_judged() {
         ),
     ];
     for (text, expected) in cases {
-        let judgement = judge(text);
-        assert_eq!(judgement.verdict, Verdict::Unknown);
-        assert!(judgement.reason.contains(expected), "{}", judgement.reason);
+        let result = check(text);
+        assert_eq!(result.verdict, Verdict::Unknown);
+        assert!(result.reason.contains(expected), "{}", result.reason);
     }
     let cases = [
         (
@@ -401,6 +401,6 @@ fn a_violation_behind_many_unanswered_operations_is_explained_within_a_budget() 
         text += &format!("10 :invoke :dequeue nil\n10 :ok :dequeue {value}\n");
     }
     let checker = checkers::registry::linearizable_by_name("fifo-queue").unwrap();
-    let judgement = checker.check(&history(&text), &Budget::default());
-    assert_eq!(judgement.verdict, Verdict::Invalid, "{}", judgement.reason);
+    let result = checker.check(&history(&text), &Budget::default());
+    assert_eq!(result.verdict, Verdict::Invalid, "{}", result.reason);
 }

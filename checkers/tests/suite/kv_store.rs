@@ -9,23 +9,23 @@ use crate::simulate::Random;
 
 enum Moment {
     Invoke,
-    Act,
+    Action,
     Complete,
 }
 
-struct Doing {
+struct Pending {
     f: &'static str,
     key: usize,
     argument: Value,
     answer: Value,
 }
 
-/// So many operations by so many clients on so many keys. If `spoiled`, the last get that found
+/// So many operations by so many clients on so many keys. If `corrupted`, the last get that found
 /// much answers without its last words, which certainly were there.
-pub fn simulate_kv(operations: usize, clients: u64, keys: u64, spoiled: bool) -> History {
+pub fn simulate_kv(operations: usize, clients: u64, keys: u64, corrupted: bool) -> History {
     let mut random = Random(11);
     let mut store = vec![String::new(); keys as usize];
-    let mut doing: Vec<Option<Doing>> = (0..clients).map(|_| None).collect();
+    let mut pending: Vec<Option<Pending>> = (0..clients).map(|_| None).collect();
     let mut queue = BinaryHeap::new();
     let mut moments = Vec::new();
     let mut tie = 0;
@@ -60,22 +60,23 @@ pub fn simulate_kv(operations: usize, clients: u64, keys: u64, spoiled: bool) ->
                     f,
                     Value::pair(key as i64, argument.clone()),
                 ));
-                doing[client as usize] = Some(Doing { f, key, argument: argument.clone(), answer: argument });
+                pending[client as usize] =
+                    Some(Pending { f, key, argument: argument.clone(), answer: argument });
                 let latency = 200 + random.below(1_800);
-                at(&mut queue, &mut moments, now + 1 + random.below(latency), client, Moment::Act);
+                at(&mut queue, &mut moments, now + 1 + random.below(latency), client, Moment::Action);
                 at(&mut queue, &mut moments, now + 2 + latency, client, Moment::Complete);
             }
-            Moment::Act => {
-                let Some(doing) = &mut doing[client as usize] else { continue };
-                let held = &mut store[doing.key];
-                match doing.f {
-                    "get" => doing.answer = Value::from(held.as_str()),
-                    "put" => *held = doing.argument.as_str().unwrap().to_owned(),
-                    _ => held.push_str(doing.argument.as_str().unwrap()),
+            Moment::Action => {
+                let Some(pending) = &mut pending[client as usize] else { continue };
+                let held = &mut store[pending.key];
+                match pending.f {
+                    "get" => pending.answer = Value::from(held.as_str()),
+                    "put" => *held = pending.argument.as_str().unwrap().to_owned(),
+                    _ => held.push_str(pending.argument.as_str().unwrap()),
                 }
             }
             Moment::Complete => {
-                let Some(done) = doing[client as usize].take() else { continue };
+                let Some(done) = pending[client as usize].take() else { continue };
                 events.push(Event::new(
                     now,
                     who,
@@ -87,7 +88,7 @@ pub fn simulate_kv(operations: usize, clients: u64, keys: u64, spoiled: bool) ->
             }
         }
     }
-    if spoiled {
+    if corrupted {
         let found = events.iter_mut().rev().find(|event| {
             let text = event.value.as_pair().and_then(|(_, value)| value.as_str());
             event.event_type == EventType::Ok

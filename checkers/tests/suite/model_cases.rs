@@ -6,7 +6,7 @@ use checkers::{Budget, CheckResult, Checker, Evidence, Linearizability, Verdict}
 
 use crate::text::history;
 
-fn judge(model: &str, text: &str) -> CheckResult {
+fn check(model: &str, text: &str) -> CheckResult {
     linearizable_by_name(model).unwrap().check(&history(text), &Budget::default())
 }
 
@@ -17,9 +17,9 @@ fn verdicts(model: &str, cases: &[(&str, Verdict, &[[&str; 3]])]) {
             .iter()
             .map(|[f, asked, answered]| format!("0 :invoke :{f} {asked}\n0 :ok :{f} {answered}\n"))
             .collect();
-        let judgement = judge(model, &text);
-        assert_eq!(judgement.verdict, *expected, "{model}: {name}: {}", judgement.reason);
-        assert_eq!(judgement.evidence.is_empty(), *expected != Verdict::Invalid, "{model}: {name}");
+        let result = check(model, &text);
+        assert_eq!(result.verdict, *expected, "{model}: {name}: {}", result.reason);
+        assert_eq!(result.evidence.is_empty(), *expected != Verdict::Invalid, "{model}: {name}");
     }
 }
 
@@ -51,15 +51,15 @@ fn what_is_no_text_cannot_be_appended_to_nor_what_is_no_number_incremented() {
             "incrementing by 1 to 1 needs the key to hold 0 or nothing, but it can only be \"b\" there",
         ),
     ] {
-        let judgement = judge("kv", &text);
-        assert_eq!(judgement.verdict, Verdict::Invalid, "{text}: {}", judgement.reason);
-        let Evidence::Linearizability(evidence) = &judgement.evidence[0] else { panic!("{judgement:?}") };
+        let result = check("kv", &text);
+        assert_eq!(result.verdict, Verdict::Invalid, "{text}: {}", result.reason);
+        let Evidence::Linearizability(evidence) = &result.evidence[0] else { panic!("{result:?}") };
         assert!(evidence.sentence.ends_with(sentence), "{}", evidence.sentence);
     }
     // In flight together, one after the other is possible, and was seen.
     let beside =
         "0 :invoke :put [7 1]\n1 :invoke :append [7 \"b\"]\n1 :ok :append [7 \"b\"]\n0 :ok :put [7 1]\n";
-    assert_eq!(judge("kv", beside).verdict, Verdict::Valid);
+    assert_eq!(check("kv", beside).verdict, Verdict::Valid);
 }
 
 /// An append to what can only be text or nothing says nothing.
@@ -69,15 +69,15 @@ fn a_key_that_holds_nothing_but_text_was_not_looked_at_by_an_append() {
     let counts =
         "0 :invoke :put [7 1]\n0 :ok :put [7 1]\n0 :invoke :increment [7 2]\n0 :ok :increment [7 2]\n";
     for text in [blind, counts] {
-        let judgement = judge("kv", text);
-        assert_eq!(judgement.verdict, Verdict::Unknown);
-        assert!(judgement.reason.starts_with("nothing was observed"), "{}", judgement.reason);
+        let result = check("kv", text);
+        assert_eq!(result.verdict, Verdict::Unknown);
+        assert!(result.reason.starts_with("nothing was observed"), "{}", result.reason);
     }
 }
 
 #[test]
 fn a_cas_that_failed_is_a_look_if_it_saw_another_value() {
-    let told = CasRegister { failed_cas: FailedCas::SawOtherValue };
+    let observing = CasRegister { failed_cas: FailedCas::SawOtherValue };
     for (text, verdict) in [
         ("0 :invoke :cas [nil 1]\n0 :fail :cas [nil 1]", Verdict::Invalid),
         ("0 :invoke :cas [2 1]\n0 :fail :cas [2 1]", Verdict::Valid),
@@ -87,9 +87,9 @@ fn a_cas_that_failed_is_a_look_if_it_saw_another_value() {
         ),
         ("0 :invoke :write 2\n0 :ok :write 2\n1 :invoke :cas [2 1]\n1 :fail :cas [2 1]", Verdict::Invalid),
     ] {
-        for checker in [Linearizability::new(told), Linearizability::new(told).general_only()] {
-            let judgement = checker.check(&history(text), &Budget::default());
-            assert_eq!(judgement.verdict, verdict, "{text}: {}", judgement.reason);
+        for checker in [Linearizability::new(observing), Linearizability::new(observing).general_only()] {
+            let result = checker.check(&history(text), &Budget::default());
+            assert_eq!(result.verdict, verdict, "{text}: {}", result.reason);
         }
         // By itself a failure says nothing.
         let silent = Linearizability::new(CasRegister::default()).check(&history(text), &Budget::default());
@@ -104,20 +104,20 @@ fn an_explanation_keeps_to_the_budget() {
         text += &format!("{process} :invoke :enqueue {}\n", process % 3);
     }
     text += "9 :invoke :dequeue nil\n9 :ok :dequeue 7\n";
-    let judge = |max_steps| {
+    let check = |max_steps| {
         let budget = Budget { max_steps, ..Budget::default() };
         // The search alone: otherwise the unwritten 7 is found without an explanation by states.
         let search =
             Linearizability::new(checkers::registry::model_by_name("fifo-queue").unwrap()).general_only();
-        let judgement = search.check(&history(&text), &budget);
-        assert_eq!(judgement.verdict, Verdict::Invalid, "{}", judgement.reason);
-        let Evidence::Linearizability(evidence) = &judgement.evidence[0] else { panic!("{judgement:?}") };
-        (judgement.details["steps"].as_int().unwrap() as u64, evidence.window_start_states.len())
+        let result = search.check(&history(&text), &budget);
+        assert_eq!(result.verdict, Verdict::Invalid, "{}", result.reason);
+        let Evidence::Linearizability(evidence) = &result.evidence[0] else { panic!("{result:?}") };
+        (result.details["steps"].as_int().unwrap() as u64, evidence.window_start_states.len())
     };
-    let (steps, explained) = judge(1_000_000);
+    let (steps, explained) = check(1_000_000);
     assert!(explained > 0);
     // Enough to know, and not enough to go through all orders once more to say why.
-    assert_eq!(judge(steps + 1), (steps, 0));
+    assert_eq!(check(steps + 1), (steps, 0));
 }
 
 #[test]

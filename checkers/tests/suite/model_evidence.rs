@@ -12,9 +12,9 @@ use crate::plain::Plain;
 use crate::text::lines;
 
 /// Each piece of evidence is true, and so is what the search says of each object by itself.
-pub fn evidence_holds(plain: &Plain, history: &History, judgement: &CheckResult) {
-    assert!(!judgement.evidence.is_empty(), "{}", lines(history));
-    for evidence in &judgement.evidence {
+pub fn evidence_holds(plain: &Plain, history: &History, result: &CheckResult) {
+    assert!(!result.evidence.is_empty(), "{}", lines(history));
+    for evidence in &result.evidence {
         match evidence {
             Evidence::Finding(finding) => finding_holds(plain, history, finding),
             Evidence::Linearizability(evidence) => quoted_is_recorded(history, evidence),
@@ -34,11 +34,11 @@ pub fn evidence_holds(plain: &Plain, history: &History, judgement: &CheckResult)
 
 /// The operations that a near-linear checker names have no order by themselves.
 fn finding_holds(plain: &Plain, history: &History, finding: &Finding) {
-    let told: Vec<usize> = finding.operations.iter().map(|op| op.call).collect();
-    assert!(!told.is_empty() && !finding.sentence.is_empty(), "{}", lines(history));
+    let positions: Vec<usize> = finding.operations.iter().map(|op| op.call).collect();
+    assert!(!positions.is_empty() && !finding.sentence.is_empty(), "{}", lines(history));
     let mut events: Vec<usize> = history
         .operations()
-        .filter(|op| told.contains(&op.call))
+        .filter(|op| positions.contains(&op.call))
         .flat_map(|op| [Some(op.call), op.completion.map(|(at, _)| at)])
         .flatten()
         .collect();

@@ -9,12 +9,12 @@ use crate::plain_stores::*;
 use crate::simulate::Random;
 
 /// An operation and its answer.
-type Deed = (&'static str, Value, Value);
+type Step = (&'static str, Value, Value);
 
 /// What is done by one client while all others are quiet, from this state on: all but the last is true, and
 /// after that the last is impossible, whatever order the operations before had, and whatever unanswered
 /// ones still do.
-type Lie = fn(&State) -> Option<Vec<Deed>>;
+type Mutation = fn(&State) -> Option<Vec<Step>>;
 
 struct Running {
     process: u64,
@@ -31,7 +31,7 @@ fn large(
     clients: usize,
     operations: usize,
     lost: u64,
-    lie: Option<Lie>,
+    mutation: Option<Mutation>,
 ) -> (History, Vec<usize>) {
     let mut random = Random(11);
     let mut state = (plain.initial)().swap_remove(0);
@@ -41,29 +41,31 @@ fn large(
     let mut busy: Vec<Running> = Vec::new();
     let mut late: Vec<Running> = Vec::new();
     let mut begun = 0;
-    let mut lie = lie;
-    let mut told = Vec::new();
+    let mut mutation = mutation;
+    let mut positions = Vec::new();
     let push = |events: &mut Vec<Event>, process: u64, kind: EventType, f: &str, value: Value| {
         events.push(Event::new(events.len() as u64, Process::client(process).unwrap(), kind, f, value));
     };
     while begun < operations || !busy.is_empty() {
-        let draining = lie.is_some() && begun >= operations * 4 / 5;
+        let draining = mutation.is_some() && begun >= operations * 4 / 5;
         if draining
             && busy.is_empty()
-            && let Some(deeds) = lie.and_then(|lie| lie(&state))
+            && let Some(steps) = mutation.and_then(|mutation| mutation(&state))
         {
-            for (f, argument, answer) in deeds {
-                told.push(events.len());
+            for (f, argument, answer) in steps {
+                positions.push(events.len());
                 push(&mut events, next_process, EventType::Invoke, f, argument.clone());
                 push(&mut events, next_process, EventType::Ok, f, answer.clone());
                 let outcomes = (plain.apply)(&state, next_process, f, &argument);
                 // The last one finds no way in which it could have gone.
                 match outcomes.into_iter().find(|(_, truth)| *truth == answer) {
                     Some((after, _)) => state = after,
-                    None => assert!(std::mem::take(&mut lie).is_some(), "{f} {argument} is not possible"),
+                    None => {
+                        assert!(std::mem::take(&mut mutation).is_some(), "{f} {argument} is not possible")
+                    }
                 }
             }
-            assert!(lie.is_none(), "no lie was told");
+            assert!(mutation.is_none(), "no lie was told");
             next_process += 1;
             continue;
         }
@@ -107,12 +109,12 @@ fn large(
         push(&mut events, running.process, kind, running.f, value);
         free.push((running.client, running.process));
     }
-    assert!(lie.is_none(), "{}: no lie was told", plain.model);
-    (History::new(events).unwrap(), told)
+    assert!(mutation.is_none(), "{}: no lie was told", plain.model);
+    (History::new(events).unwrap(), positions)
 }
 
-fn act(random: &mut Random, plain: &Plain, state: &mut State, doing: &Running) -> Option<Value> {
-    let mut outcomes = (plain.apply)(state, doing.process, doing.f, &doing.argument);
+fn act(random: &mut Random, plain: &Plain, state: &mut State, pending: &Running) -> Option<Value> {
+    let mut outcomes = (plain.apply)(state, pending.process, pending.f, &pending.argument);
     if outcomes.is_empty() {
         return None;
     }
@@ -121,31 +123,31 @@ fn act(random: &mut Random, plain: &Plain, state: &mut State, doing: &Running) -
     Some(answer)
 }
 
-fn is_found(plain: &Plain, operations: usize, lost: u64, lie: Lie) {
-    is_found_among(plain, 6, operations, lost, lie);
+fn is_found(plain: &Plain, operations: usize, lost: u64, mutation: Mutation) {
+    is_found_among(plain, 6, operations, lost, mutation);
 }
 
-fn is_found_among(plain: &Plain, clients: usize, operations: usize, lost: u64, lie: Lie) {
+fn is_found_among(plain: &Plain, clients: usize, operations: usize, lost: u64, mutation: Mutation) {
     let checker = linearizable_by_name(plain.model).unwrap();
     let budget = Budget { max_steps: 5_000_000, ..Budget::default() };
     let (truth, _) = large(plain, clients, operations, lost, None);
-    let judgement = checker.check(&truth, &budget);
-    assert_eq!(judgement.verdict, Verdict::Valid, "{}: {}", plain.model, judgement.reason);
-    let (spoiled, told) = large(plain, clients, operations, lost, Some(lie));
-    let judgement = checker.check(&spoiled, &budget);
-    assert_eq!(judgement.verdict, Verdict::Invalid, "{}: {}", plain.model, judgement.reason);
-    let named = judgement.evidence[0].positions();
+    let result = checker.check(&truth, &budget);
+    assert_eq!(result.verdict, Verdict::Valid, "{}: {}", plain.model, result.reason);
+    let (corrupted, positions) = large(plain, clients, operations, lost, Some(mutation));
+    let result = checker.check(&corrupted, &budget);
+    assert_eq!(result.verdict, Verdict::Invalid, "{}: {}", plain.model, result.reason);
+    let named = result.evidence[0].positions();
     assert!(
-        told.iter().any(|call| named.contains(call)),
-        "{}: {told:?} in {named:?}: {}",
+        positions.iter().any(|call| named.contains(call)),
+        "{}: {positions:?} in {named:?}: {}",
         plain.model,
-        judgement.reason
+        result.reason
     );
     assert!(named.len() < 100, "{}: {} operations", plain.model, named.len());
 }
 
 /// A value that nobody ever writes.
-fn strange() -> Value {
+fn unwritten() -> Value {
     int(77)
 }
 
@@ -175,12 +177,12 @@ fn sets() {
             ("contains", int(0), Value::Bool(!state.contains(&int(0)))),
         ])
     });
-    is_found(&SET, 4_000, 1, |_| Some(vec![("contains", strange(), Value::Bool(true))]));
+    is_found(&SET, 4_000, 1, |_| Some(vec![("contains", unwritten(), Value::Bool(true))]));
     is_found(&MULTISET, 4_000, 0, |state| {
         let times = state.iter().filter(|element| **element == int(1)).count() as i64;
         Some(vec![("count", int(1), Value::pair(int(1), times + 1))])
     });
-    is_found(&MULTISET, 4_000, 1, |_| Some(vec![("remove", strange(), Value::Bool(true))]));
+    is_found(&MULTISET, 4_000, 1, |_| Some(vec![("remove", unwritten(), Value::Bool(true))]));
 }
 
 /// The same with elements of which hardly two are the same: of few values, who took out what is a riddle.
@@ -197,10 +199,10 @@ fn of_unique_values(plain: &Plain) -> Plain {
 #[test]
 fn queues_and_stacks() {
     let empty = |state: &State| (state.len() > 1).then(|| vec![("dequeue", NIL, Value::from("empty"))]);
-    let strange = |_: &State| Some(vec![("dequeue", NIL, strange())]);
+    let unwritten = |_: &State| Some(vec![("dequeue", NIL, unwritten())]);
     for plain in [of_unique_values(&FIFO_QUEUE), of_unique_values(&UNORDERED_QUEUE)] {
         is_found(&plain, 10_000, 0, empty);
-        is_found(&plain, 10_000, 0, strange);
+        is_found(&plain, 10_000, 0, unwritten);
     }
     // What was enqueued last, while there is more.
     is_found(&of_unique_values(&FIFO_QUEUE), 10_000, 0, |state| {
@@ -248,12 +250,12 @@ fn logs_and_stores() {
     is_found(&log, 3_000, 0, |state| Some(vec![("size", NIL, int(state.len() as i64 - 1))]));
     is_found(&log, 3_000, 1, |state| {
         let last = state.len() as i64 - 1;
-        Some(vec![("read", int(last - 9), Value::pair(int(last - 9), strange()))])
+        Some(vec![("read", int(last - 9), Value::pair(int(last - 9), unwritten()))])
     });
-    let strange_value =
-        |_: &State| Some(vec![("get", Value::pair(0_i64, NIL), Value::pair(0_i64, strange()))]);
-    is_found(&KV, 10_000, 0, strange_value);
-    is_found(&UNIQUE_APPENDS, 4_000, 1, strange_value);
+    let unwritten_read =
+        |_: &State| Some(vec![("get", Value::pair(0_i64, NIL), Value::pair(0_i64, unwritten()))]);
+    is_found(&KV, 10_000, 0, unwritten_read);
+    is_found(&UNIQUE_APPENDS, 4_000, 1, unwritten_read);
     is_found(&KV, 10_000, 0, |_| {
         let put = Value::pair(1_i64, int(5));
         let append = Value::pair(1_i64, Value::from("b"));
@@ -263,8 +265,8 @@ fn logs_and_stores() {
         let write = Value::list(["w".into(), "x".into(), int(1)]);
         let read = |value: Value| Value::list(["r".into(), "x".into(), value]);
         let asked = Value::list([write.clone(), read(NIL)]);
-        let told = Value::list([write, read(strange())]);
-        Some(vec![("txn", asked, told)])
+        let returned = Value::list([write, read(unwritten())]);
+        Some(vec![("txn", asked, returned)])
     });
     is_found(&VERSIONED_KV, 10_000, 0, |state| {
         let revision = |n: i64| Value::Map([(Value::from("revision"), int(number(state, 0) + n))].into());

@@ -33,7 +33,7 @@ pub fn small(random: &mut Random, plain: &Plain, most: u64) -> History {
     let mut next_process = 10;
     let mut busy: Vec<Running> = Vec::new();
     let mut gone: Vec<Running> = Vec::new();
-    let lies = if random.percent(50) { 40 } else { 0 };
+    let error_percent = if random.percent(50) { 40 } else { 0 };
     let mut begun = 0;
     while begun < count || !busy.is_empty() {
         let time = events.len() as u64;
@@ -78,7 +78,7 @@ pub fn small(random: &mut Random, plain: &Plain, most: u64) -> History {
             Some(answer) => {
                 let silent = plain.silent.contains(&running.f);
                 let mut answer = if silent && random.percent(40) { NIL } else { answer.clone() };
-                if random.percent(lies) && !answer.is_nil() {
+                if random.percent(error_percent) && !answer.is_nil() {
                     answer = another_answer(random, plain, &states, &running, answer);
                 }
                 (EventType::Ok, answer)
@@ -92,7 +92,7 @@ pub fn small(random: &mut Random, plain: &Plain, most: u64) -> History {
         }
     }
     // A function that has no answer can only lie by having been impossible.
-    if lies > 0 && random.percent(50) {
+    if error_percent > 0 && random.percent(50) {
         return fails_turned_ok(random, plain, events);
     }
     History::new(events).unwrap()
@@ -134,14 +134,14 @@ fn fails_turned_ok(random: &mut Random, plain: &Plain, mut events: Vec<Event>) -
     History::new(events).unwrap()
 }
 
-fn act(random: &mut Random, plain: &Plain, states: &mut Vec<State>, doing: &Running) -> Option<Value> {
-    let outcomes = (plain.apply)(states.last()?, doing.process, doing.f, &doing.argument);
+fn act(random: &mut Random, plain: &Plain, states: &mut Vec<State>, pending: &Running) -> Option<Value> {
+    let outcomes = (plain.apply)(states.last()?, pending.process, pending.f, &pending.argument);
     if outcomes.is_empty() {
         return None;
     }
     // The first ones, where there are many, so that numbers stay small.
     let (state, answer) = outcomes[random.below(outcomes.len().min(3) as u64) as usize].clone();
-    let hidden = plain.model == "fenced-lock" && doing.f == "acquire";
+    let hidden = plain.model == "fenced-lock" && pending.f == "acquire";
     let (state, answer) = if hidden && states.len() == 1 {
         outcomes[20 + random.below(3) as usize].clone()
     } else {
@@ -191,12 +191,12 @@ fn possible(plain: &Plain, state: &State, left: &[Op], before: &dyn Fn(&Op, &Op)
         rest.remove(at);
         let outcomes = (plain.apply)(state, op.process, &op.f, &op.argument);
         outcomes.iter().any(|(after, truth)| {
-            let told = match &op.answer {
+            let matches = match &op.answer {
                 None => true,
                 Some(Value::Nil) if plain.silent.contains(&op.f.as_str()) => true,
                 Some(answer) => alike(&op.f, answer, truth),
             };
-            told && possible(plain, after, &rest, before)
+            matches && possible(plain, after, &rest, before)
         })
     })
 }
@@ -238,25 +238,25 @@ fn agrees(plain: &Plain) {
         let mut random = Random(seed.wrapping_mul(0x5851_f42d_4c95_7f2d) + 1);
         let history = small(&mut random, plain, 7);
         let truth = linearizable(plain, &history);
-        let judgement = checker.check(&history, &Budget::default());
-        let expected = match (&judgement.verdict, truth) {
+        let result = checker.check(&history, &Budget::default());
+        let expected = match (&result.verdict, truth) {
             (Verdict::Unknown, _) => {
                 let nothing = ["nothing was observed", "no client operation was answered"];
-                let nothing = nothing.iter().any(|reason| judgement.reason.starts_with(reason));
-                assert!(nothing && truth, "{}\n{}", judgement.reason, lines(&history));
+                let nothing = nothing.iter().any(|reason| result.reason.starts_with(reason));
+                assert!(nothing && truth, "{}\n{}", result.reason, lines(&history));
                 Verdict::Unknown
             }
             (_, true) => Verdict::Valid,
             (_, false) => Verdict::Invalid,
         };
-        assert_eq!(judgement.verdict, expected, "{seed}: {}\n{}", judgement.reason, lines(&history));
+        assert_eq!(result.verdict, expected, "{seed}: {}\n{}", result.reason, lines(&history));
         tally[expected as usize] += 1;
         if expected == Verdict::Invalid {
-            evidence_holds(plain, &history, &judgement);
+            evidence_holds(plain, &history, &result);
         }
         if seed % 8 == 0 {
-            let judgement = lifted.check(&with_key(&history), &Budget::default());
-            assert_eq!(judgement.verdict, expected, "{}\n{}", judgement.reason, lines(&history));
+            let result = lifted.check(&with_key(&history), &Budget::default());
+            assert_eq!(result.verdict, expected, "{}\n{}", result.reason, lines(&history));
         }
     }
     println!("{}: valid, unknown, invalid: {tally:?}", plain.model);

@@ -34,8 +34,8 @@ fn only_writes(f: &str) -> History {
 fn transactions_that_only_write_show_nothing_of_any_level() {
     for (f, holds) in [("append", Holds::Lists), ("w", Holds::Registers)] {
         for level in Level::all() {
-            let judgement = Isolation::new(level, holds).check(&only_writes(f), &Budget::default());
-            assert_eq!(judgement.verdict, Verdict::Unknown, "{} {}", level.name(), judgement.reason);
+            let result = Isolation::new(level, holds).check(&only_writes(f), &Budget::default());
+            assert_eq!(result.verdict, Verdict::Unknown, "{} {}", level.name(), result.reason);
         }
     }
     let lists = ListAppend::default().check(&only_writes("append"), &Budget::default());
@@ -62,9 +62,9 @@ fn completions_alone_do_not_say_what_came_first() {
         (checker("set-full"), &set),
         (checker("set-full-linearizable"), &set),
     ] {
-        let judgement = checker.check(history, &Budget::default());
-        assert_eq!(judgement.verdict, Verdict::Unknown, "{} {}", checker.name(), judgement.reason);
-        assert!(judgement.reason.contains("no invocations"), "{}", judgement.reason);
+        let result = checker.check(history, &Budget::default());
+        assert_eq!(result.verdict, Verdict::Unknown, "{} {}", checker.name(), result.reason);
+        assert!(result.reason.contains("no invocations"), "{}", result.reason);
     }
 }
 
@@ -89,10 +89,10 @@ fn an_unanswered_transaction_that_was_seen_follows_its_process() {
         (3, Invoke, "txn", r#"[["r", "x", null], ["r", "y", null]]"#),
         (3, Ok, "txn", r#"[["r", "x", [4]], ["r", "y", [7, 1]]]"#),
     ]);
-    let judge = |model| {
+    let check = |model| {
         let promise = Promise::models(&[model]).unwrap();
         ListAppend { promise }.check(&list_append, &Budget::default())
     };
-    assert_eq!(judge("strong-session-serializable").verdict, Verdict::Invalid);
-    assert_eq!(judge("serializable").verdict, Verdict::Valid);
+    assert_eq!(check("strong-session-serializable").verdict, Verdict::Invalid);
+    assert_eq!(check("serializable").verdict, Verdict::Valid);
 }

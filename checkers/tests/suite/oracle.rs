@@ -16,7 +16,7 @@ use crate::text::lines;
 struct Op {
     call: usize,
     ret: Option<usize>,
-    fate: OpStatus,
+    status: OpStatus,
     f: String,
     argument: Value,
     result: Value,
@@ -24,13 +24,13 @@ struct Op {
 
 /// Whether some order of some of `left` is possible from `state` and keeps real time.
 fn possible(state: &Value, left: &[Op]) -> bool {
-    if left.iter().all(|op| op.fate == OpStatus::Info) {
+    if left.iter().all(|op| op.status == OpStatus::Info) {
         return true;
     }
     (0..left.len()).any(|at| {
         let op = &left[at];
         let overtakes = left.iter().any(|other| other.ret.is_some_and(|ret| ret < op.call));
-        let after = match (op.f.as_str(), op.fate) {
+        let after = match (op.f.as_str(), op.status) {
             ("read", OpStatus::Ok) => (op.result == *state).then(|| state.clone()),
             ("write", _) => Some(op.argument.clone()),
             ("cas", OpStatus::Fail) => (op.argument.as_pair().unwrap().0 != state).then(|| state.clone()),
@@ -59,13 +59,13 @@ fn ops(history: &History, key: Option<&Value>, failed_cas: FailedCas) -> Vec<Op>
         .map(|op| Op {
             call: op.call,
             ret: op.ret(),
-            fate: op.status(),
+            status: op.status(),
             f: op.invocation.f.to_string(),
             argument: inner(&op.invocation.value.to_value()),
             result: op.completion_event().map(|event| inner(&event.value.to_value())).unwrap_or_default(),
         })
-        .filter(|op| op.fate != OpStatus::Fail || op.f == "cas" && failed_cas == FailedCas::SawOtherValue)
-        .filter(|op| op.fate != OpStatus::Info || op.f != "read")
+        .filter(|op| op.status != OpStatus::Fail || op.f == "cas" && failed_cas == FailedCas::SawOtherValue)
+        .filter(|op| op.status != OpStatus::Info || op.f != "read")
         .collect()
 }
 
@@ -93,9 +93,9 @@ impl Choices for Random {
 }
 
 /// Choices that proptest can shrink: a shorter tape with smaller numbers is a simpler history.
-struct Tape(std::vec::IntoIter<u8>);
+struct ByteChoices(std::vec::IntoIter<u8>);
 
-impl Choices for Tape {
+impl Choices for ByteChoices {
     fn below(&mut self, n: u64) -> u64 {
         self.0.next().map_or(0, |byte| u64::from(byte) % n)
     }
@@ -206,8 +206,8 @@ fn compare<M: Model<State = Value> + Clone>(
         (true, false) => Verdict::Invalid,
     };
     let checker = Linearizability::new(model.clone());
-    let judgement = checker.check(history, &Budget::default());
-    assert_eq!(judgement.verdict, expected, "{}\n{}", judgement.reason, lines(history));
+    let result = checker.check(history, &Budget::default());
+    assert_eq!(result.verdict, expected, "{}\n{}", result.reason, lines(history));
     let searched = checker.clone().general_only().check(history, &Budget::default());
     assert_eq!(searched.verdict, expected, "{}\n{}", searched.reason, lines(history));
     tally[expected as usize] += 1;
@@ -247,12 +247,13 @@ fn breaks_at(history: &History, key: Option<&Value>, failed_cas: FailedCas, bloc
     let prefix = |end: usize| -> Vec<Op> {
         let mut prefix = ops(history, key, failed_cas);
         // A failed cas that returns later has seen nothing yet.
-        prefix
-            .retain(|op| op.call < end && (op.fate != OpStatus::Fail || op.ret.is_some_and(|ret| ret < end)));
+        prefix.retain(|op| {
+            op.call < end && (op.status != OpStatus::Fail || op.ret.is_some_and(|ret| ret < end))
+        });
         for op in prefix.iter_mut().filter(|op| op.ret.is_some_and(|ret| ret >= end)) {
-            (op.ret, op.fate) = (None, OpStatus::Info);
+            (op.ret, op.status) = (None, OpStatus::Info);
         }
-        prefix.retain(|op| op.fate != OpStatus::Info || op.f != "read");
+        prefix.retain(|op| op.status != OpStatus::Info || op.f != "read");
         prefix
     };
     assert!(possible(&Value::Nil, &prefix(ret)), "event {blocked} is not the first\n{}", lines(history));
@@ -274,7 +275,7 @@ fn window_is_refuted<I: std::fmt::Debug, O: std::fmt::Debug>(
         let mut op = all.iter().find(|op| op.call == call.call).unwrap().clone();
         if call.ret.is_none() {
             op.ret = None;
-            op.fate = OpStatus::Info;
+            op.status = OpStatus::Info;
         }
         chosen.push(op);
     }
@@ -327,12 +328,12 @@ proptest! {
     /// Other histories on every run, made smaller if they fail.
     #[test]
     fn any_small_history_agrees_with_brute_force(
-        tape in proptest::collection::vec(any::<u8>(), 0..80),
+        bytes in proptest::collection::vec(any::<u8>(), 0..80),
         values in 0_u64..4,
         cas in any::<bool>(),
         keyed in any::<bool>(),
     ) {
-        let history = small(&mut Tape(tape.into_iter()), Shape { cas, keyed, values }, 8);
+        let history = small(&mut ByteChoices(bytes.into_iter()), Shape { cas, keyed, values }, 8);
         let mut tally = [0; 3];
         if keyed {
             compare(PerKey::new(CasRegister::default()), &history, true, FailedCas::SaysNothing, &mut tally);

@@ -63,8 +63,8 @@ pub const KV: Plain = Plain {
                 None => vec![],
                 Some(n) => {
                     let n = n + argument.as_int().unwrap();
-                    let told = if f == "increment" { NIL } else { answer(int(n)) };
-                    vec![(holds(Some(int(n))), told)]
+                    let returned = if f == "increment" { NIL } else { answer(int(n)) };
+                    vec![(holds(Some(int(n))), returned)]
                 }
             },
         }
@@ -123,17 +123,17 @@ pub const MULTI_REGISTER: Plain = Plain {
             }
             _ => {
                 let mut state = state.clone();
-                let mut told = Vec::new();
+                let mut returned = Vec::new();
                 for access in argument.as_list().unwrap() {
                     let [f, name, value] = access.as_list().unwrap() else { unreachable!() };
                     if f.as_str() == Some("r") {
-                        told.push(Value::list([f.clone(), name.clone(), get(&state, name)]));
+                        returned.push(Value::list([f.clone(), name.clone(), get(&state, name)]));
                     } else {
                         state = set(&state, name, value);
-                        told.push(access.clone());
+                        returned.push(access.clone());
                     }
                 }
-                vec![(state, Value::list(told))]
+                vec![(state, Value::list(returned))]
             }
         }
     },
@@ -298,8 +298,11 @@ pub const VERSIONED_KV: Plain = Plain {
                         let mut entries: Vec<_> = entries.to_vec();
                         entries.push((Value::from("revision"), revision.clone()));
                         entries.sort();
-                        let told = Value::pair(argument.clone(), Value::Map(entries.into()));
-                        return vec![(after.clone(), told), (after, Value::pair(argument.clone(), found))];
+                        let returned = Value::pair(argument.clone(), Value::Map(entries.into()));
+                        return vec![
+                            (after.clone(), returned),
+                            (after, Value::pair(argument.clone(), found)),
+                        ];
                     }
                     _ => Value::pair(argument.clone(), found),
                 }

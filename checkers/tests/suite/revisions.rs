@@ -1,6 +1,6 @@
 //! The replay by revisions: against brute force, against the general search, and on long histories.
 
-use checkers::linearizability::smallest;
+use checkers::linearizability::shrink;
 use checkers::models::VersionedKv;
 use checkers::{Budget, Checker, Event, EventType, History, Linearizability, Process, Value, Verdict};
 
@@ -25,10 +25,10 @@ fn the_replay_agrees_with_brute_force() {
     let mut replayed = [0; 3];
     for seed in 0..cases(3_000) {
         let history = small(&mut Random(seed), &VERSIONED_KV, 7);
-        let judgement = Linearizability::new(VersionedKv).check(&padded(&history), &Budget::default());
+        let result = Linearizability::new(VersionedKv).check(&padded(&history), &Budget::default());
         let expected = if linearizable(&VERSIONED_KV, &history) { Verdict::Valid } else { Verdict::Invalid };
-        assert_eq!(judgement.verdict, expected, "{seed}: {}\n{}", judgement.reason, lines(&history));
-        replayed[expected as usize] += usize::from(judgement.algorithm == REPLAY);
+        assert_eq!(result.verdict, expected, "{seed}: {}\n{}", result.reason, lines(&history));
+        replayed[expected as usize] += usize::from(result.algorithm == REPLAY);
     }
     assert!(replayed[0] > 1_000 && replayed[2] > 50, "{replayed:?}");
 }
@@ -50,10 +50,10 @@ fn the_replay_agrees_with_the_search_where_many_answers_are_missing() {
             Event { event_type: if fails { EventType::Fail } else { event.event_type }, ..event.to_event() }
         });
         let history = History::new(events).unwrap();
-        let judgement = Linearizability::new(VersionedKv).check(&history, &Budget::default());
+        let result = Linearizability::new(VersionedKv).check(&history, &Budget::default());
         let expected = Linearizability::new(VersionedKv).general_only().check(&history, &Budget::default());
-        assert_eq!(judgement.verdict, expected.verdict, "{seed}: {}\n{}", judgement.reason, lines(&history));
-        replayed[judgement.verdict as usize] += usize::from(judgement.algorithm == REPLAY);
+        assert_eq!(result.verdict, expected.verdict, "{seed}: {}\n{}", result.reason, lines(&history));
+        replayed[result.verdict as usize] += usize::from(result.algorithm == REPLAY);
     }
     assert!(replayed[0] > 300 && replayed[2] > 50, "{replayed:?}");
 }
@@ -66,8 +66,8 @@ fn one_unanswered_put_fills_one_gap() {
         let text = format!("1 :invoke :put [1 7]\n2 :invoke :put [{other_key} 8]\n")
             + &[2, 4, 6].map(put).concat()
             + "0 :invoke :get 2\n0 :ok :get [2 nil]";
-        let judgement = Linearizability::new(VersionedKv).check(&padded(&history(&text)), &Budget::default());
-        assert_eq!((judgement.verdict, &*judgement.algorithm), (expected, REPLAY));
+        let result = Linearizability::new(VersionedKv).check(&padded(&history(&text)), &Budget::default());
+        assert_eq!((result.verdict, &*result.algorithm), (expected, REPLAY));
     }
 }
 
@@ -80,11 +80,11 @@ fn long_histories_are_decided_in_few_steps() {
     let others = [None, None, Some(Bug::SkippedRevisions)];
     for (seed, bug) in (1..).zip(local.into_iter().chain(others)) {
         let history = simulate_etcd(Traffic { bug, seed, applied: 50 + seed % 2 * 50, ..Traffic::of(5_000) });
-        let judgement = checker.check(&history, &budget);
+        let result = checker.check(&history, &budget);
         let expected = if bug.is_some() { Verdict::Invalid } else { Verdict::Valid };
-        assert_eq!((judgement.verdict, &*judgement.algorithm), (expected, REPLAY), "{bug:?}");
+        assert_eq!((result.verdict, &*result.algorithm), (expected, REPLAY), "{bug:?}");
         if local.contains(&bug) {
-            let part = smallest(&history, &checker, &judgement.evidence[0], &budget).unwrap().history;
+            let part = shrink(&history, &checker, &result.evidence[0], &budget).unwrap().history;
             assert!(part.len() <= 8, "{bug:?}: {}", part.len());
         }
     }

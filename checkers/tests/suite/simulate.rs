@@ -48,7 +48,7 @@ impl Plan {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Moment {
     Invoke { client: u64 },
-    Act { operation: usize },
+    Action { operation: usize },
     Complete { operation: usize },
 }
 
@@ -122,28 +122,28 @@ pub fn simulate(plan: Plan) -> History {
                     complete_at,
                 });
                 match (lost, random.percent(50)) {
-                    (false, _) => plan_at(acts_at, Moment::Act { operation }),
-                    (true, true) => plan_at(acts_at + random.below(100_000), Moment::Act { operation }),
+                    (false, _) => plan_at(acts_at, Moment::Action { operation }),
+                    (true, true) => plan_at(acts_at + random.below(100_000), Moment::Action { operation }),
                     (true, false) => {}
                 }
                 plan_at(complete_at, Moment::Complete { operation });
             }
-            Moment::Act { operation } => {
-                let doing = &mut running[operation];
-                let register = &mut registers[doing.key];
-                match doing.f {
-                    "read" => doing.result = register.clone(),
+            Moment::Action { operation } => {
+                let pending = &mut running[operation];
+                let register = &mut registers[pending.key];
+                match pending.f {
+                    "read" => pending.result = register.clone(),
                     "write" => {
-                        *register = doing.argument.clone();
-                        doing.result = doing.argument.clone();
+                        *register = pending.argument.clone();
+                        pending.result = pending.argument.clone();
                     }
                     _ => {
-                        let (from, to) = doing.argument.as_pair().unwrap();
-                        doing.result = doing.argument.clone();
+                        let (from, to) = pending.argument.as_pair().unwrap();
+                        pending.result = pending.argument.clone();
                         if register == from {
                             *register = to.clone();
-                        } else if doing.kind == EventType::Ok {
-                            doing.kind = EventType::Fail;
+                        } else if pending.kind == EventType::Ok {
+                            pending.kind = EventType::Fail;
                         }
                     }
                 }

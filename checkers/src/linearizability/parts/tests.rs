@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::checker::{Budget, Checker};
-use crate::linearizability::couple::tests::history;
+use crate::linearizability::coalesce::tests::history;
 use crate::linearizability::{Linearizability, fails_from};
 use crate::model::Model;
 use crate::models::CasRegister;
@@ -21,17 +21,17 @@ fn parts_decide_as_the_whole_does_on_any_number_of_threads() {
         let history = history(seed, 300 + 7_700 * u64::from(seed % 64 == 0));
         let model = CasRegister::default();
         let checker = Linearizability::new(model).general_only();
-        let judgement = checker.check(&history, &Budget { threads: 1, ..Budget::default() });
+        let result = checker.check(&history, &Budget { threads: 1, ..Budget::default() });
         if seed % 64 == 0 {
             let other = checker.check(&history, &Budget { threads: 3, ..Budget::default() });
-            assert_eq!(judgement.verdict, other.verdict, "seed {seed}");
-            assert_eq!(judgement.evidence, other.evidence, "seed {seed}");
-            assert_eq!(judgement.details, other.details, "seed {seed}");
+            assert_eq!(result.verdict, other.verdict, "seed {seed}");
+            assert_eq!(result.evidence, other.evidence, "seed {seed}");
+            assert_eq!(result.details, other.details, "seed {seed}");
         }
         let objects = checker.objects(&history).unwrap();
         let Some(object) = objects.into_iter().next() else { continue };
         let slow = fails_from(&model, &object.calls, &[model.initial()], u64::MAX).unwrap();
-        match judgement.verdict {
+        match result.verdict {
             Verdict::Valid => assert!(!slow, "seed {seed}"),
             Verdict::Invalid => assert!(slow, "seed {seed}"),
             Verdict::Unknown => continue,

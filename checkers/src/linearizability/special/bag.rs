@@ -13,15 +13,15 @@
 //! An enqueue without an answer whose element nobody got is left out. A dequeue without an answer may
 //! have taken any element that nobody got, or none.
 
-use super::names::{Names, in_order};
-use super::{Contradiction, NEVER, Sentence, Span, Special};
+use super::id_table::{IdTable, in_order};
+use super::{Contradiction, NEVER, Sentence, Span, SpecialResult};
 
 /// How many operations of a chain a sentence names.
-const NAMED: usize = 8;
+const MAX_LISTED: usize = 8;
 
 /// What an operation on a queue does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum QueueAct {
+pub enum QueueAction {
     /// Puts the element in.
     Enqueue,
     /// Answered with the element.
@@ -38,7 +38,7 @@ pub struct QueueOp {
     /// When.
     pub span: Span,
     /// What.
-    pub act: QueueAct,
+    pub act: QueueAction,
     /// Which element.
     pub element: u64,
 }
@@ -52,13 +52,13 @@ pub(super) struct Element {
 }
 
 impl Element {
-    pub(super) fn was_got(&self) -> bool {
+    pub(super) fn was_dequeued(&self) -> bool {
         self.dequeue.ret != NEVER
     }
 
     /// Enqueued for certain, and nobody got it.
     pub(super) fn is_left(&self) -> bool {
-        !self.was_got() && self.enqueue.answered()
+        !self.was_dequeued() && self.enqueue.answered()
     }
 }
 
@@ -66,48 +66,48 @@ impl Element {
 ///
 /// Not accepted: an element that is enqueued twice; answers "empty" where it depends on which
 /// elements were taken by dequeues without an answer.
-pub fn check(ops: &[QueueOp]) -> Special {
+pub fn check(ops: &[QueueOp]) -> SpecialResult {
     match decide(ops) {
-        Ok(()) => Special::Valid,
+        Ok(()) => SpecialResult::Valid,
         Err(answer) => answer,
     }
 }
 
-fn decide(ops: &[QueueOp]) -> Result<(), Special> {
+fn decide(ops: &[QueueOp]) -> Result<(), SpecialResult> {
     let elements = elements(ops)?;
     emptiness(ops, &elements, first_unknown(ops))
 }
 
 /// The first invocation of a dequeue without an answer, or [`NEVER`].
 pub(super) fn first_unknown(ops: &[QueueOp]) -> u32 {
-    let unknown = ops.iter().filter(|op| op.act == QueueAct::Unknown);
+    let unknown = ops.iter().filter(|op| op.act == QueueAction::Unknown);
     unknown.map(|op| op.span.call).min().unwrap_or(NEVER)
 }
 
 /// All elements, unless one was got without having been enqueued, or twice.
-pub(super) fn elements(ops: &[QueueOp]) -> Result<Vec<Element>, Special> {
-    let enqueues = || ops.iter().filter(|op| op.act == QueueAct::Enqueue);
-    let mut names = Names::of(enqueues().map(|op| op.element));
+pub(super) fn elements(ops: &[QueueOp]) -> Result<Vec<Element>, SpecialResult> {
+    let enqueues = || ops.iter().filter(|op| op.act == QueueAction::Enqueue);
+    let mut ids = IdTable::of(enqueues().map(|op| op.element));
     let mut elements = Vec::with_capacity(ops.len() / 2);
-    let nobody = Span { call: NEVER, ret: NEVER };
+    let never = Span { call: NEVER, ret: NEVER };
     for op in enqueues() {
-        if !names.add(op.element, elements.len() as u32) {
-            return Err(Special::NotMine("an element is enqueued twice"));
+        if !ids.add(op.element, elements.len() as u32) {
+            return Err(SpecialResult::NotMine("an element is enqueued twice"));
         }
-        elements.push(Element { enqueue: op.span, dequeue: nobody });
+        elements.push(Element { enqueue: op.span, dequeue: never });
     }
-    for op in ops.iter().filter(|op| op.act == QueueAct::Dequeue && op.span.answered()) {
+    for op in ops.iter().filter(|op| op.act == QueueAction::Dequeue && op.span.answered()) {
         let call = op.span.call;
-        let Some(at) = names.get(op.element) else {
+        let Some(at) = ids.get(op.element) else {
             let finding = Sentence::new("{} got an element that nothing had put in", &[call]);
-            return Err(Special::Invalid(Contradiction::new(finding, Vec::new())));
+            return Err(SpecialResult::Invalid(Contradiction::new(finding, Vec::new())));
         };
         let element = &mut elements[at as usize];
-        if element.was_got() {
+        if element.was_dequeued() {
             let calls = [element.dequeue.call, call];
             let finding = Sentence::new("{} and {} got the same element", &calls);
             let step = Sentence::new("only {} put it in, once", &[element.enqueue.call]);
-            return Err(Special::Invalid(Contradiction::new(finding, vec![step])));
+            return Err(SpecialResult::Invalid(Contradiction::new(finding, vec![step])));
         }
         if op.span.precedes(element.enqueue) {
             let finding =
@@ -116,7 +116,7 @@ pub(super) fn elements(ops: &[QueueOp]) -> Result<Vec<Element>, Special> {
                 "only {} put it in, and was invoked after {} had returned",
                 &[element.enqueue.call, call],
             );
-            return Err(Special::Invalid(Contradiction::new(finding, vec![step])));
+            return Err(SpecialResult::Invalid(Contradiction::new(finding, vec![step])));
         }
         element.dequeue = op.span;
     }
@@ -125,67 +125,70 @@ pub(super) fn elements(ops: &[QueueOp]) -> Result<Vec<Element>, Special> {
 
 /// Whether every answer "empty" has a moment at which no element was there certainly. Elements that
 /// nobody got may have been taken from `unknown` on.
-pub(super) fn emptiness(ops: &[QueueOp], elements: &[Element], unknown: u32) -> Result<(), Special> {
-    let empties: Vec<Span> =
-        ops.iter().filter(|op| op.act == QueueAct::Empty && op.span.answered()).map(|op| op.span).collect();
+pub(super) fn emptiness(ops: &[QueueOp], elements: &[Element], unknown: u32) -> Result<(), SpecialResult> {
+    let empties: Vec<Span> = ops
+        .iter()
+        .filter(|op| op.act == QueueAction::Empty && op.span.answered())
+        .map(|op| op.span)
+        .collect();
     if empties.is_empty() || covered(&empties, elements, NEVER).is_none() {
         return Ok(());
     }
     // Even if each element that nobody got was taken as early as can be.
     match covered(&empties, elements, unknown) {
-        Some(empty) => Err(Special::Invalid(never_empty(empty, elements, unknown))),
-        None => {
-            Err(Special::NotMine("what unanswered dequeues took decides whether the queue was ever empty"))
-        }
+        Some(empty) => Err(SpecialResult::Invalid(never_empty(empty, elements, unknown))),
+        None => Err(SpecialResult::NotMine(
+            "what unanswered dequeues took decides whether the queue was ever empty",
+        )),
     }
 }
 
 /// Since when and until when an element was there certainly.
-fn stay(element: &Element, unknown: u32) -> Option<(u32, u32)> {
-    let until = if element.was_got() { element.dequeue.call } else { unknown };
+fn presence(element: &Element, unknown: u32) -> Option<(u32, u32)> {
+    let until = if element.was_dequeued() { element.dequeue.call } else { unknown };
     (element.enqueue.ret < until).then_some((element.enqueue.ret, until))
 }
 
 /// An answer "empty" that ran wholly while some element was there.
 fn covered(empties: &[Span], elements: &[Element], unknown: u32) -> Option<Span> {
-    const COMES: u32 = 0;
-    const GOES: u32 = 1;
+    const ENTER: u32 = 0;
+    const LEAVE: u32 = 1;
     const ANSWER: u32 = 2;
     let mut marks = Vec::with_capacity(elements.len() * 2 + empties.len());
-    for (from, until) in elements.iter().filter_map(|element| stay(element, unknown)) {
-        marks.push((from, COMES));
+    for (from, until) in elements.iter().filter_map(|element| presence(element, unknown)) {
+        marks.push((from, ENTER));
         // What is never taken, or taken by one of many that have no answer, goes at no position.
         if until != unknown {
-            marks.push((until, GOES));
+            marks.push((until, LEAVE));
         }
     }
-    let taken = elements.iter().filter(|e| !e.was_got() && stay(e, unknown).is_some()).count();
+    let taken = elements.iter().filter(|e| !e.was_dequeued() && presence(e, unknown).is_some()).count();
     for (at, empty) in empties.iter().enumerate() {
         marks.push((empty.ret, ANSWER + at as u32));
     }
-    let mut there = 0_usize;
+    let mut present = 0_usize;
     // Nothing was there before the first event.
     let mut last_empty = 0;
     let mut unknown_took = false;
     for (position, what) in in_order(marks) {
         if !unknown_took && position > unknown {
             unknown_took = true;
-            there -= taken;
-            if there == 0 {
+            present -= taken;
+            if present == 0 {
                 last_empty = position;
             }
         }
         match what {
-            COMES => {
-                if there == 0 {
+            ENTER => {
+                if present == 0 {
                     last_empty = position;
                 }
-                there += 1;
+                present += 1;
             }
-            GOES => there -= 1,
+            LEAVE => present -= 1,
             answer => {
                 let empty = empties[(answer - ANSWER) as usize];
-                if there > 0 && last_empty <= empty.call {
+                if present > 0 && last_empty <= empty.call {
                     return Some(empty);
                 }
             }
@@ -198,7 +201,7 @@ fn covered(empties: &[Span], elements: &[Element], unknown: u32) -> Option<Span>
 fn never_empty(empty: Span, elements: &[Element], unknown: u32) -> Contradiction {
     let mut stays: Vec<(u32, u32, &Element)> = elements
         .iter()
-        .filter_map(|element| stay(element, unknown).map(|(from, until)| (from, until, element)))
+        .filter_map(|element| presence(element, unknown).map(|(from, until)| (from, until, element)))
         .collect();
     stays.sort_unstable_by_key(|(from, _, _)| *from);
     let mut chain: Vec<&Element> = Vec::new();
@@ -216,26 +219,29 @@ fn never_empty(empty: Span, elements: &[Element], unknown: u32) -> Contradiction
         reached = until;
     }
     let mut steps = Vec::new();
-    let half = NAMED / 2;
+    let half = MAX_LISTED / 2;
     for (index, element) in chain.iter().enumerate() {
-        if chain.len() > NAMED && (half..chain.len() - half).contains(&index) {
+        if chain.len() > MAX_LISTED && (half..chain.len() - half).contains(&index) {
             if index == half {
-                steps.push(Sentence::new(&format!("(and so on with {} others)", chain.len() - NAMED), &[]));
+                steps.push(Sentence::new(
+                    &format!("(and so on with {} others)", chain.len() - MAX_LISTED),
+                    &[],
+                ));
             }
             continue;
         }
-        let put_in = element.enqueue.call;
-        steps.push(if element.was_got() {
+        let enqueued = element.enqueue.call;
+        steps.push(if element.was_dequeued() {
             Sentence::new(
                 "the element of {} was in the queue until {} was invoked, at least",
-                &[put_in, element.dequeue.call],
+                &[enqueued, element.dequeue.call],
             )
         } else if unknown == NEVER {
-            Sentence::new("the element of {} was never taken out", &[put_in])
+            Sentence::new("the element of {} was never taken out", &[enqueued])
         } else {
             Sentence::new(
                 "the element of {} was in the queue until the first dequeue without an answer",
-                &[put_in],
+                &[enqueued],
             )
         });
     }

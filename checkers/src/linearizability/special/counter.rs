@@ -14,10 +14,10 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::{Contradiction, NEVER, Sentence, Span, Special};
+use super::{Contradiction, NEVER, Sentence, Span, SpecialResult};
 
 /// How many operations of a list a sentence names.
-const NAMED: usize = 6;
+const MAX_LISTED: usize = 6;
 
 /// What was done to one counter.
 #[derive(Clone, Debug, Default)]
@@ -31,9 +31,9 @@ pub struct Counter {
 }
 
 /// Whether the operations are linearizable. Every counter of this kind is accepted.
-pub fn check(counter: &Counter) -> Special {
+pub fn check(counter: &Counter) -> SpecialResult {
     match decide(counter) {
-        Ok(()) => Special::Valid,
+        Ok(()) => SpecialResult::Valid,
         Err(answer) => answer,
     }
 }
@@ -48,9 +48,9 @@ struct Reads {
     by_call: Vec<(u32, usize)>,
 }
 
-fn decide(counter: &Counter) -> Result<(), Special> {
+fn decide(counter: &Counter) -> Result<(), SpecialResult> {
     if counter.by == 0 {
-        return Err(Special::NotMine("increments of nothing"));
+        return Err(SpecialResult::NotMine("increments of nothing"));
     }
     let mut reads = Vec::with_capacity(counter.reads.len());
     for &(span, value) in &counter.reads {
@@ -58,7 +58,7 @@ fn decide(counter: &Counter) -> Result<(), Special> {
             value.checked_div(counter.by).filter(|n| *n >= 0 && value.checked_rem(counter.by) == Some(0));
         let Some(count) = count else {
             let finding = Sentence::new("{} read what no number of increments adds up to", &[span.call]);
-            return Err(Special::Invalid(Contradiction::new(finding, Vec::new())));
+            return Err(SpecialResult::Invalid(Contradiction::new(finding, Vec::new())));
         };
         reads.push((count, span));
     }
@@ -71,7 +71,7 @@ fn decide(counter: &Counter) -> Result<(), Special> {
                 "{} had returned before {} was invoked, and nothing counts down",
                 &[span.call, last.call],
             );
-            return Err(Special::Invalid(Contradiction::new(finding, vec![step])));
+            return Err(SpecialResult::Invalid(Contradiction::new(finding, vec![step])));
         }
         if last.is_none_or(|(_, last)| last.call < span.call) {
             last = Some((count, span));
@@ -108,12 +108,12 @@ impl Reads {
     }
 }
 
-fn fill(counter: &Counter, reads: &Reads, sorted: &[(i64, Span)]) -> Result<(), Special> {
+fn fill(counter: &Counter, reads: &Reads, sorted: &[(i64, Span)]) -> Result<(), SpecialResult> {
     let mut increments: Vec<(usize, usize)> =
         counter.increments.iter().map(|&span| reads.range(span)).collect();
     if let Some(&(release, deadline)) = increments.iter().find(|(release, deadline)| release > deadline) {
         let (from, to) = (reads.counts[release - 1], reads.counts[deadline]);
-        return Err(Special::Invalid(too_many(counter, sorted, Some(from), to)));
+        return Err(SpecialResult::Invalid(too_many(counter, sorted, Some(from), to)));
     }
     increments.sort_unstable();
     let mut open: BinaryHeap<Reverse<usize>> = BinaryHeap::new();
@@ -126,7 +126,7 @@ fn fill(counter: &Counter, reads: &Reads, sorted: &[(i64, Span)]) -> Result<(), 
             open.push(Reverse(deadline));
         }
         if count - before > open.len() as i64 {
-            return Err(Special::Invalid(too_few(counter, sorted, count)));
+            return Err(SpecialResult::Invalid(too_few(counter, sorted, count)));
         }
         let mut latest = 0;
         for _ in before..count {
@@ -136,7 +136,12 @@ fn fill(counter: &Counter, reads: &Reads, sorted: &[(i64, Span)]) -> Result<(), 
         if open.peek().is_some_and(|Reverse(deadline)| *deadline <= gap) {
             // The last gap that had to take what could have waited until after this one.
             let from = slack.iter().rposition(|deadline| *deadline > gap);
-            return Err(Special::Invalid(too_many(counter, sorted, from.map(|at| reads.counts[at]), count)));
+            return Err(SpecialResult::Invalid(too_many(
+                counter,
+                sorted,
+                from.map(|at| reads.counts[at]),
+                count,
+            )));
         }
         before = count;
     }
@@ -169,7 +174,7 @@ fn too_many(counter: &Counter, reads: &[(i64, Span)], from: Option<i64>, to: i64
         .map(|span| span.call)
         .collect();
     let what = format!("these {} increments ran wholly ", between.len());
-    let told = match first {
+    let step = match first {
         Some(first) => Sentence::new(
             &format!("{what}after {{}} had returned and before {{}} was invoked: "),
             &[first.call, second.call],
@@ -178,6 +183,6 @@ fn too_many(counter: &Counter, reads: &[(i64, Span)], from: Option<i64>, to: i64
     };
     Contradiction::new(
         Sentence::new("{} read less than had been added", &[second.call]),
-        vec![told.list(&between, NAMED), Sentence::new("it does not count all of them", &[])],
+        vec![step.list(&between, MAX_LISTED), Sentence::new("it does not count all of them", &[])],
     )
 }

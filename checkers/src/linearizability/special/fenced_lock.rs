@@ -4,7 +4,7 @@
 //! acquire followed by its release, keeps real time.
 
 use super::mutex::{MutexOp, Section, sections};
-use super::{Contradiction, Latest, Sentence, Span, Special};
+use super::{Contradiction, Latest, Sentence, Span, SpecialResult};
 
 /// An operation on a fenced lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,10 +18,10 @@ pub struct FencedLockOp {
 /// Whether operations on one lock, in the order of their invocations, are linearizable.
 ///
 /// Not accepted: what [`mutex`](super::mutex::check) does not accept.
-pub fn check(ops: &[FencedLockOp]) -> Special {
+pub fn check(ops: &[FencedLockOp]) -> SpecialResult {
     let mut sections = match sections(ops.iter().enumerate().map(|(at, op)| (at as u32, &op.op))) {
         Ok(sections) => sections,
-        Err(reason) => return Special::NotMine(reason),
+        Err(reason) => return SpecialResult::NotMine(reason),
     };
     sections.sort_by_key(|(at, _)| ops[*at as usize].token);
     for pair in sections.windows(2) {
@@ -29,7 +29,7 @@ pub fn check(ops: &[FencedLockOp]) -> Special {
         let calls = [first.acquire.call, second.acquire.call];
         if ops[*one as usize].token == ops[*other as usize].token {
             let finding = Sentence::new("{} and {} got the same token", &calls);
-            return Special::Invalid(Contradiction::new(finding, Vec::new()));
+            return SpecialResult::Invalid(Contradiction::new(finding, Vec::new()));
         }
         if first.release.is_none() {
             let finding =
@@ -38,7 +38,7 @@ pub fn check(ops: &[FencedLockOp]) -> Special {
                 "the greater token of {} says that it came later than {}",
                 &[calls[1], calls[0]],
             );
-            return Special::Invalid(Contradiction::new(finding, vec![step]));
+            return SpecialResult::Invalid(Contradiction::new(finding, vec![step]));
         }
     }
     let mut latest = Latest::default();
@@ -51,11 +51,11 @@ pub fn check(ops: &[FencedLockOp]) -> Special {
                         || section.release.is_some_and(|release| release.call == later)
                 };
                 let lower = sections.iter().find(holds).map_or(acquire, |(_, section)| section.acquire);
-                return Special::Invalid(out_of_order(span, acquire, later, lower));
+                return SpecialResult::Invalid(out_of_order(span, acquire, later, lower));
             }
         }
     }
-    Special::Valid
+    SpecialResult::Valid
 }
 
 /// `later` is of the section that begins with `lower`, and was invoked after `early`, of that which begins

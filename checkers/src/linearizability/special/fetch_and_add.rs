@@ -6,7 +6,7 @@
 //! ask for less, so the missing places, ascending, take the increments without an answer in the order
 //! of their invocations.
 
-use super::{Contradiction, Latest, NEVER, Sentence, Span, Special};
+use super::{Contradiction, Latest, NEVER, Sentence, Span, SpecialResult};
 
 /// What was done to one counter.
 #[derive(Clone, Debug, Default)]
@@ -22,22 +22,22 @@ pub struct FetchAndAdd {
 /// Whether the operations are linearizable.
 ///
 /// Not accepted: increments that returned without an answer.
-pub fn check(counter: &FetchAndAdd) -> Special {
+pub fn check(counter: &FetchAndAdd) -> SpecialResult {
     match decide(counter) {
-        Ok(()) => Special::Valid,
+        Ok(()) => SpecialResult::Valid,
         Err(answer) => answer,
     }
 }
 
-fn decide(counter: &FetchAndAdd) -> Result<(), Special> {
+fn decide(counter: &FetchAndAdd) -> Result<(), SpecialResult> {
     if counter.by == 0 {
-        return Err(Special::NotMine("increments of nothing"));
+        return Err(SpecialResult::NotMine("increments of nothing"));
     }
     let rank = |span: Span, value: i64, least: i64| {
         let rank = value.checked_div(counter.by).filter(|_| value.checked_rem(counter.by) == Some(0));
         rank.filter(|rank| *rank >= least).ok_or_else(|| {
             let finding = Sentence::new("{} answered what no number of increments adds up to", &[span.call]);
-            Special::Invalid(Contradiction::new(finding, Vec::new()))
+            SpecialResult::Invalid(Contradiction::new(finding, Vec::new()))
         })
     };
     // Increments stand before the reads of their rank.
@@ -47,7 +47,9 @@ fn decide(counter: &FetchAndAdd) -> Result<(), Special> {
     for &(span, answer) in &counter.increments {
         match answer {
             Some(value) if span.answered() => order.push((rank(span, value, 1)?, false, span)),
-            _ if span.answered() => return Err(Special::NotMine("an increment returned without an answer")),
+            _ if span.answered() => {
+                return Err(SpecialResult::NotMine("an increment returned without an answer"));
+            }
             _ => unanswered.push(span.call),
         }
     }
@@ -64,11 +66,11 @@ fn decide(counter: &FetchAndAdd) -> Result<(), Special> {
                 Sentence::new("by its answer, {} came before {}", &[later, span.call]),
                 Sentence::new("but {} had returned before {} was invoked", &[span.call, later]),
             ];
-            return Err(Special::Invalid(Contradiction::new(finding, steps)));
+            return Err(SpecialResult::Invalid(Contradiction::new(finding, steps)));
         }
         if let Some((_, twin)) = previous.filter(|(same, _)| *same == rank && !reads) {
             let finding = Sentence::new("{} and {} were told the same count", &[twin.call, span.call]);
-            return Err(Special::Invalid(Contradiction::new(finding, Vec::new())));
+            return Err(SpecialResult::Invalid(Contradiction::new(finding, Vec::new())));
         }
         previous = Some((rank, span));
     }
@@ -76,28 +78,28 @@ fn decide(counter: &FetchAndAdd) -> Result<(), Special> {
 }
 
 /// Whether the increments without an answer can fill the places that no answer names.
-fn missing(order: &[(i64, bool, Span)], mut unanswered: Vec<u32>) -> Result<(), Special> {
+fn missing(order: &[(i64, bool, Span)], mut unanswered: Vec<u32>) -> Result<(), SpecialResult> {
     // The first return from each place on.
     let mut first_ret = vec![Span { call: NEVER, ret: NEVER }; order.len() + 1];
     for (at, (_, _, span)) in order.iter().enumerate().rev() {
         first_ret[at] = if span.ret < first_ret[at + 1].ret { *span } else { first_ret[at + 1] };
     }
     unanswered.sort_unstable();
-    let mut takers = unanswered.into_iter();
+    let mut spare = unanswered.into_iter();
     let mut filled = 0;
     for (at, (rank, reads, _)) in order.iter().enumerate() {
         // A read needs its own rank filled, an increment fills it.
         let up_to = if *reads { *rank } else { *rank - 1 };
         while filled < up_to {
             let by = first_ret[at];
-            if takers.next().is_none_or(|taker| by.ret < taker) {
+            if spare.next().is_none_or(|invoked| by.ret < invoked) {
                 let finding = Sentence::new("{} counts an increment that there cannot have been", &[by.call]);
                 let step = Sentence::new(
                     "too few increments without an answer had been invoked when it returned to explain the \
                      numbers below it that nobody was told",
                     &[],
                 );
-                return Err(Special::Invalid(Contradiction::new(finding, vec![step])));
+                return Err(SpecialResult::Invalid(Contradiction::new(finding, vec![step])));
             }
             filled += 1;
         }

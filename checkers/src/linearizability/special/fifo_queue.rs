@@ -19,26 +19,29 @@
 //! "empty": where one could be explained by that alone, it is not decided here which was taken when.
 
 use super::bag::{Element, elements, emptiness, first_unknown};
-use super::names::in_order;
-use super::{Contradiction, NEVER, Sentence, Special};
+use super::id_table::in_order;
+use super::{Contradiction, NEVER, Sentence, SpecialResult};
 
-pub use super::bag::{QueueAct, QueueOp};
+pub use super::bag::{QueueAction, QueueOp};
+
+#[doc(hidden)]
+pub use crate::compat::models::fifo_queue::*;
 
 /// How many operations of a list a sentence names.
-const NAMED: usize = 8;
+const MAX_LISTED: usize = 8;
 
 /// Whether operations on one queue are linearizable.
 ///
 /// Not accepted: an element that is enqueued twice; answers "empty" where it depends on which
 /// elements were taken by dequeues without an answer.
-pub fn check(ops: &[QueueOp]) -> Special {
+pub fn check(ops: &[QueueOp]) -> SpecialResult {
     match decide(ops) {
-        Ok(()) => Special::Valid,
+        Ok(()) => SpecialResult::Valid,
         Err(answer) => answer,
     }
 }
 
-fn decide(ops: &[QueueOp]) -> Result<(), Special> {
+fn decide(ops: &[QueueOp]) -> Result<(), SpecialResult> {
     let elements = elements(ops)?;
     let unknown = first_unknown(ops);
     let line = enqueues(&elements);
@@ -47,7 +50,7 @@ fn decide(ops: &[QueueOp]) -> Result<(), Special> {
         return emptiness(ops, &elements, unknown);
     }
     overtaken(&elements, &line, false)?;
-    takers(ops, &elements, &line)?;
+    check_skipped(ops, &elements, &line)?;
     emptiness(ops, &elements, unknown)
 }
 
@@ -64,29 +67,29 @@ fn enqueues(elements: &[Element]) -> Vec<(u32, u32)> {
 }
 
 /// Whether an element overtook another one; `left`: also one that nobody got.
-fn overtaken(elements: &[Element], line: &[(u32, u32)], left: bool) -> Result<(), Special> {
+fn overtaken(elements: &[Element], line: &[(u32, u32)], left: bool) -> Result<(), SpecialResult> {
     let mut last: Option<&Element> = None;
     for (_, mark) in line {
         let element = &elements[*mark as usize / 2];
         if mark % 2 == 1 {
-            let counts = left || element.was_got();
+            let counts = left || element.was_dequeued();
             if counts && last.is_none_or(|last| last.dequeue.call < element.dequeue.call) {
                 last = Some(element);
             }
         } else if let Some(last) = last
             && element.dequeue.ret < last.dequeue.call
         {
-            return Err(Special::Invalid(wrong_order(last, element)));
+            return Err(SpecialResult::Invalid(wrong_order(last, element)));
         }
     }
     Ok(())
 }
 
 fn wrong_order(first: &Element, second: &Element) -> Contradiction {
-    let put_in = [first.enqueue.call, second.enqueue.call];
+    let enqueued = [first.enqueue.call, second.enqueue.call];
     let got = second.dequeue.call;
-    let mut steps = vec![Sentence::new("{} had returned before {} was invoked", &put_in)];
-    let finding = if first.was_got() {
+    let mut steps = vec![Sentence::new("{} had returned before {} was invoked", &enqueued)];
+    let finding = if first.was_dequeued() {
         steps.push(Sentence::new("{} had returned before {} was invoked", &[got, first.dequeue.call]));
         Sentence::new(
             "{} got its element before {} got the one that was put in earlier",
@@ -96,14 +99,14 @@ fn wrong_order(first: &Element, second: &Element) -> Contradiction {
         steps.push(Sentence::new("{} got the second element, and nobody ever got the first", &[got]));
         Sentence::new(
             "{} passed over the element of {}, which was put in earlier and never taken out",
-            &[got, put_in[0]],
+            &[got, enqueued[0]],
         )
     };
     Contradiction::new(finding, steps)
 }
 
 /// Whether enough dequeues without an answer can have taken the elements that must be out of the way.
-fn takers(ops: &[QueueOp], elements: &[Element], line: &[(u32, u32)]) -> Result<(), Special> {
+fn check_skipped(ops: &[QueueOp], elements: &[Element], line: &[(u32, u32)]) -> Result<(), SpecialResult> {
     // The element whose dequeue returns first among those put in later.
     let mut first: Option<&Element> = None;
     let mut deadlines: Vec<(u32, u32, u32)> = Vec::new();
@@ -115,34 +118,34 @@ fn takers(ops: &[QueueOp], elements: &[Element], line: &[(u32, u32)]) -> Result<
             }
         } else if let Some(first) = first
             && element.is_left()
-            && first.was_got()
+            && first.was_dequeued()
         {
             deadlines.push((first.dequeue.ret, element.enqueue.call, first.dequeue.call));
         }
     }
     deadlines.sort_unstable();
-    let unknown = ops.iter().filter(|op| op.act == QueueAct::Unknown);
-    let mut takers: Vec<u32> = unknown.map(|op| op.span.call).collect();
-    takers.sort_unstable();
+    let unknown = ops.iter().filter(|op| op.act == QueueAction::Unknown);
+    let mut spare: Vec<u32> = unknown.map(|op| op.span.call).collect();
+    spare.sort_unstable();
     for (index, (deadline, _, by)) in deadlines.iter().enumerate() {
-        if takers.get(index).is_some_and(|taker| taker < deadline) {
+        if spare.get(index).is_some_and(|invoked| invoked < deadline) {
             continue;
         }
-        let passed: Vec<u32> = deadlines[..=index].iter().map(|(_, put_in, _)| *put_in).collect();
-        let before: Vec<u32> = takers.into_iter().filter(|taker| taker < deadline).collect();
+        let passed: Vec<u32> = deadlines[..=index].iter().map(|(_, enqueued, _)| *enqueued).collect();
+        let before: Vec<u32> = spare.into_iter().filter(|invoked| invoked < deadline).collect();
         let finding =
             "{} passed over elements that were put in earlier, and too few dequeues can have taken them";
         let mut steps = vec![
             Sentence::new("nobody got the elements of these, and each was overtaken until then: ", &[])
-                .list(&passed, NAMED),
+                .list(&passed, MAX_LISTED),
         ];
         steps.push(if before.is_empty() {
             Sentence::new("no dequeue without an answer was invoked before {} returned", &[*by])
         } else {
             Sentence::new("before {} returned, only these dequeues without an answer were invoked: ", &[*by])
-                .list(&before, NAMED)
+                .list(&before, MAX_LISTED)
         });
-        return Err(Special::Invalid(Contradiction::new(Sentence::new(finding, &[*by]), steps)));
+        return Err(SpecialResult::Invalid(Contradiction::new(Sentence::new(finding, &[*by]), steps)));
     }
     Ok(())
 }

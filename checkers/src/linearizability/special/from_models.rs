@@ -7,13 +7,13 @@ use std::collections::HashMap;
 use super::counter::Counter;
 use super::fenced_lock::FencedLockOp;
 use super::fetch_and_add::FetchAndAdd;
-use super::fifo_queue::{QueueAct, QueueOp};
+use super::fifo_queue::{QueueAction, QueueOp};
 use super::grow_only_set::GrowOnlySet;
 use super::mutex::MutexOp;
-use super::set::{SetAct, SetOp};
+use super::set::{SetAction, SetOp};
 use super::{
-    Contradiction, NEVER, Sentence, Span, Special, bag, counter, fenced_lock, fetch_and_add, fifo_queue,
-    grow_only_set, mutex, set,
+    Contradiction, NEVER, Sentence, Span, SpecialResult, bag, counter, fenced_lock, fetch_and_add,
+    fifo_queue, grow_only_set, mutex, set,
 };
 use crate::hash::FastHash;
 use crate::history::History;
@@ -25,14 +25,14 @@ use crate::models::{
 use crate::value::Value;
 
 /// An answer with the name of whoever gave it.
-type Named = Option<(&'static str, Special)>;
+type Named = Option<(&'static str, SpecialResult)>;
 
 /// Names for values: equal names mean equal values.
 #[derive(Default)]
-struct Namer<'v>(HashMap<&'v Value, u64, FastHash>);
+struct Interner<'v>(HashMap<&'v Value, u64, FastHash>);
 
-impl<'v> Namer<'v> {
-    fn name(&mut self, value: &'v Value) -> u64 {
+impl<'v> Interner<'v> {
+    fn id(&mut self, value: &'v Value) -> u64 {
         match value {
             // Small integers name themselves, so that names stay close together.
             Value::Int(n) if (0..1 << 62).contains(n) => *n as u64,
@@ -54,9 +54,9 @@ fn process<I, O>(history: &History, call: &Call<I, O>) -> Option<u32> {
 }
 
 /// An operation that found what nobody wrote.
-pub(crate) fn made_up<I, O>(call: &Call<I, O>) -> Named {
+pub(crate) fn unwritten_value<I, O>(call: &Call<I, O>) -> Named {
     let finding = Sentence::new("{} found a value that nothing had written", &[span(call)?.call]);
-    Some(("values that nobody wrote", Special::Invalid(Contradiction::new(finding, Vec::new()))))
+    Some(("values that nobody wrote", SpecialResult::Invalid(Contradiction::new(finding, Vec::new()))))
 }
 
 pub(crate) fn mutex(calls: &[Call<MutexInput, MutexDone>], history: &History) -> Named {
@@ -97,14 +97,16 @@ pub(crate) fn fenced_lock(calls: &[Call<FencedLockInput, FencedLockOutput>], his
 }
 
 fn queue_ops(calls: &[Call<QueueInput, QueueOutput>]) -> Option<Vec<QueueOp>> {
-    let mut namer = Namer::default();
+    let mut interner = Interner::default();
     let mut ops = Vec::with_capacity(calls.len());
     for call in calls {
         let (act, element) = match (&call.input, &call.output) {
-            (QueueInput::Enqueue(value), _) => (QueueAct::Enqueue, namer.name(value)),
-            (QueueInput::Dequeue, Some(QueueOutput::Value(value))) => (QueueAct::Dequeue, namer.name(value)),
-            (QueueInput::Dequeue, Some(QueueOutput::Empty)) => (QueueAct::Empty, 0),
-            (QueueInput::Dequeue, None) if call.ret.is_none() => (QueueAct::Unknown, 0),
+            (QueueInput::Enqueue(value), _) => (QueueAction::Enqueue, interner.id(value)),
+            (QueueInput::Dequeue, Some(QueueOutput::Value(value))) => {
+                (QueueAction::Dequeue, interner.id(value))
+            }
+            (QueueInput::Dequeue, Some(QueueOutput::Empty)) => (QueueAction::Empty, 0),
+            (QueueInput::Dequeue, None) if call.ret.is_none() => (QueueAction::Unknown, 0),
             _ => return None,
         };
         ops.push(QueueOp { span: span(call)?, act, element });
@@ -121,17 +123,17 @@ pub(crate) fn unordered_queue(calls: &[Call<QueueInput, QueueOutput>]) -> Named 
 }
 
 pub(crate) fn set(calls: &[Call<SetInput, SetOutput>]) -> Named {
-    let mut namer = Namer::default();
+    let mut interner = Interner::default();
     if calls.iter().any(|call| call.input == SetInput::Read) {
         let mut set = GrowOnlySet::default();
         for call in calls {
             match (&call.input, &call.output) {
                 (SetInput::Add(element), None | Some(SetOutput::Done)) => {
-                    set.adds.push((span(call)?, namer.name(element)));
+                    set.adds.push((span(call)?, interner.id(element)));
                 }
                 (SetInput::Read, Some(SetOutput::Elements(elements))) => {
                     set.reads.push((span(call)?, u32::try_from(elements.len()).ok()?));
-                    set.elements.extend(elements.iter().map(|(element, ())| namer.name(element)));
+                    set.elements.extend(elements.iter().map(|(element, ())| interner.id(element)));
                 }
                 (SetInput::Read, None) if call.ret.is_none() => {}
                 _ => return None,
@@ -142,14 +144,14 @@ pub(crate) fn set(calls: &[Call<SetInput, SetOutput>]) -> Named {
     let mut ops = Vec::with_capacity(calls.len());
     for call in calls {
         let (act, element) = match (&call.input, &call.output) {
-            (SetInput::Add(element), None | Some(SetOutput::Done)) => (SetAct::Add, element),
-            (SetInput::Remove(element), None | Some(SetOutput::Done)) => (SetAct::Remove, element),
-            (SetInput::Contains(element), Some(SetOutput::Is(true))) => (SetAct::Found, element),
-            (SetInput::Contains(element), Some(SetOutput::Is(false))) => (SetAct::Missed, element),
+            (SetInput::Add(element), None | Some(SetOutput::Done)) => (SetAction::Add, element),
+            (SetInput::Remove(element), None | Some(SetOutput::Done)) => (SetAction::Remove, element),
+            (SetInput::Contains(element), Some(SetOutput::Is(true))) => (SetAction::Found, element),
+            (SetInput::Contains(element), Some(SetOutput::Is(false))) => (SetAction::Missed, element),
             (SetInput::Contains(_), None) if call.ret.is_none() => continue,
             _ => return None,
         };
-        ops.push(SetOp { span: span(call)?, act, element: namer.name(element) });
+        ops.push(SetOp { span: span(call)?, act, element: interner.id(element) });
     }
     Some(("intervals of elements", set::check(&ops)))
 }

@@ -8,8 +8,8 @@
 
 use std::collections::HashSet;
 
-use super::names::Names;
-use super::{Contradiction, NEVER, Sentence, Span, Special};
+use super::id_table::IdTable;
+use super::{Contradiction, NEVER, Sentence, Span, SpecialResult};
 
 /// What was done to one set.
 #[derive(Clone, Debug, Default)]
@@ -46,28 +46,28 @@ impl Stage {
 /// Whether the operations are linearizable.
 ///
 /// Not accepted: an element that is added twice, or that a read returned twice.
-pub fn check(set: &GrowOnlySet) -> Special {
+pub fn check(set: &GrowOnlySet) -> SpecialResult {
     match decide(set) {
-        Ok(()) => Special::Valid,
+        Ok(()) => SpecialResult::Valid,
         Err(answer) => answer,
     }
 }
 
-fn decide(set: &GrowOnlySet) -> Result<(), Special> {
-    let mut names = Names::of(set.adds.iter().map(|(_, element)| *element));
+fn decide(set: &GrowOnlySet) -> Result<(), SpecialResult> {
+    let mut ids = IdTable::of(set.adds.iter().map(|(_, element)| *element));
     for (at, (_, element)) in set.adds.iter().enumerate() {
-        if !names.add(*element, at as u32) {
-            return Err(Special::NotMine("an element is added twice"));
+        if !ids.add(*element, at as u32) {
+            return Err(SpecialResult::NotMine("an element is added twice"));
         }
     }
     // Each read as numbers of adds.
     let mut lists: Vec<(Span, Vec<u32>)> = Vec::with_capacity(set.reads.len());
     let mut rest = set.elements.iter();
     for (span, count) in &set.reads {
-        let list: Option<Vec<u32>> = rest.by_ref().take(*count as usize).map(|&e| names.get(e)).collect();
+        let list: Option<Vec<u32>> = rest.by_ref().take(*count as usize).map(|&e| ids.get(e)).collect();
         let Some(list) = list else {
             let finding = Sentence::new("{} returned an element that nothing had added", &[span.call]);
-            return Err(Special::Invalid(Contradiction::new(finding, Vec::new())));
+            return Err(SpecialResult::Invalid(Contradiction::new(finding, Vec::new())));
         };
         lists.push((*span, list));
     }
@@ -86,7 +86,7 @@ fn decide(set: &GrowOnlySet) -> Result<(), Special> {
         let stage = stages.len() - 2;
         for &add in list {
             if seen[add as usize] == now {
-                return Err(Special::NotMine("a read returned an element twice"));
+                return Err(SpecialResult::NotMine("a read returned an element twice"));
             }
             seen[add as usize] = now;
             if appears[add as usize] == NEVER {
@@ -99,7 +99,7 @@ fn decide(set: &GrowOnlySet) -> Result<(), Special> {
         {
             let known: HashSet<u32> = smaller.iter().copied().collect();
             let new = list.iter().find(|add| !known.contains(add)).copied();
-            return Err(Special::Invalid(incomparable(set, *before, lost, *span, new)));
+            return Err(SpecialResult::Invalid(incomparable(set, *before, lost, *span, new)));
         }
         stages[stage + 1].add(*span);
     }
@@ -115,7 +115,7 @@ fn decide(set: &GrowOnlySet) -> Result<(), Special> {
         if let Some(last) = last
             && stage.first.ret < last.call
         {
-            return Err(Special::Invalid(out_of_order(stage.first, last)));
+            return Err(SpecialResult::Invalid(out_of_order(stage.first, last)));
         }
         if stage.last.call > last.map_or(0, |last| last.call) {
             last = Some(stage.last);

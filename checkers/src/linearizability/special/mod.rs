@@ -25,14 +25,17 @@ pub mod fetch_and_add;
 pub mod fifo_queue;
 pub(crate) mod from_models;
 pub mod grow_only_set;
+mod id_table;
 pub mod mutex;
-mod names;
 pub mod register;
 mod register_order;
 mod register_proof;
 pub mod set;
 
 pub use bag::check as check_bag;
+
+#[doc(hidden)]
+pub use crate::compat::models::special::*;
 
 /// The return of an operation that was never answered: it may take effect at any time, or never.
 pub const NEVER: u32 = u32::MAX;
@@ -61,7 +64,7 @@ impl Span {
 
 /// What a special checker answers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Special {
+pub enum SpecialResult {
     /// The operations are linearizable.
     Valid,
     /// They are not.

@@ -13,7 +13,7 @@
 
 use std::collections::HashMap;
 
-use super::{Contradiction, NEVER, Sentence, Span, Special};
+use super::{Contradiction, NEVER, Sentence, Span, SpecialResult};
 use crate::hash::FastHash;
 
 /// An operation on a mutex.
@@ -45,10 +45,10 @@ impl Section {
 /// Whether operations on one mutex, in the order of their invocations, are linearizable.
 ///
 /// Not accepted: a process that releases what it did not acquire before, or acquires twice.
-pub fn check(ops: &[MutexOp]) -> Special {
+pub fn check(ops: &[MutexOp]) -> SpecialResult {
     match sections(ops.iter().enumerate().map(|(at, op)| (at as u32, op))) {
         Ok(sections) => exclusive(sections.into_iter().map(|(_, section)| section).collect()),
-        Err(reason) => Special::NotMine(reason),
+        Err(reason) => SpecialResult::NotMine(reason),
     }
 }
 
@@ -75,20 +75,20 @@ pub(super) fn sections<'o>(
     Ok(sections)
 }
 
-fn exclusive(mut sections: Vec<Section>) -> Special {
+fn exclusive(mut sections: Vec<Section>) -> SpecialResult {
     sections.sort_unstable_by_key(|section| section.acquire.ret);
     let mut longest: Option<&Section> = None;
     for section in &sections {
         if let Some(longest) = longest
             && section.acquire.ret < longest.lasted()
         {
-            return Special::Invalid(overlap(longest, section));
+            return SpecialResult::Invalid(overlap(longest, section));
         }
         if longest.is_none_or(|longest| longest.lasted() < section.lasted()) {
             longest = Some(section);
         }
     }
-    Special::Valid
+    SpecialResult::Valid
 }
 
 fn overlap(first: &Section, second: &Section) -> Contradiction {

@@ -27,10 +27,13 @@
 //! impossible, so an invalid history without them is invalid. A valid one is confirmed by finding a
 //! place for each of them in one of two executions; what is left is not decided here.
 
-use super::names::Names;
+use super::id_table::IdTable;
 use super::register_order::place_failed;
 use super::register_proof as proof;
-use super::{NEVER, Span, Special};
+use super::{NEVER, Span, SpecialResult};
+
+#[doc(hidden)]
+pub use crate::compat::models::register::*;
 
 /// The name of the value that a register holds at first.
 pub const INITIAL: u64 = 0;
@@ -40,7 +43,7 @@ pub(super) const NONE: u32 = u32::MAX;
 
 /// What an operation does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Act {
+pub enum Action {
     /// Found `value`.
     Read,
     /// Leaves `value`.
@@ -57,7 +60,7 @@ pub struct RegisterOp {
     /// When.
     pub span: Span,
     /// What.
-    pub act: Act,
+    pub act: Action,
     /// What it found or leaves.
     pub value: u64,
     /// What a cas asked for.
@@ -66,18 +69,18 @@ pub struct RegisterOp {
 
 impl RegisterOp {
     /// The operation leaves its value, if it takes effect.
-    pub(super) fn makes(&self) -> bool {
+    pub(super) fn writes(&self) -> bool {
         match self.act {
-            Act::Write => true,
-            Act::Cas => self.from != self.value,
-            Act::Read | Act::FailedCas => false,
+            Action::Write => true,
+            Action::Cas => self.from != self.value,
+            Action::Read | Action::FailedCas => false,
         }
     }
 
     /// The value that it certainly found, and left as it was.
     pub(super) fn reads(&self) -> Option<u64> {
         match self.act {
-            Act::Read | Act::Cas if self.span.answered() && !self.makes() => Some(self.value),
+            Action::Read | Action::Cas if self.span.answered() && !self.writes() => Some(self.value),
             _ => None,
         }
     }
@@ -87,7 +90,7 @@ impl RegisterOp {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Cluster {
     /// What leaves the value; [`NONE`] for the first one.
-    pub(super) maker: u32,
+    pub(super) writer: u32,
     /// The cas that took effect and replaced it, or [`NONE`].
     pub(super) next: u32,
     /// The first return among its reads, or [`NEVER`].
@@ -113,69 +116,69 @@ pub(super) struct Block {
 pub(super) struct Clusters<'o> {
     pub(super) ops: &'o [RegisterOp],
     pub(super) all: Vec<Cluster>,
-    names: Names,
+    ids: IdTable,
 }
 
 /// Whether operations on one register, in the order of their invocations, are linearizable.
 ///
 /// Not accepted: a value that two operations leave, or one that leaves the first value again, even
 /// if they were not answered; and failed cas for which no place is found, nor a contradiction.
-pub fn check(ops: &[RegisterOp]) -> Special {
+pub fn check(ops: &[RegisterOp]) -> SpecialResult {
     match decide(ops) {
-        Ok(()) => Special::Valid,
+        Ok(()) => SpecialResult::Valid,
         Err(answer) => answer,
     }
 }
 
 /// The same as [`check`], and for a valid history an order of indices into `ops` that explains
 /// everything, without operations that nobody noticed, and without failed cas.
-pub fn explain(ops: &[RegisterOp]) -> Result<Vec<u32>, Special> {
+pub fn explain(ops: &[RegisterOp]) -> Result<Vec<u32>, SpecialResult> {
     decide(ops)?;
     let clusters = Clusters::of(ops)?;
     let blocks = clusters.blocks()?;
     Ok(clusters.order(&blocks, |block| block.f.min(block.s)))
 }
 
-fn decide(ops: &[RegisterOp]) -> Result<(), Special> {
+fn decide(ops: &[RegisterOp]) -> Result<(), SpecialResult> {
     let clusters = Clusters::of(ops)?;
     let blocks = clusters.blocks()?;
     clusters.compare(&blocks)?;
-    if ops.iter().any(|op| op.act == Act::FailedCas) {
+    if ops.iter().any(|op| op.act == Action::FailedCas) {
         return place_failed(&clusters, &blocks);
     }
     Ok(())
 }
 
 impl<'o> Clusters<'o> {
-    fn of(ops: &'o [RegisterOp]) -> Result<Self, Special> {
-        let first = Cluster { maker: NONE, next: NONE, first_ret: NEVER, last_call: 0, used: true };
-        let mut names = Names::of(ops.iter().filter(|op| op.makes()).map(|op| op.value));
+    fn of(ops: &'o [RegisterOp]) -> Result<Self, SpecialResult> {
+        let first = Cluster { writer: NONE, next: NONE, first_ret: NEVER, last_call: 0, used: true };
+        let mut ids = IdTable::of(ops.iter().filter(|op| op.writes()).map(|op| op.value));
         let mut all = Vec::with_capacity(ops.len() / 2 + 1);
         all.push(first);
-        for (at, op) in ops.iter().enumerate().filter(|(_, op)| op.makes()) {
+        for (at, op) in ops.iter().enumerate().filter(|(_, op)| op.writes()) {
             if op.value == INITIAL {
-                return Err(Special::NotMine("the first value is written again"));
+                return Err(SpecialResult::NotMine("the first value is written again"));
             }
-            if !names.add(op.value, all.len() as u32) {
-                return Err(Special::NotMine("a value is written twice"));
+            if !ids.add(op.value, all.len() as u32) {
+                return Err(SpecialResult::NotMine("a value is written twice"));
             }
-            all.push(Cluster { maker: at as u32, used: op.span.answered(), ..first });
+            all.push(Cluster { writer: at as u32, used: op.span.answered(), ..first });
         }
-        let mut clusters = Clusters { ops, all, names };
+        let mut clusters = Clusters { ops, all, ids };
         clusters.add_reads()?;
         clusters.link()?;
         Ok(clusters)
     }
 
     pub(super) fn cluster_of(&self, value: u64) -> Option<u32> {
-        if value == INITIAL { Some(0) } else { self.names.get(value) }
+        if value == INITIAL { Some(0) } else { self.ids.get(value) }
     }
 
-    fn add_reads(&mut self) -> Result<(), Special> {
+    fn add_reads(&mut self) -> Result<(), SpecialResult> {
         for (at, op) in self.ops.iter().enumerate() {
             let Some(value) = op.reads() else { continue };
             let Some(cluster) = self.cluster_of(value) else {
-                return Err(Special::Invalid(proof::from_nowhere(self, at as u32)));
+                return Err(SpecialResult::Invalid(proof::unwritten_value(self, at as u32)));
             };
             let cluster = &mut self.all[cluster as usize];
             cluster.used = true;
@@ -187,8 +190,8 @@ impl<'o> Clusters<'o> {
 
     /// Chains the clusters of cas that took effect to those whose values they found, which were held
     /// therefore.
-    fn link(&mut self) -> Result<(), Special> {
-        let is_cas = |op: &RegisterOp| op.act == Act::Cas && op.makes();
+    fn link(&mut self) -> Result<(), SpecialResult> {
+        let is_cas = |op: &RegisterOp| op.act == Action::Cas && op.writes();
         if !self.ops.iter().any(is_cas) {
             return Ok(());
         }
@@ -196,22 +199,26 @@ impl<'o> Clusters<'o> {
             let mut at = start;
             // A cluster that was found used on the way back was linked then.
             while self.all[at].used {
-                let maker = self.all[at].maker;
-                let op = &self.ops[maker as usize];
+                let writer = self.all[at].writer;
+                let op = &self.ops[writer as usize];
                 if !is_cas(op) {
                     break;
                 }
                 let Some(before) = self.cluster_of(op.from) else {
-                    return Err(Special::Invalid(proof::from_nowhere(self, maker)));
+                    return Err(SpecialResult::Invalid(proof::unwritten_value(self, writer)));
                 };
                 let before = before as usize;
-                if self.all[before].next == maker {
+                if self.all[before].next == writer {
                     break;
                 }
                 if self.all[before].next != NONE {
-                    return Err(Special::Invalid(proof::two_from_one(self, self.all[before].next, maker)));
+                    return Err(SpecialResult::Invalid(proof::lost_update(
+                        self,
+                        self.all[before].next,
+                        writer,
+                    )));
                 }
-                self.all[before].next = maker;
+                self.all[before].next = writer;
                 if self.all[before].used {
                     break;
                 }
@@ -225,17 +232,17 @@ impl<'o> Clusters<'o> {
     /// The cluster that stands right behind one.
     pub(super) fn next(&self, cluster: u32) -> Option<u32> {
         let next = self.all[cluster as usize].next;
-        (next != NONE).then(|| self.names.get(self.ops[next as usize].value)).flatten()
+        (next != NONE).then(|| self.ids.get(self.ops[next as usize].value)).flatten()
     }
 
     /// Whether a cluster's value was made out of another one.
     pub(super) fn is_linked(&self, cluster: u32) -> bool {
-        let maker = self.all[cluster as usize].maker;
-        maker != NONE && self.ops[maker as usize].act == Act::Cas
+        let writer = self.all[cluster as usize].writer;
+        writer != NONE && self.ops[writer as usize].act == Action::Cas
     }
 
     /// The blocks, each in order in itself.
-    fn blocks(&self) -> Result<Vec<Block>, Special> {
+    fn blocks(&self) -> Result<Vec<Block>, SpecialResult> {
         let mut blocks = Vec::with_capacity(self.all.len());
         let mut seen = 0;
         for head in 0..self.all.len() as u32 {
@@ -248,16 +255,16 @@ impl<'o> Clusters<'o> {
             while let Some(at) = next {
                 seen += 1;
                 let cluster = &self.all[at as usize];
-                if cluster.maker != NONE {
-                    let span = self.ops[cluster.maker as usize].span;
+                if cluster.writer != NONE {
+                    let span = self.ops[cluster.writer as usize].span;
                     if span.ret < block.s {
-                        return Err(Special::Invalid(proof::block(self, head, at)));
+                        return Err(SpecialResult::Invalid(proof::block(self, head, at)));
                     }
                     block.f = block.f.min(span.ret);
                     block.s = block.s.max(span.call);
                 }
                 if cluster.first_ret < block.s {
-                    return Err(Special::Invalid(proof::block(self, head, at)));
+                    return Err(SpecialResult::Invalid(proof::block(self, head, at)));
                 }
                 block.f = block.f.min(cluster.first_ret);
                 block.s = block.s.max(cluster.last_call);
@@ -266,20 +273,20 @@ impl<'o> Clusters<'o> {
             blocks.push(block);
         }
         if seen < self.all.iter().filter(|cluster| cluster.used).count() {
-            return Err(Special::Invalid(proof::circle(self, &blocks)));
+            return Err(SpecialResult::Invalid(proof::cas_cycle(self, &blocks)));
         }
         Ok(blocks)
     }
 
     /// Whether no two blocks must stand before each other.
-    fn compare(&self, blocks: &[Block]) -> Result<(), Special> {
+    fn compare(&self, blocks: &[Block]) -> Result<(), SpecialResult> {
         let mut latest: Option<&Block> = None;
         for at in sorted(blocks, |block| block.f.min(block.s)) {
             let block = &blocks[at as usize];
             if let Some(latest) = latest
                 && block.f < latest.s
             {
-                return Err(Special::Invalid(proof::two_blocks(self, latest, block)));
+                return Err(SpecialResult::Invalid(proof::two_blocks(self, latest, block)));
             }
             if latest.is_none_or(|latest| latest.s < block.s) {
                 latest = Some(block);
@@ -312,9 +319,9 @@ impl<'o> Clusters<'o> {
         for block in sorted(blocks, key) {
             let mut next = Some(blocks[block as usize].head);
             while let Some(at) = next {
-                let maker = self.all[at as usize].maker;
-                if maker != NONE {
-                    order.push(maker);
+                let writer = self.all[at as usize].writer;
+                if writer != NONE {
+                    order.push(writer);
                 }
                 let reads = begin[at as usize] as usize..begin[at as usize + 1] as usize;
                 order.extend_from_slice(&sorted_reads[reads]);

@@ -5,14 +5,14 @@
 //! what it asked for. Taken in the order of invocation, each at the first place possible, they find
 //! places in this execution if there are any: a later place is no better for whoever comes after.
 
-use super::register::{Act, Block, Clusters, NONE, RegisterOp};
+use super::register::{Action, Block, Clusters, NONE, RegisterOp};
 use super::register_proof as proof;
-use super::{NEVER, Special};
+use super::{NEVER, SpecialResult};
 
 /// Whether each failed cas has a place in one of the two executions that are known.
-pub(super) fn place_failed(clusters: &Clusters<'_>, blocks: &[Block]) -> Result<(), Special> {
+pub(super) fn place_failed(clusters: &Clusters<'_>, blocks: &[Block]) -> Result<(), SpecialResult> {
     let mut failed: Vec<&RegisterOp> =
-        clusters.ops.iter().filter(|op| op.act == Act::FailedCas && op.span.answered()).collect();
+        clusters.ops.iter().filter(|op| op.act == Action::FailedCas && op.span.answered()).collect();
     failed.sort_by_key(|op| op.span.call);
     if places(clusters, &clusters.order(blocks, |block| block.f.min(block.s)), &failed)
         || places(clusters, &clusters.order(blocks, |block| block.f.max(block.s)), &failed)
@@ -21,7 +21,7 @@ pub(super) fn place_failed(clusters: &Clusters<'_>, blocks: &[Block]) -> Result<
     }
     match certainly_equal(clusters, &failed) {
         Some(contradiction) => Err(contradiction),
-        None => Err(Special::NotMine("a failed cas has no place in the orders that were tried")),
+        None => Err(SpecialResult::NotMine("a failed cas has no place in the orders that were tried")),
     }
 }
 
@@ -45,7 +45,7 @@ fn places(clusters: &Clusters<'_>, order: &[u32], failed: &[&RegisterOp]) -> boo
     held[0].0 = 0;
     for (gap, &at) in order.iter().enumerate() {
         let op = &clusters.ops[at as usize];
-        if op.makes()
+        if op.writes()
             && let Some(cluster) = clusters.cluster_of(op.value)
         {
             held[now].1 = gap as u32 + 1;
@@ -80,13 +80,13 @@ fn places(clusters: &Clusters<'_>, order: &[u32], failed: &[&RegisterOp]) -> boo
 }
 
 /// A failed cas that ran wholly while the register certainly held what it asked for.
-fn certainly_equal(clusters: &Clusters<'_>, failed: &[&RegisterOp]) -> Option<Special> {
+fn certainly_equal(clusters: &Clusters<'_>, failed: &[&RegisterOp]) -> Option<SpecialResult> {
     // By cluster: the first return of who left or found the value, the last invocation of who found it.
-    let mut stretch = vec![((NEVER, NONE), (0, NONE)); clusters.all.len()];
-    stretch[0].0 = (0, NONE);
+    let mut interval = vec![((NEVER, NONE), (0, NONE)); clusters.all.len()];
+    interval[0].0 = (0, NONE);
     let mut found = |value: u64, op: &RegisterOp, ends: bool, begins: bool| {
         if let Some(cluster) = clusters.cluster_of(value) {
-            let (first, last) = &mut stretch[cluster as usize];
+            let (first, last) = &mut interval[cluster as usize];
             if begins && op.span.ret < first.0 {
                 *first = (op.span.ret, op.span.call);
             }
@@ -98,16 +98,17 @@ fn certainly_equal(clusters: &Clusters<'_>, failed: &[&RegisterOp]) -> Option<Sp
     for op in clusters.ops {
         if let Some(value) = op.reads() {
             found(value, op, true, true);
-        } else if op.makes() && clusters.cluster_of(op.value).is_some_and(|c| clusters.all[c as usize].used) {
+        } else if op.writes() && clusters.cluster_of(op.value).is_some_and(|c| clusters.all[c as usize].used)
+        {
             found(op.value, op, false, true);
-            if op.act == Act::Cas {
+            if op.act == Action::Cas {
                 found(op.from, op, true, false);
             }
         }
     }
     failed.iter().find_map(|op| {
-        let (first, last) = stretch[clusters.cluster_of(op.from)? as usize];
+        let (first, last) = interval[clusters.cluster_of(op.from)? as usize];
         let during = (first.0 < op.span.call || first.1 == NONE && first.0 == 0) && op.span.ret < last.0;
-        during.then(|| Special::Invalid(proof::failed_during(op.span.call, first.1, last.1)))
+        during.then(|| SpecialResult::Invalid(proof::failed_during(op.span.call, first.1, last.1)))
     })
 }

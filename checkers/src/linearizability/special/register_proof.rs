@@ -6,10 +6,10 @@ use super::register::{Block, Clusters, NONE, RegisterOp};
 use super::{Contradiction, NEVER, Sentence};
 
 /// How many operations of a chain a sentence names.
-const NAMED: usize = 6;
+const MAX_LISTED: usize = 6;
 
 /// A value was found that nothing can have left.
-pub(super) fn from_nowhere(clusters: &Clusters<'_>, at: u32) -> Contradiction {
+pub(super) fn unwritten_value(clusters: &Clusters<'_>, at: u32) -> Contradiction {
     let op = &clusters.ops[at as usize];
     let call = op.span.call;
     let mut steps = took_effect(clusters, at);
@@ -22,14 +22,14 @@ pub(super) fn from_nowhere(clusters: &Clusters<'_>, at: u32) -> Contradiction {
 }
 
 /// Two cas replaced one and the same value.
-pub(super) fn two_from_one(clusters: &Clusters<'_>, one: u32, other: u32) -> Contradiction {
+pub(super) fn lost_update(clusters: &Clusters<'_>, one: u32, other: u32) -> Contradiction {
     let calls = [clusters.ops[one as usize].span.call, clusters.ops[other as usize].span.call];
     let mut steps = took_effect(clusters, one);
     steps.extend(took_effect(clusters, other));
     let from = clusters.cluster_of(clusters.ops[one as usize].from).unwrap_or(0);
-    steps.push(match clusters.all[from as usize].maker {
+    steps.push(match clusters.all[from as usize].writer {
         NONE => Sentence::new("the register holds that value at first, and nothing brings it back", &[]),
-        maker => Sentence::new("only {} leaves that value", &[clusters.ops[maker as usize].span.call]),
+        writer => Sentence::new("only {} leaves that value", &[clusters.ops[writer as usize].span.call]),
     });
     steps.push(Sentence::new(
         "whichever came first replaced the value, so the other cannot have found it",
@@ -39,7 +39,7 @@ pub(super) fn two_from_one(clusters: &Clusters<'_>, one: u32, other: u32) -> Con
 }
 
 /// Some cas each need the value that another of them leaves.
-pub(super) fn circle(clusters: &Clusters<'_>, blocks: &[Block]) -> Contradiction {
+pub(super) fn cas_cycle(clusters: &Clusters<'_>, blocks: &[Block]) -> Contradiction {
     let mut seen = vec![false; clusters.all.len()];
     for block in blocks {
         let mut next = Some(block.head);
@@ -52,17 +52,17 @@ pub(super) fn circle(clusters: &Clusters<'_>, blocks: &[Block]) -> Contradiction
     let mut calls = Vec::new();
     let mut next = Some(start as u32);
     while let Some(at) = next {
-        let maker = clusters.all[at as usize].maker;
-        if maker != NONE {
-            calls.push(clusters.ops[maker as usize].span.call);
+        let writer = clusters.all[at as usize].writer;
+        if writer != NONE {
+            calls.push(clusters.ops[writer as usize].span.call);
         }
         next = clusters.next(at).filter(|&next| next != start as u32);
     }
     Contradiction::new(
-        Sentence::new("none of these can have been the first: ", &[]).list(&calls, NAMED),
+        Sentence::new("none of these can have been the first: ", &[]).list(&calls, MAX_LISTED),
         vec![
             Sentence::new("each found the value that only the one before it leaves: ", &[])
-                .list(&calls, NAMED),
+                .list(&calls, MAX_LISTED),
             Sentence::new("and the first of them found what the last one leaves", &[]),
         ],
     )
@@ -72,39 +72,39 @@ pub(super) fn circle(clusters: &Clusters<'_>, blocks: &[Block]) -> Contradiction
 /// was invoked.
 pub(super) fn block(clusters: &Clusters<'_>, head: u32, at: u32) -> Contradiction {
     // The latest invocation before the offender, and where it stands.
-    let (mut latest, mut stands) = (0, head);
+    let (mut latest, mut location) = (0, head);
     let mut next = Some(head);
     let mut offender = None;
     while let Some(here) = next {
         let cluster = &clusters.all[here as usize];
-        if cluster.maker != NONE {
-            let span = clusters.ops[cluster.maker as usize].span;
+        if cluster.writer != NONE {
+            let span = clusters.ops[cluster.writer as usize].span;
             if here == at && span.ret < latest {
                 offender = Some(span.call);
                 break;
             }
             if span.call > latest {
-                (latest, stands) = (span.call, here);
+                (latest, location) = (span.call, here);
             }
         }
         if here == at {
             break;
         }
         if cluster.last_call > latest {
-            (latest, stands) = (cluster.last_call, here);
+            (latest, location) = (cluster.last_call, here);
         }
         next = clusters.next(here);
     }
     let read = || clusters.returned_at(clusters.all[at as usize].first_ret);
     let early = offender.or_else(read).unwrap_or(latest);
     let mut steps = Vec::new();
-    if stands == at {
+    if location == at {
         steps.push(Sentence::new("only {} leaves the value that {} found", &[latest, early]));
     } else {
-        let chain = chain(clusters, stands, at);
+        let chain = chain(clusters, location, at);
         steps.push(
             Sentence::new("each of these found what only the one before it, or the first value, left: ", &[])
-                .list(&chain, NAMED),
+                .list(&chain, MAX_LISTED),
         );
         steps.push(Sentence::new(
             "so {} found or left a value that was gone when {} took effect, and must have come before it",
@@ -124,10 +124,10 @@ pub(super) fn block(clusters: &Clusters<'_>, head: u32, at: u32) -> Contradictio
 /// Two values, or chains of them, each of which must have come first.
 pub(super) fn two_blocks(clusters: &Clusters<'_>, one: &Block, other: &Block) -> Contradiction {
     let (late, other) = if one.s >= other.s { (one, other) } else { (other, one) };
-    let (late, other) = (Stretch::of(clusters, late), Stretch::of(clusters, other));
+    let (late, other) = (Interval::of(clusters, late), Interval::of(clusters, other));
     let mut steps = Vec::new();
-    late.tell(&mut steps);
-    other.tell(&mut steps);
+    late.describe(&mut steps);
+    other.describe(&mut steps);
     steps.push(match late.began {
         Some(began) => Sentence::new(
             "the first stretch began before the second ended, because {} had returned before {} was invoked",
@@ -184,7 +184,7 @@ fn took_effect(clusters: &Clusters<'_>, at: u32) -> Vec<Sentence> {
         }
         let Some(cas) = clusters.ops.get(cluster.next as usize) else { break };
         chain.push(cas.span.call);
-        if cas.span.answered() || chain.len() > NAMED * 4 {
+        if cas.span.answered() || chain.len() > MAX_LISTED * 4 {
             break;
         }
         next = clusters.next(here);
@@ -194,7 +194,7 @@ fn took_effect(clusters: &Clusters<'_>, at: u32) -> Vec<Sentence> {
             "{} was not answered, but took effect, since what it left was found: ",
             &[op.span.call],
         )
-        .list(&chain, NAMED),
+        .list(&chain, MAX_LISTED),
     );
     steps
 }
@@ -206,16 +206,16 @@ fn chain(clusters: &Clusters<'_>, from: u32, to: u32) -> Vec<u32> {
     while let Some(at) = next.filter(|&at| at != to) {
         next = clusters.next(at);
         if let Some(next) = next {
-            calls.push(clusters.ops[clusters.all[next as usize].maker as usize].span.call);
+            calls.push(clusters.ops[clusters.all[next as usize].writer as usize].span.call);
         }
     }
     calls
 }
 
 /// What a block shows: since when and how long a value, or a chain of them, was there.
-struct Stretch {
+struct Interval {
     /// What left the first value; none if the register holds it at first.
-    maker: Option<u32>,
+    writer: Option<u32>,
     /// The operation that returned first: the value was there before. None if from the start.
     began: Option<u32>,
     /// The operation that was invoked last: the value was there after that.
@@ -224,11 +224,11 @@ struct Stretch {
     chain: Vec<u32>,
 }
 
-impl Stretch {
+impl Interval {
     fn of(clusters: &Clusters<'_>, block: &Block) -> Self {
         let op_where = |is: &dyn Fn(u32, u32) -> bool| {
             clusters.ops.iter().find(|op| {
-                let counts = op.makes() || op.reads().is_some();
+                let counts = op.writes() || op.reads().is_some();
                 counts && is(op.span.call, op.span.ret)
             })
         };
@@ -249,25 +249,25 @@ impl Stretch {
             here = clusters.next(at);
         }
         let (from, to) = if begin_first { (begin, end) } else { (end, begin) };
-        let maker = clusters.all[from as usize].maker;
-        Stretch {
-            maker: (maker != NONE).then(|| clusters.ops[maker as usize].span.call),
+        let writer = clusters.all[from as usize].writer;
+        Interval {
+            writer: (writer != NONE).then(|| clusters.ops[writer as usize].span.call),
             began: first.filter(|_| !from_start).map(|op| op.span.call),
             lasted: last.map_or(block.s, |op| op.span.call),
             chain: chain(clusters, from, to),
         }
     }
 
-    fn tell(&self, steps: &mut Vec<Sentence>) {
-        let what = match self.maker {
-            Some(maker) => Sentence::new("the register held the value that only {} leaves", &[maker]),
+    fn describe(&self, steps: &mut Vec<Sentence>) {
+        let what = match self.writer {
+            Some(writer) => Sentence::new("the register held the value that only {} leaves", &[writer]),
             None => Sentence::new("the register held its first value, which nothing brings back", &[]),
         };
         let what = match self.chain[..] {
             [] => what,
             _ => what
                 .and(", and those that followed it at once by cas (", &[])
-                .list(&self.chain, NAMED)
+                .list(&self.chain, MAX_LISTED)
                 .and("),", &[]),
         };
         let what = what.and(" for one stretch of time, which ", &[]);

@@ -10,12 +10,15 @@
 //! An add without an answer may be left out if nobody found its element; a remove without an answer
 //! at any time.
 
-use super::names::Names;
-use super::{Contradiction, NEVER, Sentence, Span, Special};
+use super::id_table::IdTable;
+use super::{Contradiction, NEVER, Sentence, Span, SpecialResult};
+
+#[doc(hidden)]
+pub use crate::compat::models::set::*;
 
 /// What an operation on a set does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SetAct {
+pub enum SetAction {
     /// Puts the element in.
     Add,
     /// Takes the element out, if it is there.
@@ -32,7 +35,7 @@ pub struct SetOp {
     /// When.
     pub span: Span,
     /// What.
-    pub act: SetAct,
+    pub act: SetAction,
     /// Which element.
     pub element: u64,
 }
@@ -49,31 +52,31 @@ struct Element {
 /// Whether operations on one set are linearizable.
 ///
 /// Not accepted: an element that is added twice, or removed twice.
-pub fn check(ops: &[SetOp]) -> Special {
+pub fn check(ops: &[SetOp]) -> SpecialResult {
     match decide(ops) {
-        Ok(()) => Special::Valid,
+        Ok(()) => SpecialResult::Valid,
         Err(answer) => answer,
     }
 }
 
-fn decide(ops: &[SetOp]) -> Result<(), Special> {
-    let mut names = Names::of(ops.iter().map(|op| op.element));
+fn decide(ops: &[SetOp]) -> Result<(), SpecialResult> {
+    let mut ids = IdTable::of(ops.iter().map(|op| op.element));
     let mut elements: Vec<Element> = Vec::new();
-    let number = |names: &Names, op: &SetOp| names.get(op.element).map_or(0, |at| at as usize);
+    let number = |ids: &IdTable, op: &SetOp| ids.get(op.element).map_or(0, |at| at as usize);
     for op in ops {
-        if names.get(op.element).is_none() {
-            names.add(op.element, elements.len() as u32);
+        if ids.get(op.element).is_none() {
+            ids.add(op.element, elements.len() as u32);
             elements.push(Element { add: None, remove: None, found: None });
         }
-        let element = &mut elements[number(&names, op)];
+        let element = &mut elements[number(&ids, op)];
         match op.act {
-            SetAct::Add if element.add.replace(op.span).is_some() => {
-                return Err(Special::NotMine("an element is added twice"));
+            SetAction::Add if element.add.replace(op.span).is_some() => {
+                return Err(SpecialResult::NotMine("an element is added twice"));
             }
-            SetAct::Remove if element.remove.replace(op.span).is_some() => {
-                return Err(Special::NotMine("an element is removed twice"));
+            SetAction::Remove if element.remove.replace(op.span).is_some() => {
+                return Err(SpecialResult::NotMine("an element is removed twice"));
             }
-            SetAct::Found if op.span.answered() => {
+            SetAction::Found if op.span.answered() => {
                 let (mut first, mut last) = element.found.unwrap_or((op.span, op.span));
                 if op.span.ret < first.ret {
                     first = op.span;
@@ -87,14 +90,14 @@ fn decide(ops: &[SetOp]) -> Result<(), Special> {
         }
     }
     // For each the ways in which all is explained but those who missed it, then those too.
-    let mut ways: Vec<Ways> = Vec::with_capacity(elements.len());
+    let mut lifetimes: Vec<Lifetimes> = Vec::with_capacity(elements.len());
     for element in &elements {
-        ways.push(Ways::of(element).map_err(Special::Invalid)?);
+        lifetimes.push(Lifetimes::of(element).map_err(SpecialResult::Invalid)?);
     }
-    for op in ops.iter().filter(|op| op.act == SetAct::Missed && op.span.answered()) {
-        let at = number(&names, op);
-        if !ways[at].miss(op.span) {
-            return Err(Special::Invalid(missed(&elements[at], op.span)));
+    for op in ops.iter().filter(|op| op.act == SetAction::Missed && op.span.answered()) {
+        let at = number(&ids, op);
+        if !lifetimes[at].miss(op.span) {
+            return Err(SpecialResult::Invalid(missed(&elements[at], op.span)));
         }
     }
     Ok(())
@@ -102,7 +105,7 @@ fn decide(ops: &[SetOp]) -> Result<(), Special> {
 
 /// What one element's execution can look like.
 #[derive(Clone, Copy, Debug)]
-struct Ways {
+struct Lifetimes {
     /// `X` and `Y`: added, then removed.
     removed: Option<(u32, u32)>,
     /// `X`: added, and there ever since.
@@ -111,16 +114,16 @@ struct Ways {
     absent: bool,
 }
 
-impl Ways {
+impl Lifetimes {
     fn of(element: &Element) -> Result<Self, Contradiction> {
-        let none = Ways { removed: None, stays: None, absent: false };
+        let none = Lifetimes { removed: None, stays: None, absent: false };
         let (Some(add), found) = (element.add, element.found) else {
             return match element.found {
                 Some((first, _)) => Err(Contradiction::new(
                     Sentence::new("{} found an element that nothing had added", &[first.call]),
                     Vec::new(),
                 )),
-                None => Ok(Ways { absent: true, ..none }),
+                None => Ok(Lifetimes { absent: true, ..none }),
             };
         };
         let latest_add = found.map_or(add.ret, |(first, _)| first.ret.min(add.ret));
@@ -135,22 +138,22 @@ impl Ways {
                 )],
             ));
         }
-        let mut ways = Ways { absent: found.is_none() && !add.answered(), ..none };
+        let mut lifetimes = Lifetimes { absent: found.is_none() && !add.answered(), ..none };
         match element.remove {
-            None => ways.stays = Some(latest_add),
+            None => lifetimes.stays = Some(latest_add),
             Some(remove) => {
                 let earliest_remove = found.map_or(remove.call, |(_, last)| last.call.max(remove.call));
                 if earliest_remove < remove.ret && add.call < remove.ret {
-                    ways.removed = Some((latest_add, earliest_remove));
+                    lifetimes.removed = Some((latest_add, earliest_remove));
                 }
                 if !remove.answered() || remove.call < latest_add {
-                    ways.stays = Some(latest_add);
+                    lifetimes.stays = Some(latest_add);
                 }
             }
         }
-        if ways.removed.is_none()
-            && ways.stays.is_none()
-            && !ways.absent
+        if lifetimes.removed.is_none()
+            && lifetimes.stays.is_none()
+            && !lifetimes.absent
             && let (Some((_, last)), Some(remove)) = (found, element.remove)
         {
             let in_before = if add.ret < remove.call { add } else { found.map_or(add, |(first, _)| first) };
@@ -166,7 +169,7 @@ impl Ways {
                 ],
             ));
         }
-        Ok(ways)
+        Ok(lifetimes)
     }
 
     /// Leaves only the ways in which somebody missed the element; false if there is none.
@@ -178,8 +181,8 @@ impl Ways {
 }
 
 fn missed(element: &Element, by: Span) -> Contradiction {
-    let nobody = Span { call: NEVER, ret: NEVER };
-    let add = element.add.unwrap_or(nobody);
+    let never = Span { call: NEVER, ret: NEVER };
+    let add = element.add.unwrap_or(never);
     let in_before = match element.found {
         Some((first, _)) if first.ret < add.ret => first,
         _ => add,

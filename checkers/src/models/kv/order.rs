@@ -11,7 +11,7 @@ use std::collections::HashMap;
 
 use super::{KvInput, KvOutput, KvValue};
 use crate::hash::FastHash;
-use crate::model::{Blindness, Call, Foresight};
+use crate::model::{Call, SearchHints, StateDependence};
 use crate::models::text::Text;
 use crate::value::Value;
 
@@ -58,7 +58,7 @@ fn known(calls: &[KvCall]) -> Option<Known> {
 /// A get that was answered what nobody can have written by then, whatever the order: a thing that is neither
 /// text nor made by increments and that no put or cas before its end leaves; or a text that is not made of
 /// arguments, where it can only be.
-pub(super) fn made_up(calls: &[KvCall]) -> Option<&KvCall> {
+pub(super) fn unwritten_value(calls: &[KvCall]) -> Option<&KvCall> {
     let mut left: HashMap<&KvValue, usize, FastHash> = HashMap::default();
     let mut increments = false;
     for call in calls {
@@ -102,16 +102,16 @@ pub(super) fn made_up(calls: &[KvCall]) -> Option<&KvCall> {
 }
 
 /// See [`Model::foresight`](crate::model::Model::foresight).
-pub(super) fn foresight(calls: &[KvCall]) -> Foresight<KvValue> {
+pub(super) fn search_hints(calls: &[KvCall]) -> SearchHints<KvValue> {
     let Some(known) = known(calls) else {
-        return Foresight {
+        return SearchHints {
             last_needs: Vec::new(),
             blindness: Vec::new(),
             only_from: Vec::new(),
             hopeless: None,
         };
     };
-    Foresight {
+    SearchHints {
         last_needs: last_needs(calls, &known),
         blindness: blind_and_idle(calls, &known),
         only_from: known.only_from,
@@ -123,16 +123,16 @@ pub(super) fn foresight(calls: &[KvCall]) -> Foresight<KvValue> {
 /// in the state after it, and after whatever is appended to it, only gets that answer it, and appends
 /// that such gets show, could tell; there are none. That needs every append to be possible in every
 /// state, so that the key must never hold anything but text.
-fn blind_and_idle(calls: &[KvCall], known: &Known) -> Vec<Blindness> {
+fn blind_and_idle(calls: &[KvCall], known: &Known) -> Vec<StateDependence> {
     let only_text = calls.iter().all(|call| !matches!(call.input, KvInput::Put(KvValue::Other(_))));
     let counted = calls.iter().any(|call| matches!(call.output, Some(KvOutput::Existed(_))));
     if !only_text || counted {
         return Vec::new();
     }
     let blindness = calls.iter().zip(&known.seen).map(|(call, seen)| match &call.input {
-        KvInput::Put(KvValue::Text(_)) | KvInput::Append(_) if !seen => Blindness::Idle,
-        KvInput::Put(_) | KvInput::Delete => Blindness::Blind,
-        _ => Blindness::Sees,
+        KvInput::Put(KvValue::Text(_)) | KvInput::Append(_) if !seen => StateDependence::Idle,
+        KvInput::Put(_) | KvInput::Delete => StateDependence::Blind,
+        _ => StateDependence::Sees,
     });
     blindness.collect()
 }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use super::{Act, Relation, StoreCall, Target, Told};
+use super::{Action, ActionResult, Relation, StoreCall, Target};
 use crate::hash::FastHash;
 use crate::linearizability::special::{Contradiction, Sentence};
 use crate::value::Value;
@@ -13,7 +13,7 @@ use crate::value::Value;
 /// A revision's operation and the operation whose answer proves it, as indices of calls.
 #[derive(Clone, Copy)]
 pub(super) struct Claim {
-    pub(super) maker: usize,
+    pub(super) writer: usize,
     witness: usize,
 }
 
@@ -46,11 +46,11 @@ impl<'c> Claims<'c> {
         }
         for (witness, call) in calls.iter().enumerate() {
             for result in call.input.results(call.output.as_ref()) {
-                if let (Act::Get(key), Told::Holds(seen)) = result
+                if let (Action::Get(key), ActionResult::Holds(seen)) = result
                     && let Some(revision) = seen.modified
-                    && let Some(maker) = claims.only_writer(key, seen.value.as_ref())
+                    && let Some(writer) = claims.only_writer(key, seen.value.as_ref())
                 {
-                    claims.add(key, revision, Claim { maker, witness })?;
+                    claims.add(key, revision, Claim { writer, witness })?;
                 }
             }
         }
@@ -59,19 +59,19 @@ impl<'c> Claims<'c> {
     }
 
     fn add_writes(&mut self, at: usize, call: &'c StoreCall) -> Result<(), Contradiction> {
-        for act in call.input.possible_acts(call.output.as_ref()) {
-            match act {
-                Act::Put(key, value) => {
+        for action in call.input.possible_actions(call.output.as_ref()) {
+            match action {
+                Action::Put(key, value) => {
                     self.writers.entry((key, value)).and_modify(|only| *only = None).or_insert(Some(at));
                 }
-                Act::Delete(key) => _ = self.deleted.insert(key),
-                Act::Get(_) => {}
+                Action::Delete(key) => _ = self.deleted.insert(key),
+                Action::Get(_) => {}
             }
         }
         let Some(revision) = answered_revision(call) else { return Ok(()) };
         for result in call.input.results(call.output.as_ref()) {
-            if let (Act::Put(key, _), _) | (Act::Delete(key), Told::Deleted(1)) = result {
-                self.add(key, revision, Claim { maker: at, witness: at })?;
+            if let (Action::Put(key, _), _) | (Action::Delete(key), ActionResult::Deleted(1)) = result {
+                self.add(key, revision, Claim { writer: at, witness: at })?;
             }
         }
         Ok(())
@@ -82,20 +82,20 @@ impl<'c> Claims<'c> {
     }
 
     fn add(&mut self, key: &'c Value, revision: i64, claim: Claim) -> Result<(), Contradiction> {
-        if let Some(other) = self.revision_after(claim.maker).filter(|other| *other != revision) {
+        if let Some(other) = self.revision_after(claim.writer).filter(|other| *other != revision) {
             let text =
                 format!("{{}} dates a value to revision {revision}, but its only write has revision {other}");
             let mut steps = vec![self.reason(revision, claim)];
-            steps.extend(self.made[claim.maker].and_then(|made| self.reason_for(made)));
+            steps.extend(self.made[claim.writer].and_then(|made| self.reason_for(made)));
             return Err(Contradiction::new(self.sentence(&text, &[claim.witness]), steps));
         }
         let first = *self.by_revision.entry(revision).or_insert(claim);
-        if first.maker != claim.maker {
+        if first.writer != claim.writer {
             let text = format!("two operations made revision {revision}: {{}} and {{}}");
             let steps = vec![self.reason(revision, first), self.reason(revision, claim)];
-            return Err(Contradiction::new(self.sentence(&text, &[first.maker, claim.maker]), steps));
+            return Err(Contradiction::new(self.sentence(&text, &[first.writer, claim.writer]), steps));
         }
-        self.made[claim.maker] = Some(revision);
+        self.made[claim.writer] = Some(revision);
         self.changes.entry(key).or_default().entry(revision).or_insert(claim);
         Ok(())
     }
@@ -129,7 +129,7 @@ impl<'c> Claims<'c> {
                 return Err(Contradiction::new(self.sentence(&text, &[at]), steps));
             }
             self.check_freshness(at, floor)?;
-            self.check_refusal(at)?;
+            self.check_failed_comparison(at)?;
         }
         Ok(())
     }
@@ -142,7 +142,7 @@ impl<'c> Claims<'c> {
         for (key, version) in self.versions_found(call) {
             let later =
                 self.changes.get(key).and_then(|all| all.range(version..).find(|(r, _)| **r > version));
-            let Some((&replaced, &claim)) = later.filter(|(r, claim)| **r <= reached && claim.maker != at)
+            let Some((&replaced, &claim)) = later.filter(|(r, claim)| **r <= reached && claim.writer != at)
             else {
                 continue;
             };
@@ -163,10 +163,10 @@ impl<'c> Claims<'c> {
     }
 
     /// A transaction whose only comparison failed cannot read the revision that it asked for.
-    fn check_refusal(&self, at: usize) -> Result<(), Contradiction> {
+    fn check_failed_comparison(&self, at: usize) -> Result<(), Contradiction> {
         let StoreCall { input, output, .. } = &self.calls[at];
         if let ([compare], Some(false)) = (&input.compare[..], input.held(output.as_ref()))
-            && let Some((Act::Get(key), Told::Holds(seen))) = input.results(output.as_ref()).next()
+            && let Some((Action::Get(key), ActionResult::Holds(seen))) = input.results(output.as_ref()).next()
             && (key, Target::Modified) == (&compare.key, compare.target)
             && let Some(revision) = seen.modified
             && compare.relation.holds(&Value::Int(revision), &compare.with)
@@ -188,8 +188,8 @@ impl<'c> Claims<'c> {
             Some((&compare.key, compare.with.as_int().filter(|_| pins)?))
         });
         let read = call.input.results(output).filter_map(|result| match result {
-            (Act::Get(key), Told::Absent) => Some((key, 0)),
-            (Act::Get(key), Told::Holds(seen)) => {
+            (Action::Get(key), ActionResult::Absent) => Some((key, 0)),
+            (Action::Get(key), ActionResult::Holds(seen)) => {
                 let of_writer = || self.made[self.only_writer(key, seen.value.as_ref())?];
                 Some((key, seen.modified.or_else(of_writer)?))
             }
@@ -208,9 +208,9 @@ impl<'c> Claims<'c> {
         Some(self.reason(revision, *self.by_revision.get(&revision)?))
     }
 
-    fn reason(&self, revision: i64, Claim { maker, witness }: Claim) -> Sentence {
-        let why = if maker == witness { "" } else { ": it is the only write of the value that {} found" };
-        self.sentence(&format!("{{}} made revision {revision}{why}"), &[maker, witness])
+    fn reason(&self, revision: i64, Claim { writer, witness }: Claim) -> Sentence {
+        let why = if writer == witness { "" } else { ": it is the only write of the value that {} found" };
+        self.sentence(&format!("{{}} made revision {revision}{why}"), &[writer, witness])
     }
 
     fn reached(&self, revision: i64, by: usize, at: usize) -> Sentence {
@@ -231,7 +231,7 @@ fn answered_revision(call: &StoreCall) -> Option<i64> {
 /// The newest revision in a call's answer.
 pub(super) fn newest_shown(call: &StoreCall) -> Option<i64> {
     let read = call.input.results(call.output.as_ref()).filter_map(|result| match result {
-        (Act::Get(_), Told::Holds(seen)) => seen.modified,
+        (Action::Get(_), ActionResult::Holds(seen)) => seen.modified,
         _ => None,
     });
     read.chain(answered_revision(call)).max()

@@ -1,6 +1,6 @@
 //! From recorded operations to transactions.
 
-use super::{Act, Answered, Compare, Relation, Seen, Target, Told, Transaction, VersionedKv};
+use super::{Action, ActionResult, Compare, Relation, Response, Seen, Target, Transaction, VersionedKv};
 use crate::encoding::ValueRef;
 use crate::history::OpStatus;
 use crate::model::{DecodeError, Decoded, Model, Recorded};
@@ -10,11 +10,14 @@ use crate::value::Value;
 pub(super) fn decode(operation: &Recorded<'_>) -> Result<Option<Decoded<VersionedKv>>, DecodeError> {
     let argument = operation.argument;
     let input = match operation.f {
-        "get" | "read" => Transaction { then: vec![Act::Get(key(argument))], ..Transaction::default() },
-        "delete" => Transaction { then: vec![Act::Delete(key(argument))], ..Transaction::default() },
+        "get" | "read" => Transaction { then: vec![Action::Get(key(argument))], ..Transaction::default() },
+        "delete" => Transaction { then: vec![Action::Delete(key(argument))], ..Transaction::default() },
         "put" | "write" => {
             let (key, value) = pair(operation, "[key, value]")?;
-            Transaction { then: vec![Act::Put(key.to_value(), value.to_value())], ..Transaction::default() }
+            Transaction {
+                then: vec![Action::Put(key.to_value(), value.to_value())],
+                ..Transaction::default()
+            }
         }
         "cas" => {
             let (key, change) = pair(operation, "[key, [from, to]]")?;
@@ -31,7 +34,7 @@ pub(super) fn decode(operation: &Recorded<'_>) -> Result<Option<Decoded<Versione
             let key = key.to_value();
             Transaction {
                 compare: vec![Compare { key: key.clone(), target, relation: Relation::Is, with }],
-                then: vec![Act::Put(key, to.to_value())],
+                then: vec![Action::Put(key, to.to_value())],
                 otherwise: Vec::new(),
             }
         }
@@ -47,7 +50,7 @@ pub(super) fn decode(operation: &Recorded<'_>) -> Result<Option<Decoded<Versione
         }
     };
     let puts = input.then.iter().chain(&input.otherwise);
-    if puts.into_iter().any(|act| matches!(act, Act::Put(_, Value::Nil))) {
+    if puts.into_iter().any(|action| matches!(action, Action::Put(_, Value::Nil))) {
         return Err(operation.bad_call("a key that holds null reads as if it were absent; put another value"));
     }
     if operation.fate == OpStatus::Fail {
@@ -85,13 +88,13 @@ fn transaction(value: ValueRef<'_>) -> Result<Transaction, &'static str> {
             transaction.compare.push(compare(condition).ok_or("a comparison must be [target, key, op, x]")?);
         }
     }
-    for (names, acts) in
+    for (names, actions) in
         [(["then", "success"], &mut transaction.then), (["else", "failure"], &mut transaction.otherwise)]
     {
         let Some(list) = list(names) else { continue };
         for part in list.as_list().ok_or("`then` and `else` must be lists")? {
-            acts.push(
-                act(part)
+            actions.push(
+                action(part)
                     .ok_or("an act must be [\"get\", key], [\"put\", key, value] or [\"delete\", key]")?,
             );
         }
@@ -122,13 +125,13 @@ fn compare(condition: ValueRef<'_>) -> Option<Compare> {
     Some(Compare { key: key.to_value(), target, relation, with: with.to_value() })
 }
 
-fn act(part: ValueRef<'_>) -> Option<Act> {
+fn action(part: ValueRef<'_>) -> Option<Action> {
     let parts: Vec<ValueRef<'_>> = part.as_list()?.collect();
     let key = parts.get(1)?.to_value();
     match (parts[0].as_str()?, parts.len()) {
-        ("get" | "read" | "r", 2 | 3) => Some(Act::Get(key)),
-        ("put" | "write" | "w", 3) => Some(Act::Put(key, parts[2].to_value())),
-        ("delete", 2 | 3) => Some(Act::Delete(key)),
+        ("get" | "read" | "r", 2 | 3) => Some(Action::Get(key)),
+        ("put" | "write" | "w", 3) => Some(Action::Put(key, parts[2].to_value())),
+        ("delete", 2 | 3) => Some(Action::Delete(key)),
         _ => None,
     }
 }
@@ -137,21 +140,21 @@ fn answered(
     operation: &Recorded<'_>,
     input: &Transaction,
     answer: ValueRef<'_>,
-) -> Result<Answered, DecodeError> {
+) -> Result<Response, DecodeError> {
     // An ok of anything but a transaction of its own says that it succeeded.
-    let mut answered = Answered { succeeded: (operation.f != "txn").then_some(true), ..Answered::default() };
-    let told_nothing = answer.is_nil() || answer == operation.argument;
+    let mut answered = Response { succeeded: (operation.f != "txn").then_some(true), ..Response::default() };
+    let is_acknowledgement = answer.is_nil() || answer == operation.argument;
     match operation.f {
         "get" | "read" => {
-            let Act::Get(key) = &input.then[0] else { return Ok(answered) };
+            let Action::Get(key) = &input.then[0] else { return Ok(answered) };
             // A read without an argument's key in it cannot be told from one of a value that is a pair.
-            let Some((_, told)) = answer.as_pair().filter(|(told, _)| *told == *key) else {
+            let Some((_, reported)) = answer.as_pair().filter(|(reported, _)| *reported == *key) else {
                 return Err(shape::bad_answer(operation, "[key, value], or [key, null] if it is absent"));
             };
-            answered.revision = told.as_map().and_then(|_| told.get("revision")?.as_int());
-            answered.results = vec![holds(told)];
+            answered.revision = reported.as_map().and_then(|_| reported.get("revision")?.as_int());
+            answered.results = vec![holds(reported)];
         }
-        _ if told_nothing => {}
+        _ if is_acknowledgement => {}
         _ if answer.as_map().is_none() => {
             return Err(shape::bad_answer(operation, "null, its value, or a map with `revision`"));
         }
@@ -159,54 +162,54 @@ fn answered(
             answered.revision = answer.get("revision").and_then(ValueRef::as_int);
             answered.succeeded = answer.get("succeeded").and_then(ValueRef::as_bool).or(answered.succeeded);
             if let Some(deleted) = answer.get("deleted").and_then(ValueRef::as_int) {
-                answered.results = vec![Told::Deleted(deleted)];
+                answered.results = vec![ActionResult::Deleted(deleted)];
             }
             if let Some(results) = answer.get("results").and_then(ValueRef::as_list) {
-                answered.results = told(operation, input, answered.succeeded, results.collect())?;
+                answered.results = action_results(operation, input, answered.succeeded, results.collect())?;
             }
         }
     }
     Ok(answered)
 }
 
-fn told(
+fn action_results(
     operation: &Recorded<'_>,
     input: &Transaction,
     succeeded: Option<bool>,
     results: Vec<ValueRef<'_>>,
-) -> Result<Vec<Told>, DecodeError> {
-    let acts = match succeeded {
+) -> Result<Vec<ActionResult>, DecodeError> {
+    let actions = match succeeded {
         Some(true) => &input.then,
         Some(false) => &input.otherwise,
         None => return Err(shape::bad_answer(operation, "`succeeded` beside `results`")),
     };
-    if acts.len() != results.len() {
+    if actions.len() != results.len() {
         return Err(shape::bad_answer(operation, "a result for each act of its branch"));
     }
-    let told = acts.iter().zip(results).map(|(act, result)| match act {
-        Act::Get(_) => holds(result),
-        Act::Put(..) => Told::Nothing,
-        Act::Delete(_) => result.as_int().map_or(Told::Nothing, Told::Deleted),
+    let reported = actions.iter().zip(results).map(|(action, result)| match action {
+        Action::Get(_) => holds(result),
+        Action::Put(..) => ActionResult::Nothing,
+        Action::Delete(_) => result.as_int().map_or(ActionResult::Nothing, ActionResult::Deleted),
     });
-    Ok(told.collect())
+    Ok(reported.collect())
 }
 
 /// What a get says: null, a value, or a map with `value` and the numbers.
-fn holds(told: ValueRef<'_>) -> Told {
-    if told.is_nil() {
-        return Told::Absent;
+fn holds(reported: ValueRef<'_>) -> ActionResult {
+    if reported.is_nil() {
+        return ActionResult::Absent;
     }
-    let Some(value) = told.as_map().and_then(|_| told.get("value")) else {
-        return Told::Holds(Box::new(Seen { value: Some(told.to_value()), ..Seen::default() }));
+    let Some(value) = reported.as_map().and_then(|_| reported.get("value")) else {
+        return ActionResult::Holds(Box::new(Seen { value: Some(reported.to_value()), ..Seen::default() }));
     };
     if value.is_nil() {
-        return Told::Absent;
+        return ActionResult::Absent;
     }
-    let number = |names: [&str; 2]| names.iter().find_map(|name| told.get(name)?.as_int());
-    Told::Holds(Box::new(Seen {
+    let number = |names: [&str; 2]| names.iter().find_map(|name| reported.get(name)?.as_int());
+    ActionResult::Holds(Box::new(Seen {
         value: Some(value.to_value()),
         created: number(["create-revision", "create_revision"]),
         modified: number(["mod-revision", "mod_revision"]),
-        version: told.get("version").and_then(ValueRef::as_int),
+        version: reported.get("version").and_then(ValueRef::as_int),
     }))
 }

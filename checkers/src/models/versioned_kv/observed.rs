@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use super::{Act, Entry, Relation, StoreCall, StoreState, Target, Told, Transaction};
+use super::{Action, ActionResult, Entry, Relation, StoreCall, StoreState, Target, Transaction};
 use crate::hash::FastHash;
 use crate::value::Value;
 
@@ -30,7 +30,7 @@ impl<'c> Observed<'c> {
                 }
             }
             for result in call.input.results(call.output.as_ref()) {
-                let (Act::Get(key), Told::Holds(seen)) = result else { continue };
+                let (Action::Get(key), ActionResult::Holds(seen)) = result else { continue };
                 observed.values.extend(seen.value.as_ref().map(|value| (key, value)));
                 observed.fields.extend(seen.version.map(|_| (key, Target::Version)));
                 observed.fields.extend(seen.created.map(|_| (key, Target::Created)));
@@ -44,10 +44,10 @@ impl<'c> Observed<'c> {
         let matters = |key: &Value, value: &Value| {
             self.values.contains(&(key, value)) || self.fields.contains(&(key, Target::Value))
         };
-        let effect = |act: &Act| match act {
-            Act::Get(_) => None,
-            Act::Put(key, value) if !matters(key, value) => Some(Act::Put(key.clone(), Value::Nil)),
-            _ => Some(act.clone()),
+        let effect = |action: &Action| match action {
+            Action::Get(_) => None,
+            Action::Put(key, value) if !matters(key, value) => Some(Action::Put(key.clone(), Value::Nil)),
+            _ => Some(action.clone()),
         };
         Transaction {
             compare: input.compare.clone(),
@@ -58,8 +58,8 @@ impl<'c> Observed<'c> {
 
     /// Resets the unobserved counters of the keys that `input` may have put.
     pub(super) fn erase(&self, state: &mut StoreState, input: &Transaction) {
-        for act in input.possible_acts(None) {
-            let Act::Put(key, _) = act else { continue };
+        for action in input.possible_actions(None) {
+            let Action::Put(key, _) = action else { continue };
             let Some(entry) = state.keys.get(key) else { continue };
             let kept = |target, number| if self.fields.contains(&(key, target)) { number } else { 1 };
             let (version, created) =

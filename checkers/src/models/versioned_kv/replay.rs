@@ -14,31 +14,31 @@ use std::rc::Rc;
 
 use super::claims::{Claims, newest_shown};
 use super::observed::Observed;
-use super::{Act, Answered, StoreCall, StoreState, Told, Transaction, VersionedKv};
+use super::{Action, ActionResult, Response, StoreCall, StoreState, Transaction, VersionedKv};
 use crate::checker::Budget;
 use crate::hash::FastHash;
-use crate::linearizability::special::{Contradiction, Special, from_models};
+use crate::linearizability::special::{Contradiction, SpecialResult, from_models};
 use crate::model::Model;
-use crate::models::sharing::Shared;
+use crate::models::persistent_map::PersistentMap;
 
 const ALGORITHM: &str = "order of revisions";
 /// The general search is fast on fewer calls, and its evidence lists the possible states.
 const MIN_CALLS: usize = 16;
 /// Steps between two questions whether to stop.
-const ASK_EVERY: u64 = 4096;
+const POLL_INTERVAL: u64 = 4096;
 
 /// See [`Model::special_within`].
-pub(super) fn decide(calls: &[StoreCall], budget: &Budget<'_>) -> Option<(&'static str, Special)> {
+pub(super) fn decide(calls: &[StoreCall], budget: &Budget<'_>) -> Option<(&'static str, SpecialResult)> {
     let as_recorded = calls.iter().all(|call| call.ret.is_some() == call.output.is_some());
     if !as_recorded || !calls.is_sorted_by_key(|call| call.call) {
         return None;
     }
     let claims = match Claims::of(calls) {
         Ok(claims) => claims,
-        Err(contradiction) => return Some((ALGORITHM, Special::Invalid(contradiction))),
+        Err(contradiction) => return Some((ALGORITHM, SpecialResult::Invalid(contradiction))),
     };
     if let Some(at) = VersionedKv.unwritten(calls) {
-        return from_models::made_up(&calls[at]);
+        return from_models::unwritten_value(&calls[at]);
     }
     let changes = (0..calls.len()).filter(|at| calls[*at].ret.is_some() && !only_reads(&calls[*at]));
     let unordered = changes.filter(|at| claims.revision_after(*at).is_none()).count();
@@ -49,7 +49,7 @@ pub(super) fn decide(calls: &[StoreCall], budget: &Budget<'_>) -> Option<(&'stat
 }
 
 fn only_reads(call: &StoreCall) -> bool {
-    call.input.possible_acts(call.output.as_ref()).all(|act| matches!(act, Act::Get(_)))
+    call.input.possible_actions(call.output.as_ref()).all(|action| matches!(action, Action::Get(_)))
 }
 
 /// A point of an execution.
@@ -63,7 +63,7 @@ struct Node {
     /// How many more unanswered changes can be placed, whatever their classes.
     spare: usize,
     /// How often each counted class was used.
-    uses: Shared<usize, usize>,
+    uses: PersistentMap<usize, usize>,
 }
 
 /// A call that can be next, with the state after it.
@@ -123,11 +123,11 @@ impl<'c> Replay<'c> {
     }
 
     /// `None` if the budget ends first. Each round counts at least one more class.
-    fn run(&mut self) -> Option<Special> {
+    fn run(&mut self) -> Option<SpecialResult> {
         loop {
             match self.search()? {
-                Err(end) => return Some(Special::Invalid(self.explain(end))),
-                Ok(overused) if overused.is_empty() => return Some(Special::Valid),
+                Err(end) => return Some(SpecialResult::Invalid(self.explain(end))),
+                Ok(overused) if overused.is_empty() => return Some(SpecialResult::Valid),
                 Ok(overused) => self.counted.extend(overused),
             }
         }
@@ -140,7 +140,8 @@ impl<'c> Replay<'c> {
         let mut stack: Vec<Frame> = Vec::new();
         let (mut furthest, mut bytes) = (DeadEnd::default(), 0);
         let state = VersionedKv.initial();
-        let mut next = Some(Node { state, begun: 0, pending: Vec::new(), spare: 0, uses: Shared::default() });
+        let mut next =
+            Some(Node { state, begun: 0, pending: Vec::new(), spare: 0, uses: PersistentMap::default() });
         while let Some(mut node) = next {
             self.place_reads(&mut node);
             let Some(&urgent) = node.pending.iter().min_by_key(|at| self.calls[**at].ret) else {
@@ -150,13 +151,13 @@ impl<'c> Replay<'c> {
             };
             let node = Rc::new(node);
             if visited.insert(node.clone()) {
-                let hopeless = self.hopeless(&node, urgent);
-                let moves = if hopeless.is_some() { Vec::new() } else { self.moves(&node) };
-                let maker = self.next_maker(&node.state).filter(|maker| *maker < node.begun);
+                let unplaceable = self.unplaceable(&node, urgent);
+                let moves = if unplaceable.is_some() { Vec::new() } else { self.moves(&node) };
+                let writer = self.next_writer(&node.state).filter(|writer| *writer < node.begun);
                 furthest = furthest.max(DeadEnd {
                     placed: node.begun - node.pending.len(),
                     revision: node.state.revision(),
-                    blocked: hopeless.or(maker).unwrap_or(urgent),
+                    blocked: unplaceable.or(writer).unwrap_or(urgent),
                 });
                 bytes += size_of::<(Node, Frame)>() + size_of_val(&node.pending[..]);
                 bytes += moves.len() * VersionedKv.heap_bytes(&node.state);
@@ -175,7 +176,7 @@ impl<'c> Replay<'c> {
         if self.steps < self.ask_at {
             return false;
         }
-        self.ask_at = (self.steps + ASK_EVERY).min(self.budget.max_steps);
+        self.ask_at = (self.steps + POLL_INTERVAL).min(self.budget.max_steps);
         self.steps >= self.budget.max_steps || self.budget.stop.is_some_and(|stop| stop().is_some())
     }
 
@@ -231,7 +232,7 @@ impl<'c> Replay<'c> {
     }
 
     /// A pending call that no later state fits. `urgent` is the one that returns first.
-    fn hopeless(&self, node: &Node, urgent: usize) -> Option<usize> {
+    fn unplaceable(&self, node: &Node, urgent: usize) -> Option<usize> {
         let now = node.state.revision()?;
         let reachable = now + (node.pending.len() + node.spare) as i64;
         let missed = node.pending.iter().find(|at| self.last_chance(**at).is_some_and(|last| last <= now));
@@ -242,22 +243,24 @@ impl<'c> Replay<'c> {
     fn last_chance(&self, at: usize) -> Option<i64> {
         let call = &self.calls[at];
         self.claims.revision_after(at).or_else(|| {
-            let dated = |result: (&Act, &Told)| matches!(result, (Act::Get(_), Told::Holds(seen)) if seen.modified.is_some());
+            let dated = |result: (&Action, &ActionResult)| matches!(result, (Action::Get(_), ActionResult::Holds(seen)) if seen.modified.is_some());
             let is_dated_read = call.input.compare.is_empty() && call.input.results(call.output.as_ref()).all(dated);
             newest_shown(call).filter(|_| is_dated_read)
         })
     }
 
-    fn next_maker(&self, state: &StoreState) -> Option<usize> {
-        Some(self.claims.by_revision.get(&(state.revision()? + 1))?.maker)
+    fn next_writer(&self, state: &StoreState) -> Option<usize> {
+        Some(self.claims.by_revision.get(&(state.revision()? + 1))?.writer)
     }
 
     fn moves(&mut self, node: &Node) -> Vec<Move> {
         let mut candidates = node.pending.clone();
         candidates.sort_by_key(|at| self.calls[*at].ret);
-        match self.next_maker(&node.state) {
+        match self.next_writer(&node.state) {
             _ if node.spare == 0 => {}
-            Some(maker) if maker < node.begun && self.calls[maker].ret.is_none() => candidates.push(maker),
+            Some(writer) if writer < node.begun && self.calls[writer].ret.is_none() => {
+                candidates.push(writer)
+            }
             Some(_) => {}
             None => candidates.extend(self.gap_fillers(node)),
         }
@@ -296,8 +299,8 @@ impl<'c> Replay<'c> {
             return Vec::new();
         }
         let input = self.classes.get(&at).map_or(&call.input, |(_, effect)| effect);
-        let output = Answered { revision, ..call.output.clone().unwrap_or_default() };
-        let may_change = self.next_maker(state).is_none_or(|maker| maker == at);
+        let output = Response { revision, ..call.output.clone().unwrap_or_default() };
+        let may_change = self.next_writer(state).is_none_or(|writer| writer == at);
         let mut states = VersionedKv.step(state, input, Some(&output));
         states.retain(|next| if next.changes == state.changes { call.ret.is_some() } else { may_change });
         states.iter_mut().for_each(|next| self.observed.erase(next, input));
@@ -313,7 +316,9 @@ impl<'c> Replay<'c> {
             );
         };
         let input = &self.calls[blocked].input;
-        let used = input.possible_acts(None).map(|(Act::Get(key) | Act::Put(key, _) | Act::Delete(key))| key);
+        let used = input
+            .possible_actions(None)
+            .map(|(Action::Get(key) | Action::Put(key, _) | Action::Delete(key))| key);
         let keys = input.compare.iter().map(|compare| &compare.key).chain(used);
         let mut steps: Vec<_> = keys.filter_map(|key| claims.last_change(key, revision)).collect();
         steps.extend(claims.reason_for(revision));

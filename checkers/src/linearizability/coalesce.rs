@@ -17,15 +17,15 @@ use std::collections::{HashMap, HashSet};
 
 use super::bits::Bits;
 use super::explain::explain;
-use super::problem::{Place, Problem};
-use super::search::{Configuration, Limits, Possible, Search};
+use super::problem::{Cursor, Problem};
+use super::search::{Configuration, Frontier, Limits, Search};
 use super::solve::Answer;
 use super::sweep::{Reached, Step, Sweep};
 use crate::hash::FastHash;
 use crate::model::{Effect, Model};
 
 /// How many configurations the second sweep may begin with.
-const MOST: usize = 1 << 14;
+const MAX_CONFIGURATIONS: usize = 1 << 14;
 /// How many steps the two may take until they meet.
 const STEPS: u64 = 200_000;
 /// How many events pass between two places that are remembered for the explanation, and how many of them are.
@@ -33,28 +33,28 @@ const EVERY: usize = 64;
 const KEPT: usize = 64;
 
 /// All configurations possible at a place.
-pub(super) struct Known<'p, 'm, M: Model, B> {
+pub(super) struct Coalesced<'p, 'm, M: Model, B> {
     sweep: Sweep<'p, 'm, M, B>,
 }
 
 /// What can be known from a place on at which a search was in `configuration`; `None` if the two
 /// sweeps do not meet before the event at `end`.
-pub(super) fn couple<'p, 'm, M: Model, B: Bits>(
+pub(super) fn coalesce<'p, 'm, M: Model, B: Bits>(
     problem: &'p Problem<'m, M>,
-    found: Possible<B, M::State>,
+    found: Frontier<B, M::State>,
     end: usize,
     limits: &Limits<'_>,
-) -> Option<Known<'p, 'm, M, B>> {
+) -> Option<Coalesced<'p, 'm, M, B>> {
     let limits = Limits { steps: limits.steps.min(STEPS), ..*limits };
-    let windows = [Window { begin: found.place.clone(), end }];
-    let all = Conceivable::new(problem, &windows)?.at(0, &found.place, MOST)?;
-    let mut all = Sweep::from(problem, Possible { place: found.place.clone(), all });
+    let windows = [Window { begin: found.cursor.clone(), end }];
+    let all = CandidateStates::new(problem, &windows)?.at(0, &found.cursor, MAX_CONFIGURATIONS)?;
+    let mut all = Sweep::from(problem, Frontier { cursor: found.cursor.clone(), all });
     let mut real = Sweep::from(problem, found);
-    while real.place.layer < end {
+    while real.cursor.layer < end {
         if same(&real.reached, &all.reached) {
             #[cfg(test)]
             tests::MET.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-            return Some(Known { sweep: real });
+            return Some(Coalesced { sweep: real });
         }
         if !matches!(real.step(&limits), Step::Passed) || !matches!(all.step(&limits), Step::Passed) {
             return None;
@@ -65,12 +65,12 @@ pub(super) fn couple<'p, 'm, M: Model, B: Bits>(
 
 /// From a place to the event before which it ends.
 pub(super) struct Window<B> {
-    pub(super) begin: Place<B>,
+    pub(super) begin: Cursor<B>,
     pub(super) end: usize,
 }
 
 /// What can be conceived of some places without knowing what came before.
-pub(super) struct Conceivable<'p, 'm, M: Model> {
+pub(super) struct CandidateStates<'p, 'm, M: Model> {
     problem: &'p Problem<'m, M>,
     /// The state that stands for others.
     pub(super) any_other: M::State,
@@ -79,14 +79,15 @@ pub(super) struct Conceivable<'p, 'm, M: Model> {
     states: Vec<Option<Vec<M::State>>>,
 }
 
-impl<'p, 'm, M: Model> Conceivable<'p, 'm, M> {
+impl<'p, 'm, M: Model> CandidateStates<'p, 'm, M> {
     /// Of the places at which windows begin. `None` if the model's operations do not replace states.
     pub(super) fn new<B: Bits>(problem: &'p Problem<'m, M>, windows: &[Window<B>]) -> Option<Self> {
         let any_other = problem.model.any_other()?;
-        let told: Vec<Option<Vec<M::State>>> = windows.iter().map(|window| told(problem, window)).collect();
+        let distinguished: Vec<Option<Vec<M::State>>> =
+            windows.iter().map(|window| distinguished(problem, window)).collect();
         // The position after which a state can be there.
         let mut since: HashMap<&M::State, usize, FastHash> =
-            told.iter().flatten().flatten().map(|state| (state, usize::MAX)).collect();
+            distinguished.iter().flatten().flatten().map(|state| (state, usize::MAX)).collect();
         let mut any_since = usize::MAX;
         for call in &problem.calls {
             match problem.model.effect(&call.input, call.output.as_ref()) {
@@ -102,16 +103,16 @@ impl<'p, 'm, M: Model> Conceivable<'p, 'm, M> {
         }
         let initial = problem.model.initial();
         let mut states = Vec::with_capacity(windows.len());
-        for (told, window) in told.iter().zip(windows) {
+        for (distinguished, window) in distinguished.iter().zip(windows) {
             let layer = window.begin.layer;
             let now = problem.events.get(layer).map_or(usize::MAX, |_| problem.position(layer));
-            states.push(told.clone().map(|mut told| {
-                told.retain(|state| since[state] <= now || any_since <= now || *state == initial);
-                told.push(any_other.clone());
-                told
+            states.push(distinguished.clone().map(|mut distinguished| {
+                distinguished.retain(|state| since[state] <= now || any_since <= now || *state == initial);
+                distinguished.push(any_other.clone());
+                distinguished
             }));
         }
-        Some(Conceivable { problem, any_other, states })
+        Some(CandidateStates { problem, any_other, states })
     }
 
     /// Every configuration that is conceivable at a place, which is that of the window of this number; `None` if they are
@@ -119,12 +120,12 @@ impl<'p, 'm, M: Model> Conceivable<'p, 'm, M> {
     pub(super) fn at<B: Bits>(
         &self,
         window: usize,
-        place: &Place<B>,
+        cursor: &Cursor<B>,
         most: usize,
     ) -> Option<Vec<Configuration<B, M::State>>> {
         let problem = self.problem;
         let states = self.states[window].as_ref()?;
-        let mut in_flight = place.in_flight.clone();
+        let mut in_flight = cursor.in_flight.clone();
         let slots: Vec<usize> = std::iter::from_fn(|| in_flight.pop()).collect();
         if slots.len() as u32 > most.ilog2() || states.len() << slots.len() > most {
             return None;
@@ -134,7 +135,7 @@ impl<'p, 'm, M: Model> Conceivable<'p, 'm, M> {
         for state in states {
             // What can be placed at once is.
             let read =
-                |slot: usize| place.reads.contains(slot) && problem.accepts(state, place.occupant[slot]);
+                |slot: usize| cursor.reads.contains(slot) && problem.accepts(state, cursor.occupant[slot]);
             let always = slots.iter().enumerate().filter(|&(_, &slot)| read(slot));
             let always = always.fold(0_usize, |set, (bit, _)| set | 1 << bit);
             for set in (0..1_usize << slots.len()).filter(|set| set & always == always) {
@@ -154,24 +155,24 @@ impl<'p, 'm, M: Model> Conceivable<'p, 'm, M> {
 
 /// The states of which operations tell that may take effect within a window, each once; `None` if
 /// the effect of one of them depends on what it finds.
-fn told<M: Model, B: Bits>(problem: &Problem<'_, M>, window: &Window<B>) -> Option<Vec<M::State>> {
-    let place = &window.begin;
-    let mut in_flight = place.in_flight.clone();
-    let in_flight = std::iter::from_fn(|| in_flight.pop()).map(|slot| place.occupant[slot]);
-    let mays = problem.mays[..place.mays].iter().copied();
+fn distinguished<M: Model, B: Bits>(problem: &Problem<'_, M>, window: &Window<B>) -> Option<Vec<M::State>> {
+    let cursor = &window.begin;
+    let mut in_flight = cursor.in_flight.clone();
+    let in_flight = std::iter::from_fn(|| in_flight.pop()).map(|slot| cursor.occupant[slot]);
+    let optional = problem.optional[..cursor.optional].iter().copied();
     let end = (window.end + 1).min(problem.events.len());
-    let invoked = problem.events[place.layer..end].iter().filter(|event| !event.returns);
-    let mut told = Vec::new();
-    for at in in_flight.chain(mays).chain(invoked.map(|event| event.call)) {
+    let invoked = problem.events[cursor.layer..end].iter().filter(|event| !event.returns);
+    let mut distinguished = Vec::new();
+    for at in in_flight.chain(optional).chain(invoked.map(|event| event.call)) {
         let call = problem.call(at);
         if problem.model.effect(&call.input, call.output.as_ref()) == Effect::Depends {
             return None;
         }
-        problem.model.tells_of(&call.input, call.output.as_ref(), &mut told);
+        problem.model.tells_of(&call.input, call.output.as_ref(), &mut distinguished);
     }
     let mut seen: HashSet<M::State, FastHash> = HashSet::default();
-    told.retain(|state| seen.insert(state.clone()));
-    Some(told)
+    distinguished.retain(|state| seen.insert(state.clone()));
+    Some(distinguished)
 }
 
 pub(super) fn same<B: Bits, S: Clone + Eq + std::hash::Hash>(
@@ -186,10 +187,10 @@ pub(super) fn same<B: Bits, S: Clone + Eq + std::hash::Hash>(
     known == others
 }
 
-impl<M: Model, B: Bits> Known<'_, '_, M, B> {
+impl<M: Model, B: Bits> Coalesced<'_, '_, M, B> {
     /// The place, and all that is possible there.
-    pub(super) fn into_possible(self) -> Possible<B, M::State> {
-        self.sweep.into_possible()
+    pub(super) fn into_frontier(self) -> Frontier<B, M::State> {
+        self.sweep.into_frontier()
     }
 
     /// Whether the history can be explained to the end of the search, if that can be known within the limits; and
@@ -201,26 +202,26 @@ impl<M: Model, B: Bits> Known<'_, '_, M, B> {
         limits: &Limits<'_>,
     ) -> (Option<Answer<M>>, u64) {
         self.sweep.end = search.end;
-        let mut behind: Vec<Possible<B, M::State>> = Vec::new();
+        let mut behind: Vec<Frontier<B, M::State>> = Vec::new();
         let mut next = 0;
         loop {
-            let layer = self.sweep.place.layer;
+            let layer = self.sweep.cursor.layer;
             if layer >= next {
                 if behind.len() == KEPT {
                     behind.remove(0);
                 }
-                behind.push(self.sweep.possible());
+                behind.push(self.sweep.frontier());
                 next = layer + EVERY;
             }
             match self.sweep.step(limits) {
                 Step::Passed => {}
                 Step::End => return (Some(Answer::Linearizable), self.sweep.steps),
-                Step::Spent(_) => return (None, self.sweep.steps),
+                Step::Interrupted(_) => return (None, self.sweep.steps),
                 Step::Stuck => {
                     let refutation = explain(problem, layer, limits.stop, |before| {
                         let kept = behind.iter().rev().find(|kept| kept.layer() <= before);
                         let known = kept.or(Some(&search.base).filter(|base| base.layer() <= before));
-                        known.cloned().unwrap_or_else(|| Possible::first(problem))
+                        known.cloned().unwrap_or_else(|| Frontier::first(problem))
                     });
                     return (Some(Answer::NotLinearizable(Box::new(refutation))), self.sweep.steps);
                 }

@@ -13,17 +13,17 @@ use crate::value::Value;
 use crate::verdict::CheckResult;
 
 /// How many objects' evidence a judgement carries, and how many open ones it names.
-const MAX_OBJECTS_TOLD: usize = 8;
+const MAX_REPORTED_OBJECTS: usize = 8;
 
 /// An object, without its calls, and what became of it.
 pub(super) struct Outcome<M: Model> {
     pub(super) key: Option<Value>,
     pub(super) operations: usize,
-    pub(super) answer: OneAnswer<M>,
+    pub(super) answer: ObjectResult<M>,
 }
 
 /// What is known of one object.
-pub(super) enum OneAnswer<M: Model> {
+pub(super) enum ObjectResult<M: Model> {
     Valid,
     /// Refuted by a special checker.
     Contradiction(Contradiction),
@@ -35,17 +35,19 @@ pub(super) enum OneAnswer<M: Model> {
     },
 }
 
-impl<M: Model> From<Answer<M>> for OneAnswer<M> {
+impl<M: Model> From<Answer<M>> for ObjectResult<M> {
     fn from(answer: Answer<M>) -> Self {
         match answer {
-            Answer::Linearizable => OneAnswer::Valid,
-            Answer::NotLinearizable(refutation) => OneAnswer::Refutation(refutation),
-            Answer::Unknown { reason, longest_prefix, .. } => OneAnswer::Unknown { reason, longest_prefix },
+            Answer::Linearizable => ObjectResult::Valid,
+            Answer::NotLinearizable(refutation) => ObjectResult::Refutation(refutation),
+            Answer::Unknown { reason, longest_prefix, .. } => {
+                ObjectResult::Unknown { reason, longest_prefix }
+            }
         }
     }
 }
 
-pub(super) fn judge<M: Model>(
+pub(super) fn combine<M: Model>(
     model: &M,
     history: &History,
     algorithm: Cow<'static, str>,
@@ -55,19 +57,19 @@ pub(super) fn judge<M: Model>(
     let mut open = Vec::new();
     for outcome in outcomes {
         match &outcome.answer {
-            OneAnswer::Valid => {}
-            OneAnswer::Contradiction(contradiction) => {
+            ObjectResult::Valid => {}
+            ObjectResult::Contradiction(contradiction) => {
                 let last = contradiction.operations.last().map_or(0, |&call| call as usize);
                 refuted.push((last, outcome));
             }
-            OneAnswer::Refutation(refutation) => refuted.push((refutation.blocked, outcome)),
-            OneAnswer::Unknown { reason, longest_prefix } => open.push((outcome, reason, *longest_prefix)),
+            ObjectResult::Refutation(refutation) => refuted.push((refutation.blocked, outcome)),
+            ObjectResult::Unknown { reason, longest_prefix } => open.push((outcome, reason, *longest_prefix)),
         }
     }
     let done = outcomes.len() - open.len() - refuted.len();
     let still_open: Vec<Value> = open
         .iter()
-        .take(MAX_OBJECTS_TOLD)
+        .take(MAX_REPORTED_OBJECTS)
         .map(|(outcome, _, longest_prefix)| {
             crate::object!({
                 "key": outcome.key,
@@ -76,11 +78,11 @@ pub(super) fn judge<M: Model>(
             })
         })
         .collect();
-    let judgement = if !refuted.is_empty() {
+    let result = if !refuted.is_empty() {
         // The violation that shows first comes first.
         refuted.sort_by_key(|(at, _)| *at);
-        let told = refuted.iter().take(MAX_OBJECTS_TOLD);
-        let evidence = told.filter_map(|(_, outcome)| evidence(model, history, outcome)).collect();
+        let reported = refuted.iter().take(MAX_REPORTED_OBJECTS);
+        let evidence = reported.filter_map(|(_, outcome)| evidence(model, history, outcome)).collect();
         CheckResult::invalid(algorithm, evidence).with("objects_invalid", refuted.len())
     } else if let Some((outcome, reason, longest_prefix)) = open.first() {
         let after = match longest_prefix {
@@ -95,14 +97,18 @@ pub(super) fn judge<M: Model>(
     } else {
         return CheckResult::valid(algorithm);
     };
-    judgement.with("objects_linearizable", done).with("objects_open", open.len()).with("open", still_open)
+    result.with("objects_linearizable", done).with("objects_open", open.len()).with("open", still_open)
 }
 
 fn evidence<M: Model>(model: &M, history: &History, outcome: &Outcome<M>) -> Option<Evidence> {
     let key = outcome.key.as_ref();
     match &outcome.answer {
-        OneAnswer::Contradiction(found) => Some(Evidence::Finding(report_contradiction(history, key, found))),
-        OneAnswer::Refutation(found) => Some(Evidence::Linearizability(report(model, history, key, found))),
-        OneAnswer::Valid | OneAnswer::Unknown { .. } => None,
+        ObjectResult::Contradiction(found) => {
+            Some(Evidence::Finding(report_contradiction(history, key, found)))
+        }
+        ObjectResult::Refutation(found) => {
+            Some(Evidence::Linearizability(report(model, history, key, found)))
+        }
+        ObjectResult::Valid | ObjectResult::Unknown { .. } => None,
     }
 }

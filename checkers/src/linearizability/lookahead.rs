@@ -13,38 +13,45 @@ use std::collections::HashMap;
 
 use super::problem::Problem;
 use crate::hash::FastHash;
-use crate::model::{Blindness, Foresight, Hopeless, Model};
+use crate::model::{DeadStates, Model, SearchHints, StateDependence};
 
 /// What a search knows of what comes; nothing, for one that does not look ahead.
-pub(super) struct Ahead<M: Model> {
+pub(super) struct Lookahead<M: Model> {
     /// Position before which a state must not be left.
     pub(super) last_needs: HashMap<M::State, usize, FastHash>,
     /// By call.
-    pub(super) blindness: Vec<Blindness>,
+    pub(super) dependence: Vec<StateDependence>,
     /// The only state from which to try a call, by call.
     pub(super) only_from: Vec<Option<M::State>>,
     /// Which states not to enter.
-    pub(super) hopeless: Option<Hopeless<M::State>>,
+    pub(super) dead_states: Option<DeadStates<M::State>>,
 }
 
-impl<M: Model> Ahead<M> {
-    pub(super) fn nothing() -> Self {
-        Ahead { last_needs: HashMap::default(), blindness: Vec::new(), only_from: Vec::new(), hopeless: None }
+impl<M: Model> Lookahead<M> {
+    pub(super) fn disabled() -> Self {
+        Lookahead {
+            last_needs: HashMap::default(),
+            dependence: Vec::new(),
+            only_from: Vec::new(),
+            dead_states: None,
+        }
     }
 
     /// `None` if there is nothing to be seen.
     pub(super) fn of(problem: &Problem<'_, M>) -> Option<Self> {
-        let foresight = problem.model.foresight(&problem.calls);
-        let Foresight { last_needs: needs, blindness, only_from, hopeless } = foresight;
-        let nothing_known = hopeless.is_none() && needs.is_empty() && only_from.iter().all(Option::is_none);
-        if nothing_known && !blindness.contains(&Blindness::Idle) {
+        let hints = problem.model.foresight(&problem.calls);
+        let SearchHints { last_needs: needs, blindness: dependence, only_from, hopeless: dead_states } =
+            hints;
+        let nothing_known =
+            dead_states.is_none() && needs.is_empty() && only_from.iter().all(Option::is_none);
+        if nothing_known && !dependence.contains(&StateDependence::Idle) {
             return None;
         }
-        Some(Ahead { last_needs: needs.into_iter().collect(), blindness, only_from, hopeless })
+        Some(Lookahead { last_needs: needs.into_iter().collect(), dependence, only_from, dead_states })
     }
 
     /// Whether it is known of some call from which state alone it can be placed.
-    pub(super) fn foresees(&self) -> bool {
+    pub(super) fn restricts_calls(&self) -> bool {
         !self.only_from.is_empty()
     }
 }

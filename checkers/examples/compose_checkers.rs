@@ -1,6 +1,6 @@
 //! Several promises of one history, each key by itself.
 //!
-//! `cargo run -p checkers --example several_promises`
+//! `cargo run -p checkers --example compose_checkers`
 
 use checkers::formats::{self, Format};
 use checkers::invariants::{Composition, PerKey};
@@ -24,8 +24,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let all = Composition::new("all")
         .with_named("sets", Box::new(PerKey::new(Box::new(SetFull::default()))))
         .with_named("stats", stats);
-    for (name, judgement) in all.judgements(&history, &Budget::default()) {
-        println!("{name}: {}. {}", judgement.verdict, judgement.reason);
+    for (name, result) in all.judgements(&history, &Budget::default()) {
+        println!("{name}: {}. {}", result.verdict, result.reason);
     }
     // The worst of them is the verdict of all.
     println!("together: {}", all.check(&history, &Budget::default()).verdict);

@@ -35,7 +35,8 @@ pub(in crate::linearizability) fn operation_at(history: &History, call: usize) -
 }
 
 pub(super) fn overwrites(checker: &dyn Checker, operation: &Operation<'_>) -> bool {
-    operation.status() == OpStatus::Ok && checker.footprint(operation).is_some_and(|print| print.overwrites)
+    operation.status() == OpStatus::Ok
+        && checker.footprint(operation).is_some_and(|footprint| footprint.overwrites)
 }
 
 impl<'h> Window<'h> {
@@ -69,12 +70,12 @@ impl<'h> Window<'h> {
     fn add_change(&mut self, call: usize) {
         self.changes.push(call);
         match (self.footprint(call), &mut self.by_item) {
-            (Some(print), _) if print.written.is_empty() && print.touched.is_empty() => {
+            (Some(footprint), _) if footprint.written.is_empty() && footprint.touched.is_empty() => {
                 // One that only finds a value, as a cas from 1 to 1 does, changes nothing.
-                self.untargeted.extend(print.found.is_empty().then_some(call));
+                self.untargeted.extend(footprint.found.is_empty().then_some(call));
             }
-            (Some(print), Some(by_item)) => {
-                for item in print.written.into_iter().chain(print.touched) {
+            (Some(footprint), Some(by_item)) => {
+                for item in footprint.written.into_iter().chain(footprint.touched) {
                     by_item.entry(item).or_default().push(call);
                 }
             }
@@ -100,8 +101,8 @@ impl<'h> Window<'h> {
         let by_item = self.by_item.as_ref()?;
         let mut wanted: Vec<Item> = Vec::new();
         for call in needed {
-            let print = self.footprint(*call).filter(|print| !print.depends_on_all)?;
-            wanted.extend(print.found.into_iter().chain(print.touched));
+            let footprint = self.footprint(*call).filter(|footprint| !footprint.depends_on_all)?;
+            wanted.extend(footprint.found.into_iter().chain(footprint.touched));
         }
         let mut related: BTreeSet<usize> = self.untargeted.iter().copied().collect();
         let mut done: HashSet<&Item, FastHash> = HashSet::default();
@@ -110,10 +111,10 @@ impl<'h> Window<'h> {
                 continue;
             };
             for call in calls.iter().filter(|call| **call < end && related.insert(**call)) {
-                let print = self.footprint(*call)?;
-                wanted.extend(print.touched);
-                if print.conditional {
-                    wanted.extend(print.found);
+                let footprint = self.footprint(*call)?;
+                wanted.extend(footprint.touched);
+                if footprint.conditional {
+                    wanted.extend(footprint.found);
                 }
             }
         }

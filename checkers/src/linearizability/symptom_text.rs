@@ -7,14 +7,14 @@ use crate::value::Value;
 
 /// One sign; operations are named by the positions of their invocations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Sign {
+pub(super) struct Occurrence {
     /// Position of the event by which it shows.
     pub(super) at: usize,
-    pub(super) shown: Shown,
+    pub(super) anomaly: Anomaly,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Shown {
+pub(super) enum Anomaly {
     /// Two updates of one value.
     LostUpdate { one: usize, other: usize },
     /// A value that nobody wrote.
@@ -22,7 +22,7 @@ pub(super) enum Shown {
     /// A value whose write had failed.
     AbortedRead { write: usize, read: usize },
     /// A value, then another one, then the first again.
-    ComesBack { before: usize, other: usize, again: usize },
+    NonMonotonic { before: usize, other: usize, again: usize },
     /// An old value; `older` is absent for what was there in the beginning.
     Old { older: Option<usize>, newer: Newer, read: usize, is_lost: bool },
 }
@@ -38,95 +38,97 @@ pub(super) struct Newer {
     pub(super) seen_by: Option<usize>,
 }
 
-impl Shown {
+impl Anomaly {
     pub(super) fn name(self) -> &'static str {
         match self {
-            Shown::LostUpdate { .. } => "lost-update",
-            Shown::Unwritten { .. } => "unwritten-value",
-            Shown::AbortedRead { .. } => "aborted-read",
-            Shown::ComesBack { .. } => "non-monotonic-read",
-            Shown::Old { is_lost: true, .. } => "lost-write",
-            Shown::Old { is_lost: false, .. } => "stale-read",
+            Anomaly::LostUpdate { .. } => "lost-update",
+            Anomaly::Unwritten { .. } => "unwritten-value",
+            Anomaly::AbortedRead { .. } => "aborted-read",
+            Anomaly::NonMonotonic { .. } => "non-monotonic-read",
+            Anomaly::Old { is_lost: true, .. } => "lost-write",
+            Anomaly::Old { is_lost: false, .. } => "stale-read",
         }
     }
 }
 
-impl Sign {
+impl Occurrence {
     /// In words, about the register `key` if there are several.
-    pub(super) fn tell(self, history: &History, key: Option<ValueRef<'_>>) -> Finding {
-        let words = Words { history, keyed: key.is_some() };
-        let (sentence, steps, calls) = match self.shown {
-            Shown::LostUpdate { one, other } => {
-                let (a, b, from) = (words.who(one), words.who(other), words.found(one));
+    pub(super) fn describe(self, history: &History, key: Option<ValueRef<'_>>) -> Finding {
+        let describer = Describer { history, keyed: key.is_some() };
+        let (sentence, steps, calls) = match self.anomaly {
+            Anomaly::LostUpdate { one, other } => {
+                let (a, b, from) = (describer.actor(one), describer.actor(other), describer.found(one));
                 let sentence =
                     format!("{a} and {b} both replaced {from}, so the update of one of them is lost");
                 let steps = vec![
-                    format!("{a} found {from} and wrote {}", words.left(one)),
-                    format!("{b} found {from} as well and wrote {}", words.left(other)),
+                    format!("{a} found {from} and wrote {}", describer.written(one)),
+                    format!("{b} found {from} as well and wrote {}", describer.written(other)),
                     format!("{from} was written once, so it can be replaced once"),
                 ];
                 (sentence, steps, vec![one, other])
             }
-            Shown::Unwritten { read } => {
-                let sentence = format!("{} {}, which nobody had written", words.who(read), words.did(read));
+            Anomaly::Unwritten { read } => {
+                let sentence =
+                    format!("{} {}, which nobody had written", describer.actor(read), describer.action(read));
                 (sentence, Vec::new(), vec![read])
             }
-            Shown::AbortedRead { write, read } => {
-                let sentence = format!("{} {}, whose write had failed", words.who(read), words.did(read));
+            Anomaly::AbortedRead { write, read } => {
+                let sentence =
+                    format!("{} {}, whose write had failed", describer.actor(read), describer.action(read));
                 let steps = vec![format!(
                     "{}'s write of {} was answered with fail: it did not happen, and never will",
-                    words.who(write),
-                    words.left(write)
+                    describer.actor(write),
+                    describer.written(write)
                 )];
                 (sentence, steps, vec![write, read])
             }
-            Shown::ComesBack { before, other, again } => {
+            Anomaly::NonMonotonic { before, other, again } => {
                 let sentence = format!(
                     "{} {} again, after {} had been there",
-                    words.who(again),
-                    words.did(again),
-                    words.found(other)
+                    describer.actor(again),
+                    describer.action(again),
+                    describer.found(other)
                 );
                 let steps = vec![
-                    format!("{} {}", words.who(before), words.did(before)),
-                    format!("then {} {}", words.who(other), words.did(other)),
+                    format!("{} {}", describer.actor(before), describer.action(before)),
+                    format!("then {} {}", describer.actor(other), describer.action(other)),
                     format!(
                         "and then {} {}, which was written only once",
-                        words.who(again),
-                        words.did(again)
+                        describer.actor(again),
+                        describer.action(again)
                     ),
                 ];
                 (sentence, steps, vec![before, other, again])
             }
-            Shown::Old { older, newer, read, is_lost } => words.old(older, newer, read, is_lost),
+            Anomaly::Old { older, newer, read, is_lost } => describer.old(older, newer, read, is_lost),
         };
-        let finding = Finding::new(history, self.shown.name(), sentence, &calls).because(steps);
+        let finding = Finding::new(history, self.anomaly.name(), sentence, &calls).because(steps);
         let Some(key) = key.map(ValueRef::to_value) else { return finding };
         let sentence = format!("key {key}: {}", finding.sentence);
         Finding { sentence, ..finding.about(history, key, true) }
     }
 }
 
-struct Words<'h> {
+struct Describer<'h> {
     history: &'h History,
     keyed: bool,
 }
 
-impl Words<'_> {
+impl Describer<'_> {
     fn quoted(&self, call: usize) -> QuotedOperation {
         QuotedOperation::at(self.history, call, self.keyed)
     }
 
-    fn who(&self, call: usize) -> String {
+    fn actor(&self, call: usize) -> String {
         format!("process {}", self.quoted(call).process)
     }
 
     /// `read 7`, `wrote 7`, `replaced 7 by 8`.
-    fn did(&self, call: usize) -> String {
+    fn action(&self, call: usize) -> String {
         match self.quoted(call).f.as_str() {
             "read" => format!("read {}", self.found(call)),
-            "cas" => format!("replaced {} by {}", self.found(call), self.left(call)),
-            _ => format!("wrote {}", self.left(call)),
+            "cas" => format!("replaced {} by {}", self.found(call), self.written(call)),
+            _ => format!("wrote {}", self.written(call)),
         }
     }
 
@@ -141,7 +143,7 @@ impl Words<'_> {
     }
 
     /// What it left there.
-    fn left(&self, call: usize) -> Value {
+    fn written(&self, call: usize) -> Value {
         let quoted = self.quoted(call);
         match quoted.input.as_pair() {
             Some((_, to)) if quoted.f == "cas" => to.clone(),
@@ -156,34 +158,39 @@ impl Words<'_> {
         read: usize,
         is_lost: bool,
     ) -> (String, Vec<String>, Vec<usize>) {
-        let (reader, did, new) = (self.who(read), self.did(read), self.left(newer.write));
+        let (reader, action, new) = (self.actor(read), self.action(read), self.written(newer.write));
         let ago = time_between(self.history, newer.since, read);
         let known = if newer.seen_by.is_some() { "seen" } else { "acknowledged" };
-        let there = if newer.seen_by.is_some() { "seen" } else { "written" };
+        let confirmed = if newer.seen_by.is_some() { "seen" } else { "written" };
         let sentence = match (is_lost, &ago) {
             (true, Some(ago)) => {
-                format!("the write of {new} is lost: it was {known}, and {ago} later {reader} {did}")
+                format!("the write of {new} is lost: it was {known}, and {ago} later {reader} {action}")
             }
-            (true, None) => format!("the write of {new} is lost: it was {known}, and then {reader} {did}"),
-            (false, Some(ago)) => format!("{reader} {did}, though {new} had been {there} {ago} earlier"),
-            (false, None) => format!("{reader} {did}, though {new} had been {there} before"),
+            (true, None) => format!("the write of {new} is lost: it was {known}, and then {reader} {action}"),
+            (false, Some(ago)) => {
+                format!("{reader} {action}, though {new} had been {confirmed} {ago} earlier")
+            }
+            (false, None) => format!("{reader} {action}, though {new} had been {confirmed} before"),
         };
         let old = self.found(read);
         let mut steps = vec![match older {
             Some(write) => format!(
                 "{} had written {old}, and was answered, before the write of {new} began",
-                self.who(write)
+                self.actor(write)
             ),
             None => format!("{old} was there in the beginning, and nobody wrote it"),
         }];
         steps.push(match newer.seen_by {
-            Some(seer) => format!("{} {}, so it was there", self.who(seer), self.did(seer)),
+            Some(observer) => format!("{} {}, so it was there", self.actor(observer), self.action(observer)),
             None => {
-                format!("{} wrote {new}, and was answered: from then on it was there", self.who(newer.write))
+                format!(
+                    "{} wrote {new}, and was answered: from then on it was there",
+                    self.actor(newer.write)
+                )
             }
         });
         let later = ago.map_or("after that".to_owned(), |ago| format!("{ago} after that"));
-        steps.push(format!("{later} {reader} {did}"));
+        steps.push(format!("{later} {reader} {action}"));
         let calls = older.into_iter().chain([newer.write]).chain(newer.seen_by).chain([read]).collect();
         (sentence, steps, calls)
     }

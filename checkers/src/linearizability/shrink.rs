@@ -31,7 +31,7 @@ const MAX_CHECKS: usize = 400;
 
 /// A small part of a history that no order explains.
 #[derive(Clone, Debug)]
-pub struct Smallest {
+pub struct Counterexample {
     /// The part. Its events know where they stand in the whole ([`History::origin`]).
     pub history: History,
     /// The operations whose answers are needed, by the positions of their invocations in the whole.
@@ -44,21 +44,21 @@ pub struct Smallest {
     pub checks: usize,
 }
 
-impl Smallest {
+impl Counterexample {
     /// The operations that a person has to look at: those needed, and the open ones of which they speak.
     pub fn quoted(&self, whole: &History, keyed: bool) -> Vec<QuotedOperation> {
         let needed: Vec<QuotedOperation> =
             self.needed.iter().map(|call| QuotedOperation::at(whole, *call, keyed)).collect();
-        let mut spoken_of: HashSet<&Value> = HashSet::new();
+        let mut observed: HashSet<&Value> = HashSet::new();
         for operation in &needed {
             // What a compare-and-set found is the first half of its argument.
             let found = operation.input.as_pair().map(|(from, _)| from);
-            spoken_of.extend(operation.output.iter().chain(found).filter(|value| !value.is_nil()));
+            observed.extend(operation.output.iter().chain(found).filter(|value| !value.is_nil()));
         }
         let open = self.open.iter().map(|call| QuotedOperation::at(whole, *call, keyed));
         let open = open.filter(|open| {
             let left = open.input.as_pair().map_or(&open.input, |(_, to)| to);
-            spoken_of.contains(left)
+            observed.contains(left)
         });
         let mut all: Vec<QuotedOperation> = open.collect();
         all.extend(needed);
@@ -71,12 +71,12 @@ impl Smallest {
 /// not refute the part that the evidence is about: it may have been interrupted.
 ///
 /// The checker must be of linearizability: for other promises a part of a history may break what the whole keeps.
-pub fn smallest(
+pub fn shrink(
     history: &History,
     checker: &dyn Checker,
     evidence: &Evidence,
     budget: &Budget<'_>,
-) -> Option<Smallest> {
+) -> Option<Counterexample> {
     let key = match evidence {
         Evidence::Linearizability(found) => found.key.as_ref(),
         Evidence::Finding(found) => found.key.as_ref(),
@@ -97,18 +97,18 @@ pub fn smallest(
         .map(|operation| Span { call: operation.call, ret: operation.ret().unwrap_or(usize::MAX) })
         .collect();
     let window = Window::new(history, checker, &[], None, &[]);
-    let mut search = Search { history, checker, budget, window, last_process, checks: 0 };
+    let mut shrinker = Shrinker { history, checker, budget, window, last_process, checks: 0 };
     if matches!(evidence, Evidence::Finding(_))
-        && let Some(found) = search.quoted_alone(&quoted)
+        && let Some(found) = shrinker.quoted_alone(&quoted)
     {
         return Some(found);
     }
     // Evidence normally quotes the answer at which the history breaks, so later operations are not needed.
     let end = quoted.iter().filter_map(|call| history.partner(*call)).max().unwrap_or(0);
     let prefix = &spans[..spans.partition_point(|span| span.call < end)];
-    search.in_growing_windows(prefix, end, &quoted).or_else(|| {
-        search.window = Window::new(history, checker, &spans, None, &quoted);
-        search.in_window(&[])
+    shrinker.in_growing_windows(prefix, end, &quoted).or_else(|| {
+        shrinker.window = Window::new(history, checker, &spans, None, &quoted);
+        shrinker.in_window(&[])
     })
 }
 
@@ -117,7 +117,7 @@ pub(super) fn is_of_key(value: ValueRef<'_>, key: Option<&Value>) -> bool {
 }
 
 /// Operations are named by the positions of their invocations.
-struct Search<'h, 'b> {
+struct Shrinker<'h, 'b> {
     history: &'h History,
     checker: &'h dyn Checker,
     budget: &'b Budget<'b>,
@@ -126,13 +126,15 @@ struct Search<'h, 'b> {
     checks: usize,
 }
 
-impl Search<'_, '_> {
+impl Shrinker<'_, '_> {
     /// Where values do not show which operations matter (locks, revisions), a special checker's argument
     /// does. Its operations are the counterexample if the checker repeats the argument on them alone.
-    fn quoted_alone(&mut self, quoted: &[usize]) -> Option<Smallest> {
+    fn quoted_alone(&mut self, quoted: &[usize]) -> Option<Counterexample> {
         let operation = |call: &usize| operation_at(self.history, *call);
         let applies = |call| {
-            self.checker.footprint(&operation(call)).map_or(quoted.len() > 1, |print| print.depends_on_all)
+            self.checker
+                .footprint(&operation(call))
+                .map_or(quoted.len() > 1, |footprint| footprint.depends_on_all)
         };
         if !quoted.iter().all(applies) || self.is_over() {
             return None;
@@ -144,17 +146,23 @@ impl Search<'_, '_> {
         let again = check_guarded(self.checker, &history, self.budget).evidence;
         let same =
             matches!(again.first()?, Evidence::Finding(found) if found.operations.len() == quoted.len());
-        same.then_some(Smallest { history, minimal: needed.len() == 1, needed, open, checks: self.checks })
+        same.then_some(Counterexample {
+            history,
+            minimal: needed.len() == 1,
+            needed,
+            open,
+            checks: self.checks,
+        })
     }
 
     /// Tries the answers up to the position `end` in windows that begin further and further back.
-    fn in_growing_windows(&mut self, spans: &[Span], end: usize, quoted: &[usize]) -> Option<Smallest> {
+    fn in_growing_windows(&mut self, spans: &[Span], end: usize, quoted: &[usize]) -> Option<Counterexample> {
         let (history, checker) = (self.history, self.checker);
         let first = *quoted.iter().min()?;
         let earlier = spans.iter().rev().filter(|span| span.ret < first);
         let starts = earlier.filter(|span| overwrites(checker, &operation_at(history, span.call)));
         let starts = (0_usize..).zip(starts).filter(|(n, _)| *n < CLOSE_STARTS || n.is_power_of_two());
-        let mut found: Option<Smallest> = None;
+        let mut found: Option<Counterexample> = None;
         for start in starts.map(|(_, span)| Some(*span)).chain([None]) {
             if self.is_over() {
                 break;
@@ -170,7 +178,7 @@ impl Search<'_, '_> {
         found
     }
 
-    fn in_window(&mut self, suspects: &[usize]) -> Option<Smallest> {
+    fn in_window(&mut self, suspects: &[usize]) -> Option<Counterexample> {
         let mut begin = suspects.to_vec();
         begin.retain(|call| self.window.answered.binary_search(call).is_ok());
         if !self.fails(&begin) {
@@ -179,16 +187,22 @@ impl Search<'_, '_> {
         }
         let (needed, minimal) = self.one_by_one(begin);
         let open = self.window.open_for(&needed);
-        Some(Smallest { history: self.build(&needed, &open)?, needed, open, minimal, checks: self.checks })
+        Some(Counterexample {
+            history: self.build(&needed, &open)?,
+            needed,
+            open,
+            minimal,
+            checks: self.checks,
+        })
     }
 
     /// Whether it is certain that the answers of these operations alone cannot be explained.
     fn fails(&mut self, answered: &[usize]) -> bool {
-        self.judge(answered) == Verdict::Invalid
+        self.check(answered) == Verdict::Invalid
     }
 
     /// `valid` if the answers of these operations can be explained, `invalid` if not.
-    fn judge(&mut self, answered: &[usize]) -> Verdict {
+    fn check(&mut self, answered: &[usize]) -> Verdict {
         if answered.is_empty() {
             return Verdict::Valid;
         }
@@ -199,10 +213,10 @@ impl Search<'_, '_> {
         let Some(part) = self.build(answered, &self.window.open_for(answered)) else {
             return Verdict::Unknown;
         };
-        let judgement = check_guarded(self.checker, &part, self.budget);
+        let result = check_guarded(self.checker, &part, self.budget);
         // Where nothing was seen, there is nothing to explain.
-        let explained = [UNANSWERED, UNOBSERVED].contains(&judgement.reason.as_str());
-        if explained { Verdict::Valid } else { judgement.verdict }
+        let explained = [UNANSWERED, UNOBSERVED].contains(&result.reason.as_str());
+        if explained { Verdict::Valid } else { result.verdict }
     }
 
     fn is_over(&self) -> bool {
@@ -248,7 +262,7 @@ impl Search<'_, '_> {
         while at < answered.len() && answered.len() > 1 {
             let mut rest = answered.clone();
             rest.remove(at);
-            match self.judge(&rest) {
+            match self.check(&rest) {
                 // What was left in doubt may be possible now.
                 Verdict::Invalid => (answered, at, minimal) = (rest, if minimal { at } else { 0 }, true),
                 Verdict::Valid => at += 1,
@@ -268,7 +282,7 @@ impl Search<'_, '_> {
         let mut builder = HistoryBuilder::new(Rules::LENIENT);
         // Whoever has an open operation begins nothing else; others go on in its place.
         let mut busy: HashSet<Process, FastHash> = HashSet::default();
-        let mut stand_ins: HashMap<usize, Process, FastHash> = HashMap::default();
+        let mut substitutes: HashMap<usize, Process, FastHash> = HashMap::default();
         let mut next = self.last_process;
         for (position, at) in &events {
             let event = self.history.event(*position);
@@ -281,10 +295,10 @@ impl Search<'_, '_> {
                     next = next.checked_add(1)?;
                     Process::client(next.into())?
                 };
-                stand_ins.insert(*at, process);
+                substitutes.insert(*at, process);
                 process
             } else {
-                let process = stand_ins.remove(at)?;
+                let process = substitutes.remove(at)?;
                 busy.remove(&process);
                 process
             };
@@ -327,21 +341,21 @@ mod tests {
         jsonl::read(lines.as_bytes(), TornTail::Refuse).unwrap().history
     }
 
-    fn judged(history: &History, general: bool) -> Smallest {
+    fn shrunk(history: &History, general: bool) -> Counterexample {
         let checker = Linearizability::new(PerKey::new(CasRegister::default()));
         let checker = if general { checker.general_only() } else { checker };
-        let judgement = checker.check(history, &Budget::default());
-        assert_eq!(judgement.verdict, Verdict::Invalid);
-        smallest(history, &checker, &judgement.evidence[0], &Budget::default()).unwrap()
+        let result = checker.check(history, &Budget::default());
+        assert_eq!(result.verdict, Verdict::Invalid);
+        shrink(history, &checker, &result.evidence[0], &Budget::default()).unwrap()
     }
 
     #[test]
     fn of_a_thousand_operations_two_answers_are_needed_and_the_part_is_a_violation_by_itself() {
         let history = noisy(300);
         for general in [false, true] {
-            let found = judged(&history, general);
+            let found = shrunk(&history, general);
             let quoted = found.quoted(&history, true);
-            let told: Vec<String> =
+            let texts: Vec<String> =
                 quoted.iter().map(|q| format!("{} {}", q.f, q.output.as_ref().unwrap_or(&q.input))).collect();
             // That 297 was there early is known from its write, or from a read.
             assert!(
@@ -349,8 +363,8 @@ mod tests {
                     &["write 297", "write 298", "read 297"][..],
                     &["write 297", "read 297", "write 298", "read 297"]
                 ]
-                .contains(&&told.iter().map(String::as_str).collect::<Vec<_>>()[..]),
-                "{told:?}"
+                .contains(&&texts.iter().map(String::as_str).collect::<Vec<_>>()[..]),
+                "{texts:?}"
             );
             assert!(found.minimal && found.needed.len() <= 3, "{:?}", found.needed);
             let writes = found.history.operations().filter(|o| o.invocation.f.as_str() == "write").count();
@@ -364,10 +378,10 @@ mod tests {
     fn without_evidence_that_helps_it_is_found_all_the_same() {
         let history = noisy(40);
         let checker = Linearizability::new(PerKey::new(CasRegister::default()));
-        let mut judgement = checker.check(&history, &Budget::default());
-        let Evidence::Finding(finding) = &mut judgement.evidence[0] else { panic!("zones find") };
+        let mut result = checker.check(&history, &Budget::default());
+        let Evidence::Finding(finding) = &mut result.evidence[0] else { panic!("zones find") };
         finding.operations.truncate(1);
-        let found = smallest(&history, &checker, &judgement.evidence[0], &Budget::default()).unwrap();
+        let found = shrink(&history, &checker, &result.evidence[0], &Budget::default()).unwrap();
         assert!(found.minimal && found.needed.len() <= 3, "{:?}", found.needed);
         let symptom = &register_symptoms(&history, true)[0];
         assert_eq!(symptom.name, "stale-read");
@@ -381,9 +395,9 @@ mod tests {
     fn one_who_is_told_to_stop_says_nothing_or_what_is_certain() {
         let history = noisy(40);
         let checker = Linearizability::new(PerKey::new(CasRegister::default()));
-        let judgement = checker.check(&history, &Budget::default());
+        let result = checker.check(&history, &Budget::default());
         let stop = || Some("time is up".to_owned());
         let budget = Budget { stop: Some(&stop), ..Budget::default() };
-        assert!(smallest(&history, &checker, &judgement.evidence[0], &budget).is_none());
+        assert!(shrink(&history, &checker, &result.evidence[0], &budget).is_none());
     }
 }

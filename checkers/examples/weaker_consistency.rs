@@ -1,6 +1,6 @@
 //! Not linearizable: what is it then, and how far off?
 //!
-//! `cargo run -p checkers --example weaker_promises`
+//! `cargo run -p checkers --example weaker_consistency`
 
 use checkers::formats::{self, Format};
 use checkers::models::Register;
@@ -26,9 +26,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("sequential: {} ({})", sequential.verdict, sequential.algorithm);
     // Two versions and 3 ms are tolerated; the measure is told in any case.
     let staleness = Staleness { max_k: Some(2), max_stale_ns: Some(3_000_000) };
-    let judgement = staleness.check(&history, &Budget::default());
-    println!("staleness: {}", judgement.verdict);
-    for (name, value) in &judgement.details {
+    let result = staleness.check(&history, &Budget::default());
+    println!("staleness: {}", result.verdict);
+    for (name, value) in &result.details {
         println!("  {name}: {value}");
     }
     Ok(())

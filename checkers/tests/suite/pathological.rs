@@ -42,9 +42,9 @@ fn bursts_are_not_taken_apart_to_cut_a_history() {
         events.push(Event::new(time + 1, client(0), EventType::Ok, "read", Value::Int((burst % 3) as i64)));
     }
     let history = History::new(events).expect("by the rules");
-    let judgement = Linearizability::new(CasRegister::default()).check(&history, &Budget::default());
-    assert_eq!(judgement.verdict, Verdict::Valid, "{}", judgement.reason);
-    let Some(Value::Int(steps)) = judgement.details.get("steps") else { panic!("{judgement:?}") };
+    let result = Linearizability::new(CasRegister::default()).check(&history, &Budget::default());
+    assert_eq!(result.verdict, Verdict::Valid, "{}", result.reason);
+    let Some(Value::Int(steps)) = result.details.get("steps") else { panic!("{result:?}") };
     assert!(*steps < 1_000_000, "{steps}");
 }
 
@@ -59,8 +59,8 @@ fn one_transaction_may_look_often_at_what_it_appended() {
         }))
     };
     let history = one_by_one([("txn", mops(false), mops(true))].into_iter());
-    let judgement = ListAppend::default().check(&history, &Budget::default());
-    assert_eq!(judgement.verdict, Verdict::Invalid, "{}", judgement.reason);
+    let result = ListAppend::default().check(&history, &Budget::default());
+    assert_eq!(result.verdict, Verdict::Invalid, "{}", result.reason);
 }
 
 /// Each of many reads of what was there at first comes before each of many writes.
@@ -75,7 +75,7 @@ fn dependencies_of_everybody_on_everybody_are_counted_before_they_are_written_do
         ("txn", mops.clone(), mops)
     });
     let history = one_by_one(init.chain(reads).chain(writes));
-    let judgement = ClosedPredicate::default().check(&history, &Budget::default());
-    assert_eq!(judgement.verdict, Verdict::Unknown);
-    assert!(judgement.reason.contains("memory"), "{}", judgement.reason);
+    let result = ClosedPredicate::default().check(&history, &Budget::default());
+    assert_eq!(result.verdict, Verdict::Unknown);
+    assert!(result.reason.contains("memory"), "{}", result.reason);
 }

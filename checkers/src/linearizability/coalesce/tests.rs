@@ -30,17 +30,17 @@ pub(in crate::linearizability) fn history(seed: u64, moments: u64) -> History {
     let clients = 2 + random.below(3);
     let moments = moments / 5 + random.below(moments - moments / 5);
     let repeats = random.below(3) * 5;
-    let dies = random.below(4) == 0;
-    let mut lie = random.below(2) * (moments / 2 + random.below(moments / 2));
-    let mut doing: Vec<Option<(&'static str, Value, bool, Value)>> = vec![None; clients as usize];
+    let crashes = random.below(4) == 0;
+    let mut corrupt_at = random.below(2) * (moments / 2 + random.below(moments / 2));
+    let mut pending: Vec<Option<(&'static str, Value, bool, Value)>> = vec![None; clients as usize];
     let mut register = Value::Nil;
     let mut old = vec![Value::Nil];
     let mut fresh = 100;
     let mut events = Vec::new();
     for time in 0..moments {
         let client = random.below(clients);
-        let who = Process::client(client).unwrap();
-        match doing[client as usize].take() {
+        let process = Process::client(client).unwrap();
+        match pending[client as usize].take() {
             None => {
                 fresh += 1;
                 let value = Value::Int(if random.below(100) < repeats { 1 } else { fresh });
@@ -49,8 +49,8 @@ pub(in crate::linearizability) fn history(seed: u64, moments: u64) -> History {
                     5..=8 => ("write", value),
                     _ => ("cas", Value::pair(register.clone(), value)),
                 };
-                events.push(Event::new(time, who, EventType::Invoke, f, argument.clone()));
-                doing[client as usize] = Some((f, argument, false, Value::Nil));
+                events.push(Event::new(time, process, EventType::Invoke, f, argument.clone()));
+                pending[client as usize] = Some((f, argument, false, Value::Nil));
             }
             Some((f, argument, false, _)) => {
                 let mut answer = argument.clone();
@@ -59,8 +59,8 @@ pub(in crate::linearizability) fn history(seed: u64, moments: u64) -> History {
                     ("write", _) => register = argument.clone(),
                     ("cas", Some((from, to))) if *from == register => register = to.clone(),
                     ("cas", _) => done = false,
-                    _ if lie > 0 && time >= lie => {
-                        lie = 0;
+                    _ if corrupt_at > 0 && time >= corrupt_at => {
+                        corrupt_at = 0;
                         answer = old[old.len() - 1 - random.below(old.len().min(4) as u64) as usize].clone();
                     }
                     _ => answer = register.clone(),
@@ -68,15 +68,15 @@ pub(in crate::linearizability) fn history(seed: u64, moments: u64) -> History {
                 if old.last() != Some(&register) {
                     old.push(register.clone());
                 }
-                if f == "write" && dies && random.below(12) == 0 {
-                    events.push(Event::new(time, who, EventType::Info, f, argument));
+                if f == "write" && crashes && random.below(12) == 0 {
+                    events.push(Event::new(time, process, EventType::Info, f, argument));
                 } else if done {
-                    doing[client as usize] = Some((f, argument, true, answer));
+                    pending[client as usize] = Some((f, argument, true, answer));
                 } else {
-                    events.push(Event::new(time, who, EventType::Fail, f, argument));
+                    events.push(Event::new(time, process, EventType::Fail, f, argument));
                 }
             }
-            Some((f, _, true, answer)) => events.push(Event::new(time, who, EventType::Ok, f, answer)),
+            Some((f, _, true, answer)) => events.push(Event::new(time, process, EventType::Ok, f, answer)),
         }
     }
     // Whoever died asks no more.
@@ -99,11 +99,11 @@ fn the_shorter_way_leads_to_the_same_place() {
         let history = history(seed, 200);
         let model = CasRegister::default();
         let checker = Linearizability::new(model).general_only();
-        let judgement = checker.check(&history, &Budget::default());
+        let result = checker.check(&history, &Budget::default());
         let objects = checker.objects(&history).unwrap();
         let Some(object) = objects.into_iter().next() else { continue };
         let slow = fails_from(&model, &object.calls, &[model.initial()], u64::MAX).unwrap();
-        match judgement.verdict {
+        match result.verdict {
             Verdict::Valid => assert!(!slow, "seed {seed}"),
             Verdict::Invalid => assert!(slow, "seed {seed}"),
             Verdict::Unknown => continue,
@@ -117,8 +117,8 @@ fn the_shorter_way_leads_to_the_same_place() {
         else {
             panic!("seed {seed}")
         };
-        let Some(Evidence::Linearizability(evidence)) = judgement.evidence.first() else {
-            panic!("seed {seed}: {judgement:?}")
+        let Some(Evidence::Linearizability(evidence)) = result.evidence.first() else {
+            panic!("seed {seed}: {result:?}")
         };
         let texts = |states: &[Value]| -> BTreeSet<String> {
             states.iter().map(|state| model.describe_state(state)).collect()

@@ -9,52 +9,52 @@ const NONE: u32 = u32::MAX;
 
 /// A number for each of some names. Names that are close together, as those of counted values are,
 /// need no hashing, and are found in memory where they were a moment ago.
-pub(super) enum Names {
+pub(super) enum IdTable {
     /// The smallest name, and numbers by distance from it.
-    Near(u64, Vec<u32>),
-    Far(HashMap<u64, u32, FastHash>),
+    Dense(u64, Vec<u32>),
+    Sparse(HashMap<u64, u32, FastHash>),
 }
 
-impl Names {
+impl IdTable {
     /// Room for these names.
-    pub(super) fn of(names: impl Iterator<Item = u64>) -> Self {
+    pub(super) fn of(ids: impl Iterator<Item = u64>) -> Self {
         let (mut least, mut most, mut count) = (u64::MAX, 0, 0);
-        for name in names {
-            least = least.min(name);
-            most = most.max(name);
+        for id in ids {
+            least = least.min(id);
+            most = most.max(id);
             count += 1;
         }
         let range = most.saturating_sub(least);
         if count == 0 {
-            Names::Near(0, Vec::new())
+            IdTable::Dense(0, Vec::new())
         } else if range <= count * 4 + 64 {
-            Names::Near(least, vec![NONE; range as usize + 1])
+            IdTable::Dense(least, vec![NONE; range as usize + 1])
         } else {
-            Names::Far(HashMap::with_capacity_and_hasher(count as usize, FastHash::default()))
+            IdTable::Sparse(HashMap::with_capacity_and_hasher(count as usize, FastHash::default()))
         }
     }
 
     /// Gives a number to one of the names that there is room for; false if it had one.
-    pub(super) fn add(&mut self, name: u64, number: u32) -> bool {
+    pub(super) fn add(&mut self, id: u64, number: u32) -> bool {
         match self {
-            Names::Near(least, table) => {
-                let entry = &mut table[(name - *least) as usize];
+            IdTable::Dense(least, table) => {
+                let entry = &mut table[(id - *least) as usize];
                 let new = *entry == NONE;
                 *entry = number;
                 new
             }
-            Names::Far(map) => map.insert(name, number).is_none(),
+            IdTable::Sparse(map) => map.insert(id, number).is_none(),
         }
     }
 
     /// The number of a name, if it has one.
-    pub(super) fn get(&self, name: u64) -> Option<u32> {
+    pub(super) fn get(&self, id: u64) -> Option<u32> {
         match self {
-            Names::Near(least, table) => {
-                let at = usize::try_from(name.checked_sub(*least)?).ok()?;
+            IdTable::Dense(least, table) => {
+                let at = usize::try_from(id.checked_sub(*least)?).ok()?;
                 table.get(at).copied().filter(|&number| number != NONE)
             }
-            Names::Far(map) => map.get(&name).copied(),
+            IdTable::Sparse(map) => map.get(&id).copied(),
         }
     }
 }
@@ -73,7 +73,7 @@ pub(super) fn in_order(mut marks: Vec<(u32, u32)>) -> Vec<(u32, u32)> {
         line[(position - least) as usize] = *what;
     }
     marks.clear();
-    let stands = line.into_iter().zip(least..=most).filter(|(what, _)| *what != NONE);
-    marks.extend(stands.map(|(what, position)| (position, what)));
+    let location = line.into_iter().zip(least..=most).filter(|(what, _)| *what != NONE);
+    marks.extend(location.map(|(what, position)| (position, what)));
     marks
 }

@@ -24,7 +24,7 @@ use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
 
 use crate::hash::FastHash;
-use crate::model::{Blindness, Call, Effect};
+use crate::model::{Call, Effect, StateDependence};
 use crate::models::register::{RegisterInput, RegisterOutput, is_read_only};
 
 type RegisterCall<V> = Call<RegisterInput<V>, RegisterOutput<V>>;
@@ -37,8 +37,8 @@ pub(crate) fn settle<V: Clone + Eq + Hash>(initial: &V, calls: &mut Vec<Register
     if calls.iter().all(|call| call.ret.is_some()) {
         return;
     }
-    leave_out_unnoticed(calls);
-    date_noticed(initial, calls);
+    drop_unobserved(calls);
+    infer_returns(initial, calls);
 }
 
 /// Values that at most one operation leaves, or for the first value none: once the register holds
@@ -51,24 +51,24 @@ pub(crate) fn last_needs<V: Clone + Eq + Hash>(initial: &V, calls: &[RegisterCal
             *last = call.call.max(*last);
         }
     }
-    let mut makers: HashMap<&V, usize, FastHash> = HashMap::default();
-    makers.insert(initial, 1);
-    for value in calls.iter().filter_map(leaves) {
-        *makers.entry(value).or_default() += 1;
+    let mut writers: HashMap<&V, usize, FastHash> = HashMap::default();
+    writers.insert(initial, 1);
+    for value in calls.iter().filter_map(written_value) {
+        *writers.entry(value).or_default() += 1;
     }
-    let once = needs.into_iter().filter(|(value, _)| makers.get(value).is_some_and(|&n| n <= 1));
+    let once = needs.into_iter().filter(|(value, _)| writers.get(value).is_some_and(|&n| n <= 1));
     once.map(|(value, last)| (value.clone(), last)).collect()
 }
 
 /// Writes are blind, and idle if nobody can find their value.
-pub(crate) fn blind_and_idle<V: Clone + Eq + Hash>(calls: &[RegisterCall<V>]) -> Vec<Blindness> {
+pub(crate) fn blind_and_idle<V: Clone + Eq + Hash>(calls: &[RegisterCall<V>]) -> Vec<StateDependence> {
     // A failed cas that counts finds any value but one.
-    let all_noticed = calls.iter().any(|call| call.output == Some(RegisterOutput::Mismatch));
+    let all_observed = calls.iter().any(|call| call.output == Some(RegisterOutput::Mismatch));
     let found: HashSet<&V, FastHash> = calls.iter().filter_map(finds).collect();
     let blindness = |call: &RegisterCall<V>| match &call.input {
-        RegisterInput::Write(value) if all_noticed || found.contains(value) => Blindness::Blind,
-        RegisterInput::Write(_) => Blindness::Idle,
-        _ => Blindness::Sees,
+        RegisterInput::Write(value) if all_observed || found.contains(value) => StateDependence::Blind,
+        RegisterInput::Write(_) => StateDependence::Idle,
+        _ => StateDependence::Sees,
     };
     calls.iter().map(blindness).collect()
 }
@@ -89,17 +89,17 @@ pub(crate) fn effect<V: Clone + Eq>(
 pub(crate) fn tells_of<V: Clone>(
     input: &RegisterInput<V>,
     output: Option<&RegisterOutput<V>>,
-    told: &mut Vec<V>,
+    states: &mut Vec<V>,
 ) {
     match (input, output) {
         (RegisterInput::Cas { from: value, .. }, _)
-        | (RegisterInput::Read, Some(RegisterOutput::Holds(value))) => told.push(value.clone()),
+        | (RegisterInput::Read, Some(RegisterOutput::Holds(value))) => states.push(value.clone()),
         _ => {}
     }
 }
 
 /// The value that the operation leaves if it takes effect; `None` if it changes nothing.
-fn leaves<V: Eq>(call: &RegisterCall<V>) -> Option<&V> {
+fn written_value<V: Eq>(call: &RegisterCall<V>) -> Option<&V> {
     if is_read_only(&call.input, call.output.as_ref()) {
         return None;
     }
@@ -120,27 +120,28 @@ fn finds<V: Eq>(call: &RegisterCall<V>) -> Option<&V> {
     }
 }
 
-fn leave_out_unnoticed<V: Clone + Eq + Hash>(calls: &mut Vec<RegisterCall<V>>) {
+fn drop_unobserved<V: Clone + Eq + Hash>(calls: &mut Vec<RegisterCall<V>>) {
     if calls.iter().any(|call| call.output == Some(RegisterOutput::Mismatch)) {
         return;
     }
-    let mut looks: HashMap<&V, usize, FastHash> = HashMap::default();
+    let mut observers: HashMap<&V, usize, FastHash> = HashMap::default();
     for value in calls.iter().filter_map(finds) {
-        *looks.entry(value).or_default() += 1;
+        *observers.entry(value).or_default() += 1;
     }
     let mut open: Vec<usize> = (0..calls.len()).filter(|&at| calls[at].ret.is_none()).collect();
     let mut left_out = vec![false; calls.len()];
     loop {
         let before = open.len();
         open.retain(|&at| {
-            let noticed = leaves(&calls[at]).is_some_and(|v| looks.get(v).is_some_and(|&n| n > 0));
-            if !noticed {
+            let observed =
+                written_value(&calls[at]).is_some_and(|v| observers.get(v).is_some_and(|&n| n > 0));
+            if !observed {
                 left_out[at] = true;
-                if let Some(count) = finds(&calls[at]).and_then(|v| looks.get_mut(v)) {
+                if let Some(count) = finds(&calls[at]).and_then(|v| observers.get_mut(v)) {
                     *count -= 1;
                 }
             }
-            noticed
+            observed
         });
         if open.len() == before {
             break;
@@ -153,12 +154,12 @@ fn leave_out_unnoticed<V: Clone + Eq + Hash>(calls: &mut Vec<RegisterCall<V>>) {
     });
 }
 
-fn date_noticed<V: Clone + Eq + Hash>(initial: &V, calls: &mut [RegisterCall<V>]) {
+fn infer_returns<V: Clone + Eq + Hash>(initial: &V, calls: &mut [RegisterCall<V>]) {
     // For each value the only operation that leaves it, or None if there are several.
-    let mut makers: HashMap<V, Option<usize>, FastHash> = HashMap::default();
+    let mut writers: HashMap<V, Option<usize>, FastHash> = HashMap::default();
     for (at, call) in calls.iter().enumerate() {
-        if let Some(value) = leaves(call) {
-            makers.entry(value.clone()).and_modify(|maker| *maker = None).or_insert(Some(at));
+        if let Some(value) = written_value(call) {
+            writers.entry(value.clone()).and_modify(|writer| *writer = None).or_insert(Some(at));
         }
     }
     let certain = calls.iter().filter(|call| call.ret.is_some());
@@ -167,8 +168,8 @@ fn date_noticed<V: Clone + Eq + Hash>(initial: &V, calls: &mut [RegisterCall<V>]
     // The earliest first, so that few dates are corrected.
     seen.sort_by_key(|(_, by)| std::cmp::Reverse(*by));
     while let Some((value, by)) = seen.pop() {
-        let Some(&Some(maker)) = makers.get(&value) else { continue };
-        let call = &mut calls[maker];
+        let Some(&Some(writer)) = writers.get(&value) else { continue };
+        let call = &mut calls[writer];
         // One that was answered has its own date. One invoked after it was seen is a violation,
         // which the search will find and explain.
         if value == *initial
@@ -179,6 +180,6 @@ fn date_noticed<V: Clone + Eq + Hash>(initial: &V, calls: &mut [RegisterCall<V>]
             continue;
         }
         call.ret = Some(by);
-        seen.extend(finds(&calls[maker]).cloned().map(|from| (from, by)));
+        seen.extend(finds(&calls[writer]).cloned().map(|from| (from, by)));
     }
 }

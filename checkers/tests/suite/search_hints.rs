@@ -9,16 +9,16 @@ use crate::text::history;
 
 /// A register that claims its first state to be needed for ever.
 #[derive(Debug)]
-struct Lying;
+struct WrongHint;
 
-impl Model for Lying {
+impl Model for WrongHint {
     type State = Value;
     type Input = RegisterInput;
     type Output = RegisterOutput;
     type Next = Option<Value>;
 
     fn name(&self) -> &str {
-        "lying"
+        "wrong-hint"
     }
     fn initial(&self) -> Value {
         Register.initial()
@@ -53,13 +53,13 @@ impl Model for Lying {
 #[test]
 fn two_searches_that_disagree_accuse_nobody() {
     let history = history("0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :read nil\n0 :ok :read 1");
-    let judgement = Linearizability::new(Lying).check(&history, &Budget::default());
-    assert_eq!(judgement.verdict, Verdict::Unknown, "{}", judgement.reason);
+    let result = Linearizability::new(WrongHint).check(&history, &Budget::default());
+    assert_eq!(result.verdict, Verdict::Unknown, "{}", result.reason);
     assert_eq!(
-        judgement.reason,
+        result.reason,
         "the two searches disagree; this is a bug of ours, please report it; 0 of 1 objects are linearizable"
     );
-    let calls = Linearizability::new(Lying).objects(&history).unwrap().remove(0).calls;
-    let answer = check_operations(&Lying, calls, &Budget::default());
+    let calls = Linearizability::new(WrongHint).objects(&history).unwrap().remove(0).calls;
+    let answer = check_operations(&WrongHint, calls, &Budget::default());
     assert!(matches!(answer, Answer::Unknown { out_of_steps: false, .. }), "{answer:?}");
 }

@@ -27,20 +27,20 @@ fn calls(seed: u64) -> Calls<Stack> {
     let clients = 2 + random.below(3) as usize;
     let different = if random.below(3) == 0 { 1_000_000 } else { 1 + random.below(4) };
     let lost = random.below(3) * 2;
-    let mut lie = random.below(2) * (60 + random.below(60));
+    let mut corrupt_at = random.below(2) * (60 + random.below(60));
     let mut stack: Vec<Value> = Vec::new();
     let mut calls: Calls<Stack> = Vec::new();
-    let mut doing: Vec<Option<(usize, bool)>> = vec![None; clients];
+    let mut pending: Vec<Option<(usize, bool)>> = vec![None; clients];
     for position in 0..200 {
         let client = random.below(clients as u64) as usize;
-        match doing[client] {
+        match pending[client] {
             None => {
                 let input = match random.below(2) {
                     0 => QueueInput::Enqueue(Value::Int(random.below(different) as i64)),
                     _ => QueueInput::Dequeue,
                 };
                 calls.push(Call { call: position, ret: None, input, output: None });
-                doing[client] = Some((calls.len() - 1, false));
+                pending[client] = Some((calls.len() - 1, false));
             }
             Some((at, false)) => {
                 calls[at].output = Some(match &calls[at].input {
@@ -48,13 +48,13 @@ fn calls(seed: u64) -> Calls<Stack> {
                         stack.push(value.clone());
                         QueueOutput::Done
                     }
-                    QueueInput::Dequeue if lie > 0 && position as u64 > lie => {
-                        lie = 0;
+                    QueueInput::Dequeue if corrupt_at > 0 && position as u64 > corrupt_at => {
+                        corrupt_at = 0;
                         QueueOutput::Value(Value::Int(random.below(different) as i64))
                     }
                     _ => stack.pop().map_or(QueueOutput::Empty, QueueOutput::Value),
                 });
-                doing[client] = Some((at, true));
+                pending[client] = Some((at, true));
             }
             Some((at, true)) => {
                 if random.below(100) < lost {
@@ -62,7 +62,7 @@ fn calls(seed: u64) -> Calls<Stack> {
                 } else {
                     calls[at].ret = Some(position);
                 }
-                doing[client] = None;
+                pending[client] = None;
             }
         }
     }

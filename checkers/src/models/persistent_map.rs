@@ -15,7 +15,7 @@ use crate::hash::FastHash;
 
 /// See the module.
 #[derive(Clone)]
-pub struct Shared<K, V>(Link<K, V>);
+pub struct PersistentMap<K, V>(Link<K, V>);
 
 type Link<K, V> = Option<Arc<Node<K, V>>>;
 
@@ -24,7 +24,7 @@ struct Node<K, V> {
     value: V,
     priority: u64,
     /// Of the entry alone.
-    own: u64,
+    entry_hash: u64,
     /// Sum over the entries of this subtree.
     hash: u64,
     len: usize,
@@ -32,9 +32,9 @@ struct Node<K, V> {
     right: Link<K, V>,
 }
 
-impl<K, V> Default for Shared<K, V> {
+impl<K, V> Default for PersistentMap<K, V> {
     fn default() -> Self {
-        Shared(None)
+        PersistentMap(None)
     }
 }
 
@@ -50,13 +50,20 @@ fn hash<K, V>(link: &Link<K, V>) -> u64 {
     link.as_ref().map_or(0, |node| node.hash)
 }
 
-fn node<K, V>(key: K, value: V, priority: u64, own: u64, left: Link<K, V>, right: Link<K, V>) -> Link<K, V> {
-    let hash = own.wrapping_add(hash(&left)).wrapping_add(hash(&right));
+fn node<K, V>(
+    key: K,
+    value: V,
+    priority: u64,
+    entry_hash: u64,
+    left: Link<K, V>,
+    right: Link<K, V>,
+) -> Link<K, V> {
+    let hash = entry_hash.wrapping_add(hash(&left)).wrapping_add(hash(&right));
     let len = 1 + len(&left) + len(&right);
-    Some(Arc::new(Node { key, value, priority, own, hash, len, left, right }))
+    Some(Arc::new(Node { key, value, priority, entry_hash, hash, len, left, right }))
 }
 
-impl<K: Clone + Ord + Hash, V: Clone + Eq + Hash> Shared<K, V> {
+impl<K: Clone + Ord + Hash, V: Clone + Eq + Hash> PersistentMap<K, V> {
     /// How many entries there are.
     pub fn len(&self) -> usize {
         len(&self.0)
@@ -92,8 +99,8 @@ impl<K: Clone + Ord + Hash, V: Clone + Eq + Hash> Shared<K, V> {
         // Mixed once more: the priority must not follow the order of small numbers.
         let priority =
             (hash_of(&key) ^ 0x9e37_79b9_7f4a_7c15).wrapping_mul(0xbf58_476d_1ce4_e5b9).rotate_left(32);
-        let own = hash_of(&(priority, hash_of(&value)));
-        Shared(insert(&self.0, key, value, priority, own))
+        let entry_hash = hash_of(&(priority, hash_of(&value)));
+        PersistentMap(insert(&self.0, key, value, priority, entry_hash))
     }
 
     /// The same without `key`.
@@ -102,7 +109,7 @@ impl<K: Clone + Ord + Hash, V: Clone + Eq + Hash> Shared<K, V> {
         if self.get(key).is_none() {
             return self.clone();
         }
-        Shared(remove(&self.0, key))
+        PersistentMap(remove(&self.0, key))
     }
 
     /// The entry with the smallest key.
@@ -136,24 +143,24 @@ fn insert<K: Clone + Ord, V: Clone>(
     key: K,
     value: V,
     priority: u64,
-    own: u64,
+    entry_hash: u64,
 ) -> Link<K, V> {
-    let Some(top) = link else { return node(key, value, priority, own, None, None) };
+    let Some(top) = link else { return node(key, value, priority, entry_hash, None, None) };
     if (priority, &top.key) > (top.priority, &key) {
         // The key is not below: it would have had its own priority there.
         let (left, right) = split(link, &key);
-        return node(key, value, priority, own, left, right);
+        return node(key, value, priority, entry_hash, left, right);
     }
     let (left, right) = (&top.left, &top.right);
     match key.cmp(&top.key) {
-        Ordering::Equal => node(key, value, priority, own, left.clone(), right.clone()),
-        Ordering::Less => rebuilt(top, insert(left, key, value, priority, own), right.clone()),
-        Ordering::Greater => rebuilt(top, left.clone(), insert(right, key, value, priority, own)),
+        Ordering::Equal => node(key, value, priority, entry_hash, left.clone(), right.clone()),
+        Ordering::Less => rebuilt(top, insert(left, key, value, priority, entry_hash), right.clone()),
+        Ordering::Greater => rebuilt(top, left.clone(), insert(right, key, value, priority, entry_hash)),
     }
 }
 
 fn rebuilt<K: Clone, V: Clone>(top: &Node<K, V>, left: Link<K, V>, right: Link<K, V>) -> Link<K, V> {
-    node(top.key.clone(), top.value.clone(), top.priority, top.own, left, right)
+    node(top.key.clone(), top.value.clone(), top.priority, top.entry_hash, left, right)
 }
 
 fn split<K: Clone + Ord, V: Clone>(link: &Link<K, V>, key: &K) -> (Link<K, V>, Link<K, V>) {
@@ -202,20 +209,20 @@ fn same<K: Eq, V: Eq>(one: &Link<K, V>, other: &Link<K, V>) -> bool {
     }
 }
 
-impl<K: Eq, V: Eq> PartialEq for Shared<K, V> {
+impl<K: Eq, V: Eq> PartialEq for PersistentMap<K, V> {
     fn eq(&self, other: &Self) -> bool {
         same(&self.0, &other.0)
     }
 }
-impl<K: Eq, V: Eq> Eq for Shared<K, V> {}
+impl<K: Eq, V: Eq> Eq for PersistentMap<K, V> {}
 
-impl<K, V> Hash for Shared<K, V> {
+impl<K, V> Hash for PersistentMap<K, V> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write_u64(hash(&self.0));
     }
 }
 
-impl<K, V> fmt::Debug for Shared<K, V>
+impl<K, V> fmt::Debug for PersistentMap<K, V>
 where
     K: Clone + Ord + Hash + fmt::Debug,
     V: Clone + Eq + Hash + fmt::Debug,
@@ -225,7 +232,7 @@ where
     }
 }
 
-/// The entries of a [`Shared`], sorted by key.
+/// The entries of a [`PersistentMap`], sorted by key.
 pub struct Iter<'s, K, V> {
     /// Nodes still to come, each with its right subtree.
     path: Vec<&'s Node<K, V>>,
@@ -264,7 +271,7 @@ mod tests {
             (random >> 33) % n
         };
         let mut truth = BTreeMap::new();
-        let mut map: Shared<u64, u64> = Shared::default();
+        let mut map: PersistentMap<u64, u64> = PersistentMap::default();
         for round in 0..4_000 {
             let key = below(200);
             if below(5) < 3 {
@@ -281,7 +288,8 @@ mod tests {
             assert_eq!(map.last(), truth.last_key_value());
             if round % 50 == 0 {
                 assert!(map.iter().eq(truth.iter()));
-                let rebuilt = truth.iter().rev().fold(Shared::default(), |map, (k, v)| map.with(*k, *v));
+                let rebuilt =
+                    truth.iter().rev().fold(PersistentMap::default(), |map, (k, v)| map.with(*k, *v));
                 assert_eq!(map, rebuilt);
                 assert_eq!(hash_of(&map), hash_of(&rebuilt));
                 let other = rebuilt.with(1_000, 1);

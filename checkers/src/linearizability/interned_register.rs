@@ -2,36 +2,36 @@
 //! columns. It is the registers of [`models`](crate::models), with numbers for values.
 
 use super::registers::Registers;
-use super::special::register::{Act, INITIAL, RegisterOp};
-use crate::model::{Blindness, Call, DecodeError, Decoded, Effect, Footprint, Model, Recorded};
+use super::special::register::{Action, INITIAL, RegisterOp};
+use crate::model::{Call, DecodeError, Decoded, Effect, Footprint, Model, Recorded, StateDependence};
 use crate::models::footprints;
-use crate::models::indefinite;
 use crate::models::register::{self, RegisterInput, RegisterOutput};
+use crate::models::register_hints;
 use crate::value::Value;
 
 /// The name of no value.
-const NOBODYS: u64 = u64::MAX;
+const UNUSED_ID: u64 = u64::MAX;
 
 /// See the module.
 #[derive(Clone, Copy)]
-pub(super) struct NamedRegister<'r, 'h> {
+pub(super) struct InternedRegister<'r, 'h> {
     pub(super) registers: &'r Registers<'h>,
 }
 
 type Input = RegisterInput<u64>;
 type Output = RegisterOutput<u64>;
 
-impl NamedRegister<'_, '_> {
+impl InternedRegister<'_, '_> {
     /// Columns as typed calls.
     pub(super) fn calls(ops: &[RegisterOp]) -> Vec<Call<Input, Output>> {
         let call = |op: &RegisterOp| {
             let answered = op.span.answered();
             let done = answered.then_some(RegisterOutput::Done);
             let (input, output) = match op.act {
-                Act::Read => (RegisterInput::Read, answered.then_some(RegisterOutput::Holds(op.value))),
-                Act::Write => (RegisterInput::Write(op.value), done),
-                Act::Cas => (RegisterInput::Cas { from: op.from, to: op.value }, done),
-                Act::FailedCas => {
+                Action::Read => (RegisterInput::Read, answered.then_some(RegisterOutput::Holds(op.value))),
+                Action::Write => (RegisterInput::Write(op.value), done),
+                Action::Cas => (RegisterInput::Cas { from: op.from, to: op.value }, done),
+                Action::FailedCas => {
                     (RegisterInput::Cas { from: op.from, to: op.value }, Some(RegisterOutput::Mismatch))
                 }
             };
@@ -64,7 +64,7 @@ impl NamedRegister<'_, '_> {
     }
 }
 
-impl Model for NamedRegister<'_, '_> {
+impl Model for InternedRegister<'_, '_> {
     type State = u64;
     type Input = Input;
     type Output = Output;
@@ -95,27 +95,27 @@ impl Model for NamedRegister<'_, '_> {
     }
 
     fn settle(&self, calls: &mut Vec<Call<Input, Output>>) {
-        indefinite::settle(&INITIAL, calls);
+        register_hints::settle(&INITIAL, calls);
     }
 
     fn last_needs(&self, calls: &[Call<Input, Output>]) -> Vec<(u64, usize)> {
-        indefinite::last_needs(&INITIAL, calls)
+        register_hints::last_needs(&INITIAL, calls)
     }
 
-    fn blind_and_idle(&self, calls: &[Call<Input, Output>]) -> Vec<Blindness> {
-        indefinite::blind_and_idle(calls)
+    fn blind_and_idle(&self, calls: &[Call<Input, Output>]) -> Vec<StateDependence> {
+        register_hints::blind_and_idle(calls)
     }
 
     fn effect(&self, input: &Input, output: Option<&Output>) -> Effect<u64> {
-        indefinite::effect(input, output)
+        register_hints::effect(input, output)
     }
 
-    fn tells_of(&self, input: &Input, output: Option<&Output>, told: &mut Vec<u64>) {
-        indefinite::tells_of(input, output, told);
+    fn tells_of(&self, input: &Input, output: Option<&Output>, states: &mut Vec<u64>) {
+        register_hints::tells_of(input, output, states);
     }
 
     fn any_other(&self) -> Option<u64> {
-        Some(NOBODYS)
+        Some(UNUSED_ID)
     }
 
     fn describe(&self, input: &Input, output: Option<&Output>) -> String {
