@@ -1,4 +1,4 @@
-//! Check a history in ten lines: is this register linearizable?
+//! Checks whether the history of a register is linearizable.
 //!
 //! `cargo run -p checkers --example check_a_history`
 
@@ -6,7 +6,7 @@ use checkers::jsonl::{self, TornTail};
 use checkers::models::Register;
 use checkers::{Budget, Checker, Linearizability};
 
-/// Two clients. The second reads 1, although the write of 2 was answered before it asked.
+/// Process 1 reads 1, although the write of 2 completed before the read began.
 const HISTORY: &str = r#"
 {"time":10,"process":0,"type":"invoke","f":"write","value":1}
 {"time":20,"process":0,"type":"ok","f":"write","value":1}

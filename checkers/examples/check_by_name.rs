@@ -1,4 +1,5 @@
-//! Check whatever a user names: `check_by_name FILE (model NAME | checker NAME)`.
+//! Checks a file with a model or checker chosen at run time:
+//! `check_by_name FILE (model NAME | checker NAME)`.
 //!
 //! `cargo run -p checkers --example check_by_name -- history.edn model cas-register`
 
@@ -18,15 +19,15 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "model" => registry::linearizable_by_name(name),
         _ => registry::checker_by_name(name),
     };
-    let checker = checker.ok_or_else(|| format!("there is no {kind} `{name}`"))?;
+    let checker = checker.ok_or_else(|| format!("unknown {kind} `{name}`"))?;
 
     let mut head = Vec::new();
     File::open(path)?.take(DETECT_BYTES as u64).read_to_end(&mut head)?;
-    let format = formats::detect(&head, path).ok_or("a format that nobody knows")?;
+    let format = formats::detect(&head, path).ok_or("unrecognized history format")?;
     let history = formats::read(format, BufReader::new(File::open(path)?))?;
     checker.understands(&history)?;
 
-    // As many threads as there are, and an end to everything.
+    // Use all cores, and limit the length of the search.
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let budget = Budget { max_steps: 100_000_000, threads, ..Budget::default() };
     let result = check_guarded(checker.as_ref(), &history, &budget);

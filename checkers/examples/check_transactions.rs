@@ -1,4 +1,4 @@
-//! Check transactions: which isolation did the database keep?
+//! Checks which isolation levels a history of transactions satisfies.
 //!
 //! `cargo run -p checkers --example check_transactions`
 
@@ -7,7 +7,8 @@ use checkers::transactions::history::Holds;
 use checkers::transactions::{Isolation, Level, ListAppend, Promise};
 use checkers::{Budget, Checker};
 
-/// Write skew, in Jepsen's EDN: each transaction reads what the other appends to, and sees nothing.
+/// Write skew, in Jepsen's EDN: each transaction reads the key that the other appends to and finds it
+/// empty.
 const HISTORY: &str = "
 {:index 0 :time 10 :type :invoke :process 0 :f :txn :value [[:r :x nil] [:append :y 1]]}
 {:index 1 :time 11 :type :invoke :process 1 :f :txn :value [[:r :y nil] [:append :x 1]]}
@@ -22,7 +23,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let result = ListAppend { promise }.check(&history, &Budget::default());
         println!("{model}: {}. {}", result.verdict, result.reason);
     }
-    // Decided completely, whatever the anomalies are called.
+    // `Isolation` decides a level completely instead of looking for named anomalies.
     for level in [Level::Serializable, Level::SnapshotIsolation, Level::ReadAtomic] {
         let result = Isolation::new(level, Holds::Lists).check(&history, &Budget::default());
         println!("{}: {} ({})", level.name(), result.verdict, result.algorithm);

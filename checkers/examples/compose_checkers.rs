@@ -1,4 +1,4 @@
-//! Several promises of one history, each key by itself.
+//! Runs several checkers on one history, one of them separately for each key.
 //!
 //! `cargo run -p checkers --example compose_checkers`
 
@@ -6,7 +6,7 @@ use checkers::formats::{self, Format};
 use checkers::invariants::{Composition, PerKey};
 use checkers::{Budget, Checker, SetFull, registry};
 
-/// Two sets, `[key, value]`; of set 2 the acknowledged element 7 is never read again.
+/// Two sets, with values `[key, value]`. Set 2 loses the acknowledged element 7.
 const HISTORY: &str = "
 {:index 0 :time 1 :type :invoke :process 0 :f :add :value [1 5]}
 {:index 1 :time 2 :type :ok :process 0 :f :add :value [1 5]}
@@ -20,14 +20,14 @@ const HISTORY: &str = "
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let history = formats::read(Format::Edn, HISTORY.as_bytes())?;
-    let stats = registry::checker_by_name("stats").ok_or("the registry has it")?;
+    let stats = registry::checker_by_name("stats").ok_or("unknown checker `stats`")?;
     let all = Composition::new("all")
         .with_named("sets", Box::new(PerKey::new(Box::new(SetFull::default()))))
         .with_named("stats", stats);
     for (name, result) in all.judgements(&history, &Budget::default()) {
         println!("{name}: {}. {}", result.verdict, result.reason);
     }
-    // The worst of them is the verdict of all.
-    println!("together: {}", all.check(&history, &Budget::default()).verdict);
+    // The overall verdict is the worst of the individual ones.
+    println!("overall: {}", all.check(&history, &Budget::default()).verdict);
     Ok(())
 }

@@ -1,6 +1,6 @@
-//! Write a history as EDN that Elle and Knossos accept, and as our own JSON lines.
+//! Converts a history to EDN, which Elle and Knossos accept, and to Stormglass's JSON lines.
 //!
-//! `cargo run -p checkers --example convert_a_history < history.csv`, in any format that is read.
+//! `cargo run -p checkers --example convert_a_history < history.csv` (any supported format).
 
 use std::io::{self, BufRead, Write};
 
@@ -10,7 +10,7 @@ use checkers::jsonl;
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut input = io::stdin().lock();
     let first = input.fill_buf()?;
-    let format = formats::detect(first, "standard input").ok_or("no format fits")?;
+    let format = formats::detect(first, "standard input").ok_or("unrecognized history format")?;
     let history = formats::read(format, input)?;
     let mut out = Vec::new();
     edn::write_history(&mut out, &history)?;

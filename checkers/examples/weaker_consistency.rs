@@ -1,4 +1,4 @@
-//! Not linearizable: what is it then, and how far off?
+//! Checks a non-linearizable history for sequential consistency and measures its staleness.
 //!
 //! `cargo run -p checkers --example weaker_consistency`
 
@@ -21,10 +21,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let history = formats::read(Format::Edn, HISTORY.as_bytes())?;
     let linearizable = Linearizability::new(Register).check(&history, &Budget::default());
     println!("linearizable: {}. {}", linearizable.verdict, linearizable.reason);
-    // One order that keeps what each process did suffices; times say nothing.
+    // Sequential consistency needs an order that respects each process's order. It ignores real time.
     let sequential = Sequential::of_registers(Register, Scope::Whole).check(&history, &Budget::default());
     println!("sequential: {} ({})", sequential.verdict, sequential.algorithm);
-    // Two versions and 3 ms are tolerated; the measure is told in any case.
+    // Tolerate two versions and 3 ms. The measured staleness is reported for every verdict.
     let staleness = Staleness { max_k: Some(2), max_stale_ns: Some(3_000_000) };
     let result = staleness.check(&history, &Budget::default());
     println!("staleness: {}", result.verdict);

@@ -1,4 +1,4 @@
-//! Write a checker: no answer may take longer than a second.
+//! A custom checker: every successful operation must complete within one second.
 //!
 //! `cargo run -p checkers --example write_a_checker`
 
@@ -7,7 +7,7 @@ use checkers::{
     Budget, CheckResult, Checker, Event, EventType, Evidence, History, OpStatus, Process, check_guarded,
 };
 
-/// Every answered operation was answered in time.
+/// Checks that no `ok` operation exceeded a latency limit.
 struct LatencyLimit {
     limit_ns: u64,
 }
@@ -30,9 +30,9 @@ impl Checker for LatencyLimit {
                 late.push(Finding::new(history, "late", sentence, &[operation.call]));
             }
         }
-        // Nothing to judge is never `valid`.
+        // A history with nothing to check is `unknown`, never `valid`.
         let result = match (answered, late.is_empty()) {
-            (0, _) => CheckResult::unknown(algorithm, "no operation was answered"),
+            (0, _) => CheckResult::unknown(algorithm, "no operation succeeded"),
             (_, true) => CheckResult::valid(algorithm),
             (_, false) => CheckResult::invalid(algorithm, late.into_iter().map(Evidence::Finding).collect()),
         };
@@ -41,12 +41,12 @@ impl Checker for LatencyLimit {
 }
 
 fn main() -> Result<(), checkers::HistoryError> {
-    let process = Process::client(0).expect("a small number");
+    let process = Process::client(0).expect("0 is a valid process number");
     let history = History::new([
         Event::new(0, process, EventType::Invoke, "read", ()),
         Event::new(1_500_000_000, process, EventType::Ok, "read", 7),
     ])?;
-    // Guarded: were it to panic, that would be `unknown`.
+    // `check_guarded` turns a panic in the checker into `unknown`.
     let result = check_guarded(&LatencyLimit { limit_ns: 1_000_000_000 }, &history, &Budget::default());
     println!("{}: {}", result.verdict, result.reason);
     Ok(())

@@ -1,8 +1,8 @@
-//! Whether an answer belongs to its request.
+//! Checks that a response matches its request.
 //!
-//! If a client asks to write 1 and reports that it wrote 2, the history does not say what the system did. Such a
-//! history is never judged: [`Checker::understands`] refuses it, and [`Checker::check`] says `unknown`. A recorder
-//! can call [`compare`] on each answer and record a mismatch as `info`.
+//! If a client asks to write 1 and reports that it wrote 2, the history does not show what the system
+//! did. [`Checker::understands`] rejects such a history, and [`Checker::check`] returns `unknown`. A
+//! recorder can call [`compare`] on each response and record a mismatch as `info`.
 
 use std::fmt;
 
@@ -14,17 +14,17 @@ use crate::invariants::shorten;
 use crate::model::{DecodeError, Model, Recorded};
 use crate::value::Value;
 
-/// Why an answer does not belong to its request, in one sentence.
+/// A one-sentence explanation of why a response does not match its request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mismatch(Box<str>);
 
 impl Mismatch {
-    /// A mismatch with this explanation.
+    /// Creates a mismatch with the given explanation.
     pub fn new(sentence: impl Into<String>) -> Self {
         Mismatch(sentence.into().into())
     }
 
-    /// The answer breaks `rule`, which continues the words "an `ok` must".
+    /// Reports a response that breaks `rule`, which completes the phrase "an `ok` must".
     #[cold]
     pub(crate) fn breaks(rule: &str, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Self {
         let (request, answer) = (shorten(&request), shorten(&answer));
@@ -33,7 +33,7 @@ impl Mismatch {
         ))
     }
 
-    /// The same as an error about the completion at `position`.
+    /// Converts the mismatch to an error about the completion at `position`.
     pub(crate) fn at(self, position: usize) -> DecodeError {
         DecodeError { position, problem: self.0.into() }
     }
@@ -57,7 +57,7 @@ impl std::error::Error for Mismatch {}
 /// ```
 ///
 /// # Errors
-/// The first mismatch that a checker finds.
+/// Returns the first mismatch that a checker finds.
 pub fn compare(
     checkers: &[Box<dyn Checker>],
     f: &str,
@@ -75,7 +75,7 @@ pub fn compare(
     checkers.iter().try_for_each(|checker| checker.compare_answer(f, request, answer))
 }
 
-/// The answer repeats the request, or only acknowledges it.
+/// Accepts a response that repeats the request or only acknowledges it.
 #[inline]
 pub(crate) fn repeated(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
     if answer == request || answer.is_nil() || matches!(answer.as_short_text(), Some(b"ok" | b"OK")) {
@@ -84,7 +84,7 @@ pub(crate) fn repeated(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> 
     Err(Mismatch::breaks("repeat the value or have null", f, request, answer))
 }
 
-/// A model compares request and answer when it decodes them.
+/// Compares a request with its response by decoding them with `model`.
 pub(crate) fn by_model(
     model: &impl Model,
     f: &str,
@@ -102,7 +102,7 @@ pub(crate) fn by_model(
         key: None,
     };
     match model.decode(&operation) {
-        // There is no history yet, so the model's words about one would mislead.
+        // There is no history yet, so remove the references to one from the message.
         Err(DecodeError { position: 1, problem }) => {
             let problem = problem.trim_end_matches(" correct the history").trim_end_matches([',', ';']);
             Err(Mismatch::new(problem.replacen(" at event 0,", ",", 1)))
@@ -111,14 +111,15 @@ pub(crate) fn by_model(
     }
 }
 
-/// The answer has the micro-operations of the request, in their order. It may fill in what was read, and values
-/// that the request left null. A request that is null as a whole names no steps: they were chosen while it ran.
+/// Accepts a response that repeats the request's micro-operations in order. It may fill in read results
+/// and values that the request left null. A null request means that the steps were chosen while the
+/// transaction ran.
 #[inline]
 pub(crate) fn transaction(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
     if same_steps(request, answer) { Ok(()) } else { Err(other_steps(f, request, answer)) }
 }
 
-/// The test of [`transaction`], without a message.
+/// Like [`transaction`], but builds no message.
 #[inline]
 pub(crate) fn same_steps(request: ValueRef<'_>, answer: ValueRef<'_>) -> bool {
     match (request.as_list(), answer.as_list()) {

@@ -1,4 +1,4 @@
-//! When, and where, the system answered.
+//! Measures when, and on which nodes, operations succeeded.
 
 use std::collections::BTreeMap;
 
@@ -6,67 +6,66 @@ use serde::{Deserialize, Serialize};
 
 use crate::history::{History, OpStatus};
 
-/// How available a system was to its clients.
+/// The availability of a system as its clients observed it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Availability {
-    /// Operations completed in each second of the run; seconds without any are left out.
+    /// Completions in each second of the run. Seconds with no completions are omitted.
     pub seconds: Vec<Second>,
-    /// Operations by the node named in their completion, in the order of names. Those whose
-    /// completion names none, or that have none, are left out.
+    /// Completions for each node, sorted by node name. Completions that name no node are omitted.
     pub nodes: Vec<Node>,
-    /// In how much of the time something succeeded, between the first and the last event of a
-    /// client. Absent if no time passed.
+    /// The fraction of time in which operations succeeded, between the first and last client event.
+    /// `None` if no time passed.
     pub served: Option<Served>,
-    /// The longest time without an `ok`, between the first and the last event of a client.
-    /// Absent if no client did anything.
+    /// The longest period without an `ok`, between the first and last client event. `None` if there are
+    /// no client events.
     pub longest_gap: Option<Gap>,
-    /// Invocations that were never completed, not even with `info`.
+    /// The number of invocations with no completion, not even `info`.
     pub unanswered: usize,
 }
 
-/// One second of a run.
+/// The completions in one second of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Second {
-    /// Which: 0 is the first of the run.
+    /// Seconds since the start of the run.
     pub second: u64,
-    /// Completions with `ok`.
+    /// The number of `ok` completions.
     pub ok: usize,
-    /// Completions of any kind.
+    /// The number of `ok`, `fail` and `info` completions.
     pub completed: usize,
     /// `ok / completed`, from 0 to 1.
     pub share: f64,
 }
 
-/// One node, as clients saw it.
+/// The completions on one node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Node {
-    /// Its name.
+    /// The node's name in the history.
     pub node: String,
-    /// Completions with `ok`.
+    /// The number of `ok` completions.
     pub ok: usize,
-    /// Completions of any kind.
+    /// The number of `ok`, `fail` and `info` completions.
     pub completed: usize,
     /// `ok / completed`, from 0 to 1.
     pub share: f64,
 }
 
-/// How much of the time a system served.
+/// The fraction of time in which a system served requests.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Served {
-    /// Length of the intervals looked at: a second, or a tenth of one if all lasted less than ten.
+    /// The length of each interval: 1,000 ms, or 100 ms for runs shorter than 10 s.
     pub interval_ms: u64,
-    /// Share of the intervals in which something completed with `ok`, from 0 to 1.
+    /// The fraction of intervals that contain an `ok`, from 0 to 1.
     pub share: f64,
 }
 
-/// A time in which no operation completed with `ok`.
+/// A period in which no operation completed with `ok`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Gap {
-    /// The `ok` before it, or the first event of a client; ns since the run began.
+    /// The time of the preceding `ok` or the first client event, in nanoseconds since the run began.
     pub start_time: u64,
-    /// The `ok` after it, or the last event of a client; ns.
+    /// The time of the following `ok` or the last client event, in nanoseconds.
     pub end_time: u64,
-    /// Its length in milliseconds.
+    /// The length of the gap in milliseconds.
     pub length_ms: f64,
 }
 
@@ -87,7 +86,7 @@ impl Tally {
 }
 
 impl Availability {
-    /// Measures a history.
+    /// Computes the availability figures for `history`.
     pub fn of(history: &History) -> Self {
         let mut seconds: BTreeMap<u64, Tally> = BTreeMap::new();
         let mut nodes: BTreeMap<&str, Tally> = BTreeMap::new();
@@ -131,7 +130,7 @@ impl Availability {
     }
 }
 
-/// Times of the first and of the last event of a client.
+/// Returns the times of the first and last client event.
 fn client_span(history: &History) -> Option<(u64, u64)> {
     let mut clients = history.events().filter(|event| !event.process.is_nemesis());
     let first = clients.next()?.time;
@@ -141,7 +140,7 @@ fn client_span(history: &History) -> Option<(u64, u64)> {
 /// `oks` are the times of `ok` completions, in order.
 fn served((first, last): (u64, u64), oks: &[u64]) -> Option<Served> {
     let length = last - first;
-    // A short run is looked at more closely, so that there is something to count.
+    // Short runs use shorter intervals so that there are enough to count.
     let interval_ms = if length >= 10_000_000_000 { 1000 } else { 100 };
     let interval = interval_ms * 1_000_000;
     let intervals = length.div_ceil(interval);
@@ -173,7 +172,7 @@ mod tests {
     use crate::value::Value;
 
     #[test]
-    fn shares_and_gaps() {
+    fn computes_success_rates_and_longest_gap() {
         let at = |ms: u64, kind, node: Option<&str>| {
             let event = Event::new(ms * 1_000_000, Process::client(0).unwrap(), kind, "read", Value::Nil);
             Event { node: node.map(Into::into), ..event }

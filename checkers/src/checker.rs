@@ -1,4 +1,4 @@
-//! What every checker is, and what bounds it.
+//! The [`Checker`] trait and its resource limits.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -9,65 +9,70 @@ use crate::initial::State;
 use crate::model::{DecodeError, Footprint};
 use crate::verdict::CheckResult;
 
-/// Judges one promise from a history alone.
+/// Decides from a history alone whether a system kept one guarantee.
 pub trait Checker: Send + Sync {
-    /// The name under which results are filed: `linearizable`, `set-full`.
+    /// Returns the name under which results are stored, such as `linearizable` or `set-full`.
     fn name(&self) -> &str;
 
-    /// Whether the history is of a kind that this checker can judge. One that is not would be judged
-    /// `unknown`; a command line had better refuse it.
+    /// Verifies that this checker supports the operations in `history`.
+    ///
+    /// [`check`](Self::check) returns `unknown` for an unsupported history. Call this first to report it
+    /// as an input error instead.
     ///
     /// # Errors
-    /// The first event that it does not understand.
+    /// Returns an error for the first unsupported event.
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
         let _ = history;
         Ok(())
     }
 
-    /// Whether `answer`, the value of an `ok`, can belong to an invocation of `f` with the value `request`. This does
-    /// not ask whether the system was right to give it. See [`answers`](crate::answers).
+    /// Verifies that `answer`, the value of an `ok`, matches an invocation of `f` with the value
+    /// `request`. It does not check whether the system behaved correctly. See
+    /// [`answers`](crate::answers).
     ///
     /// # Errors
-    /// The answer is about another key, value or step, or has the wrong shape.
+    /// Fails if the response refers to another key, value or step, or has the wrong shape.
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
         let _ = (f, request, answer);
         Ok(())
     }
 
-    /// The kind of state that it assumes to be empty at the start; `None` if no [initial state](crate::initial) can
-    /// be given.
+    /// Returns the kind of state that the checker assumes to be empty at the start, or `None` if it does
+    /// not support an [initial state](crate::initial).
     fn state(&self) -> Option<State> {
         None
     }
 
-    /// Whether what it finds wrong may yet come right, so that it can be judged only when all is over.
+    /// Returns whether the checker needs the complete history, because later events can resolve an
+    /// apparent violation.
     fn needs_the_end(&self) -> bool {
         false
     }
 
-    /// Whether the operation changes nothing, whatever was answered, so that a history without it says less and nothing
-    /// else. Never to know is always right.
+    /// Returns whether the operation is read-only whatever its result, so that removing it from a
+    /// history only removes information. `false` is always safe.
     fn changes_nothing(&self, _operation: &Operation<'_>) -> bool {
         false
     }
 
-    /// The values that the operation found and wrote, by which a counterexample leaves out unrelated
-    /// operations. `None` is always right.
+    /// Returns the values that the operation observed and wrote. Shrinking uses them to drop unrelated
+    /// operations from a counterexample. `None` is always safe.
     fn footprint(&self, _operation: &Operation<'_>) -> Option<Footprint> {
         None
     }
 
-    /// Whether it matters which process an operation is of, beside the order in which things happened. To say yes is
-    /// always right.
+    /// Returns whether the verdict can depend on which process ran an operation. `true` is always safe.
     fn knows_processes(&self) -> bool {
         true
     }
 
-    /// The judgement. Must return within the budget, with `unknown` if it ends first.
+    /// Checks `history`. An implementation must stay within `budget` and return `unknown` if it runs
+    /// out.
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult;
 }
 
-/// Runs a checker; a panic in it is `unknown`, never a verdict about the system under test.
+/// Runs a checker and turns a panic into `unknown`, so that a checker bug is not blamed on the system
+/// under test.
 pub fn check_guarded(checker: &dyn Checker, history: &History, budget: &Budget<'_>) -> CheckResult {
     catch_unwind(AssertUnwindSafe(|| checker.check(history, budget))).unwrap_or_else(|panic| {
         let message = panic
@@ -79,22 +84,23 @@ pub fn check_guarded(checker: &dyn Checker, history: &History, budget: &Budget<'
     })
 }
 
-/// Bounds on a search. The library has no clock: whoever has one says when time is up, through
-/// [`Budget::stop`].
+/// Resource limits for a check. The library has no clock; use [`Budget::stop`] for a time limit.
 #[derive(Clone, Copy)]
 pub struct Budget<'a> {
-    /// How many states a search may visit, over all keys. Evidence for a violation may take as many again.
+    /// The maximum number of search steps across all keys. Explaining a violation may take as many
+    /// again.
     pub max_steps: u64,
-    /// How many bytes the caches of a search may hold, over all keys.
+    /// The maximum size of the search caches in bytes, across all keys.
     pub max_bytes: usize,
-    /// How many threads may work at once; at least 1.
+    /// The maximum number of threads, at least 1.
     pub threads: usize,
-    /// Asked every few thousand steps: the reason to stop now (`time limit of 60 s`), if any.
+    /// Polled every few thousand steps. Return a reason, such as `time limit of 60 s`, to cancel the
+    /// check.
     pub stop: Option<&'a (dyn Fn() -> Option<String> + Sync)>,
 }
 
 impl Default for Budget<'_> {
-    /// One thread, a thousand million steps, 2 GiB, no stop.
+    /// One thread, one billion steps, 2 GiB and no cancellation.
     fn default() -> Self {
         Budget { max_steps: 1_000_000_000, max_bytes: 2 << 30, threads: 1, stop: None }
     }

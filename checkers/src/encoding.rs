@@ -1,18 +1,18 @@
-//! Values written one after the other into bytes: how a [`History`](crate::History) stores what a
-//! million operations carry, without an allocation for each.
+//! The binary encoding of values. A [`History`](crate::History) stores all its values in one buffer to
+//! avoid an allocation for each.
 //!
-//! The encoding is canonical: two values are equal if and only if their bytes are. So a table of
-//! keys or of written values hashes and compares bytes, and never builds a [`Value`].
+//! The encoding is canonical: two values are equal if and only if their bytes are. Lookup tables can
+//! therefore hash and compare bytes without building a [`Value`].
 //!
-//! | first byte | what follows |
+//! | tag byte | content |
 //! |---|---|
 //! | 0, 1, 2 | nil, false, true |
-//! | 3, 4, 5 | an integer in 2, 4, 8 bytes, little endian, where fewer do not suffice |
+//! | 3, 4, 5 | a little-endian integer in 2, 4 or 8 bytes, using the shortest form that fits |
 //! | 6 | a float in 8 bytes |
-//! | 7, 8 | text: its length in 1 or 4 bytes, then UTF-8 |
+//! | 7, 8 | a string: its length in 1 or 4 bytes, then UTF-8 |
 //! | 9, 10 | a list: length in bytes and number of elements, each in 1 or in 4 bytes, then the elements |
-//! | 11, 12 | a map: the same with entries, sorted by key |
-//! | 48 and above | the integer that is 64 less: −16 to 191 |
+//! | 11, 12 | a map: like a list, with entries sorted by key |
+//! | 48 and above | an inline integer equal to the tag minus 64: −16 to 191 |
 
 use std::fmt;
 
@@ -42,52 +42,52 @@ const LIST_LONG: u8 = 10;
 const MAP: u8 = 11;
 const MAP_LONG: u8 = 12;
 const FIRST_INLINE: u8 = 48;
-/// What the first byte of an inline integer is more than the integer.
+/// Added to an inline integer to get its tag byte.
 const INLINE_BIAS: i64 = 64;
 const SHORT_HEADER: usize = 3;
 const LONG_HEADER: usize = 9;
 
-/// A value where it lies on a tape. Equal if the values are equal.
+/// A borrowed, encoded value. Comparison and hashing use the content.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ValueRef<'t>(&'t [u8]);
 
-/// Which kind of value, with its content. See [`ValueRef::view`].
+/// The top level of a decoded value. See [`ValueRef::view`].
 #[derive(Clone, Debug)]
 pub enum View<'t> {
-    /// Absent.
+    /// No value; JSON `null`.
     Nil,
-    /// A truth value.
+    /// A boolean.
     Bool(bool),
-    /// An integer.
+    /// A 64-bit signed integer.
     Int(i64),
-    /// A number with a fraction, or beyond 2^53.
+    /// A number that has a fractional part or exceeds 2^53.
     Float(f64),
-    /// Text.
+    /// A UTF-8 string.
     Str(&'t str),
-    /// A list.
+    /// The elements of a list.
     List(Items<'t>),
-    /// Entries, sorted by key.
+    /// The entries of a map, sorted by key.
     Map(Entries<'t>),
 }
 
 impl ValueRef<'static> {
-    /// Absent.
+    /// The encoded form of [`Value::Nil`].
     pub const NIL: ValueRef<'static> = ValueRef(&[NIL]);
 }
 
 impl<'t> ValueRef<'t> {
-    /// The value in `bytes`, which must be exactly one.
+    /// Wraps `bytes`, which must hold exactly one encoded value. Empty input is nil.
     pub(crate) fn new(bytes: &'t [u8]) -> Self {
         debug_assert!(bytes.is_empty() || length(bytes) == bytes.len());
         if bytes.is_empty() { ValueRef(&[NIL]) } else { ValueRef(bytes) }
     }
 
-    /// The encoded value: equal for equal values, so it can stand for the value in a table.
+    /// Returns the canonical encoding, which is suitable as a lookup key.
     pub fn as_bytes(self) -> &'t [u8] {
         self.0
     }
 
-    /// What it is.
+    /// Decodes the top level of the value for pattern matching.
     pub fn view(self) -> View<'t> {
         let bytes = self.0;
         match bytes[0] {
@@ -101,12 +101,12 @@ impl<'t> ValueRef<'t> {
         }
     }
 
-    /// Whether it is absent.
+    /// Returns whether the value is nil.
     pub fn is_nil(self) -> bool {
         self.0[0] == NIL
     }
 
-    /// The integer, if this is one.
+    /// Returns the integer, or `None` for any other type.
     #[inline]
     pub fn as_int(self) -> Option<i64> {
         let bytes = self.0;
@@ -119,7 +119,7 @@ impl<'t> ValueRef<'t> {
         }
     }
 
-    /// The text, if this is text.
+    /// Returns the string, or `None` for any other type.
     pub fn as_str(self) -> Option<&'t str> {
         let text = match self.0[0] {
             STR => &self.0[2..],
@@ -129,7 +129,7 @@ impl<'t> ValueRef<'t> {
         std::str::from_utf8(text).ok()
     }
 
-    /// The bytes of a text of at most 255 bytes.
+    /// Returns the bytes of a string of at most 255 bytes, without UTF-8 validation.
     #[inline]
     pub(crate) fn as_short_text(self) -> Option<&'t [u8]> {
         match self.0 {
@@ -138,12 +138,12 @@ impl<'t> ValueRef<'t> {
         }
     }
 
-    /// A quick test that this equals `other`, or that both are short triples which differ only where `other` ends
-    /// with nil.
+    /// Returns whether this equals `other`, or both are short triples that differ only in a last element
+    /// that is nil in `other`.
     #[inline]
     pub(crate) fn fills(self, other: ValueRef<'_>) -> bool {
         if let ([LIST, _, 3, filled @ ..], [LIST, _, 3, head @ .., NIL]) = (self.0, other.0) {
-            // A last byte of zero may also be the end of a number.
+            // A trailing zero byte can also be the end of a number.
             let first = length(head);
             if first + length(&head[first..]) == head.len() {
                 return filled.starts_with(head);
@@ -152,7 +152,7 @@ impl<'t> ValueRef<'t> {
         self.0 == other.0
     }
 
-    /// The truth value, if this is one.
+    /// Returns the boolean, or `None` for any other type.
     pub fn as_bool(self) -> Option<bool> {
         match self.0[0] {
             FALSE => Some(false),
@@ -161,7 +161,7 @@ impl<'t> ValueRef<'t> {
         }
     }
 
-    /// The elements, if this is a list.
+    /// Returns the elements of a list, or `None` for any other type.
     #[inline]
     pub fn as_list(self) -> Option<Items<'t>> {
         match self.0[0] {
@@ -173,7 +173,7 @@ impl<'t> ValueRef<'t> {
         }
     }
 
-    /// The two halves of a list of length two.
+    /// Returns the elements of a two-element list.
     #[inline]
     pub fn as_pair(self) -> Option<(ValueRef<'t>, ValueRef<'t>)> {
         let mut items = self.as_list()?;
@@ -183,17 +183,17 @@ impl<'t> ValueRef<'t> {
         Some((items.next()?, items.next()?))
     }
 
-    /// The second half of a list of length two whose first half is `first`.
+    /// Returns the second element of a two-element list whose first element is `first`.
     #[inline]
     pub fn paired_with(self, first: ValueRef<'_>) -> Option<ValueRef<'t>> {
-        // No value is the beginning of another one, so equal bytes suffice.
+        // The encoding is prefix-free, so comparing bytes is enough.
         match self.0 {
             [LIST, _, 2, rest @ ..] => rest.strip_prefix(first.0).map(ValueRef),
             _ => self.as_pair().filter(|(one, _)| *one == first).map(|(_, second)| second),
         }
     }
 
-    /// The three parts of a list of length three.
+    /// Returns the elements of a three-element list.
     #[inline]
     pub fn as_triple(self) -> Option<(ValueRef<'t>, ValueRef<'t>, ValueRef<'t>)> {
         let mut items = self.as_list()?;
@@ -203,7 +203,7 @@ impl<'t> ValueRef<'t> {
         Some((items.next()?, items.next()?, items.next()?))
     }
 
-    /// The entries, sorted by key, if this is a map.
+    /// Returns the entries of a map, sorted by key, or `None` for any other type.
     pub fn as_map(self) -> Option<Entries<'t>> {
         let (rest, count) = match self.0[0] {
             MAP => (&self.0[SHORT_HEADER..], u32::from(self.0[2])),
@@ -213,12 +213,12 @@ impl<'t> ValueRef<'t> {
         Some(Entries(Items { rest, left: count * 2 }))
     }
 
-    /// The value of a key that is text, if this is a map that has it.
+    /// Looks up a string key in a map.
     pub fn get(self, key: &str) -> Option<ValueRef<'t>> {
         self.as_map()?.find(|(name, _)| name.as_str() == Some(key)).map(|(_, value)| value)
     }
 
-    /// A value that stands for itself.
+    /// Decodes into an owned [`Value`].
     pub fn to_value(self) -> Value {
         match self.view() {
             View::Nil => Value::Nil,
@@ -247,7 +247,7 @@ impl PartialEq<Value> for ValueRef<'_> {
     }
 }
 
-/// Compact JSON, as a [`Value`] is written.
+/// Formats as compact JSON, like [`Value`].
 impl fmt::Display for ValueRef<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.to_value().fmt(f)
@@ -279,7 +279,7 @@ impl Serialize for ValueRef<'_> {
                 for (key, value) in entries {
                     match key.as_str() {
                         Some(text) => map.serialize_entry(text, &value)?,
-                        // JSON has no other keys; EDN does, and a key must not be lost.
+                        // EDN allows non-string keys and JSON does not, so convert them to strings.
                         None => map.serialize_entry(&key.to_string(), &value)?,
                     }
                 }
@@ -289,7 +289,7 @@ impl Serialize for ValueRef<'_> {
     }
 }
 
-/// The elements of a list, one after the other.
+/// An iterator over the elements of an encoded list.
 #[derive(Clone)]
 pub struct Items<'t> {
     rest: &'t [u8],
@@ -297,8 +297,8 @@ pub struct Items<'t> {
 }
 
 impl<'t> Items<'t> {
-    /// The encoded elements that are left, one after the other. A list begins with the elements of
-    /// another exactly when its bytes begin with those of the other.
+    /// Returns the encoding of the remaining elements. One list is a prefix of another exactly when
+    /// these bytes are.
     pub(crate) fn as_bytes(&self) -> &'t [u8] {
         self.rest
     }
@@ -327,7 +327,7 @@ impl fmt::Debug for Items<'_> {
     }
 }
 
-/// The entries of a map, sorted by key.
+/// An iterator over the entries of an encoded map, sorted by key.
 #[derive(Clone)]
 pub struct Entries<'t>(Items<'t>);
 
@@ -350,7 +350,7 @@ impl fmt::Debug for Entries<'_> {
     }
 }
 
-/// The `N` bytes behind the first.
+/// Returns the `N` bytes after the tag.
 #[inline]
 fn fixed<const N: usize>(bytes: &[u8]) -> [u8; N] {
     let mut out = [0; N];
@@ -358,7 +358,7 @@ fn fixed<const N: usize>(bytes: &[u8]) -> [u8; N] {
     out
 }
 
-/// How many bytes the first value in `bytes` has.
+/// Returns the encoded length of the first value in `bytes`.
 #[inline]
 fn length(bytes: &[u8]) -> usize {
     match bytes[0] {

@@ -1,4 +1,4 @@
-//! Events: what the recorder writes, one per invocation, completion and fault.
+//! Events: one record for each invocation, completion and fault.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
@@ -11,14 +11,14 @@ use serde::{Deserialize, Serialize};
 use crate::encoding::ValueRef;
 use crate::value::Value;
 
-/// A short name that occurs again and again: a function (`read`) or a node (`n2`).
+/// A cheaply cloned name of a function (`read`) or a node (`n2`).
 ///
-/// One pointer wide, because every event of a history carries two of them.
+/// It is one pointer wide because every event carries two names.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Name(Arc<Box<str>>);
 
 impl Name {
-    /// The text of the name.
+    /// Returns the name as a string slice.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -66,30 +66,30 @@ impl fmt::Display for Name {
     }
 }
 
-/// Who invokes: a client process, or the nemesis.
+/// The source of an event: a client process or the nemesis.
 ///
-/// A client process is a single thread of control: it has at most one operation outstanding, and
-/// after an `info` completion it is never heard of again.
+/// A client process is a single thread of control. It has at most one outstanding operation and invokes
+/// nothing after an `info` completion.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Process(u32);
 
 impl Process {
-    /// The injector of faults. Its events bracket faults and are not operations.
+    /// The fault injector. Its events mark the start and end of faults and are not operations.
     pub const NEMESIS: Process = Process(u32::MAX);
     /// The largest number a client process can have.
     pub const MAX_CLIENT: u32 = u32::MAX - 1;
 
-    /// The client process of this number; `None` above [`Process::MAX_CLIENT`].
+    /// Returns the client process with this number, or `None` above [`Process::MAX_CLIENT`].
     pub fn client(number: u64) -> Option<Self> {
         u32::try_from(number).ok().filter(|n| *n <= Self::MAX_CLIENT).map(Process)
     }
 
-    /// The number of a client process; `None` for the nemesis.
+    /// Returns the number of a client process, or `None` for the nemesis.
     pub fn number(self) -> Option<u32> {
         (self != Self::NEMESIS).then_some(self.0)
     }
 
-    /// Whether this is the nemesis.
+    /// Returns whether this is [`Process::NEMESIS`].
     pub fn is_nemesis(self) -> bool {
         self == Self::NEMESIS
     }
@@ -109,22 +109,22 @@ impl fmt::Debug for Process {
     }
 }
 
-/// What an event says of its operation; Jepsen's meaning exactly.
+/// The type of an event, with the same meaning as in Jepsen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum EventType {
     /// The operation begins.
     Invoke,
-    /// It happened.
+    /// The operation took effect.
     Ok,
-    /// It certainly did not happen, and never will.
+    /// The operation did not take effect and never will.
     Fail,
-    /// It may have happened, may happen at any later time, or never.
+    /// The outcome is unknown: the operation may take effect at any time after its invocation, or never.
     Info,
 }
 
 impl EventType {
-    /// The word in which histories say it.
+    /// Returns the name used in history files.
     pub fn as_str(self) -> &'static str {
         match self {
             EventType::Invoke => "invoke",
@@ -135,41 +135,41 @@ impl EventType {
     }
 }
 
-/// One line of a history, on its own: what a recorder writes and a generator sees. A
-/// [`History`](crate::History) keeps its events more densely, and shows them as [`EventRef`]s.
+/// An owned event, as recorders and generators use it. A [`History`](crate::History) stores events more
+/// compactly and returns them as [`EventRef`]s.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Event {
     /// Nanoseconds since the run began, on a monotonic clock.
     pub time: u64,
-    /// Who.
+    /// The client process, or the nemesis.
     pub process: Process,
-    /// What of the operation.
+    /// Whether the event invokes or completes an operation.
     pub event_type: EventType,
-    /// Which function of the system: `read`, `write`, `partition`.
+    /// The function name, such as `read`, `write` or `partition`.
     pub f: Name,
-    /// Argument of an invocation, result of an `ok`.
+    /// The argument of an invocation or the result of an `ok`.
     pub value: Value,
-    /// The node that the client spoke to.
+    /// The node that the client contacted.
     pub node: Option<Name>,
-    /// What few events have, kept apart so that the many stay small.
+    /// Rarely used fields, boxed to keep events small.
     pub extra: Option<Box<Extra>>,
 }
 
-/// The rare parts of an [`Event`].
+/// The rarely used fields of an [`Event`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Extra {
-    /// Why a `fail` or an `info` is one.
+    /// The error behind a `fail` or `info`.
     pub error: Option<Value>,
-    /// Of a fault: `installed`, `skipped` or `indeterminate`.
+    /// For a fault: `installed`, `skipped` or `indeterminate`.
     pub outcome: Option<String>,
-    /// Of a fault: what was looked at to know the outcome.
+    /// For a fault: the observations that establish its outcome.
     pub evidence: Option<Value>,
-    /// Fields of other people's histories that mean nothing to us and are kept all the same.
+    /// Unrecognized fields of an imported history, preserved unchanged.
     pub other: BTreeMap<String, Value>,
 }
 
 impl Event {
-    /// An event with neither node nor extras.
+    /// Creates an event with no node and no extra fields.
     pub fn new(
         time: u64,
         process: Process,
@@ -180,40 +180,40 @@ impl Event {
         Event { time, process, event_type, f: f.into(), value: value.into(), node: None, extra: None }
     }
 
-    /// Whether this begins a client operation.
+    /// Returns whether the event is an invocation.
     pub fn is_invoke(&self) -> bool {
         self.event_type == EventType::Invoke
     }
 
-    /// Why it failed or is indefinite, if that was recorded.
+    /// Returns the recorded error of a `fail` or `info`.
     pub fn error(&self) -> Option<&Value> {
         self.extra.as_ref()?.error.as_ref()
     }
 }
 
-/// An event where it lies in a [`History`](crate::History). Its index is its position there.
+/// An event borrowed from a [`History`](crate::History).
 #[derive(Clone, Copy, Debug)]
 pub struct EventRef<'h> {
     /// Nanoseconds since the run began, on a monotonic clock.
     pub time: u64,
-    /// Who.
+    /// The client process, or the nemesis.
     pub process: Process,
-    /// What of the operation.
+    /// Whether the event invokes or completes an operation.
     pub event_type: EventType,
-    /// Which function of the system.
+    /// The function name, such as `read`.
     pub f: &'h Name,
-    /// The number of the function: two events of a history have one number if they have one function.
+    /// An ID for `f` that is unique within the history and faster to compare.
     pub f_number: u16,
-    /// Argument of an invocation, result of an `ok`.
+    /// The argument of an invocation or the result of an `ok`.
     pub value: ValueRef<'h>,
-    /// The node that the client spoke to.
+    /// The node that the client contacted.
     pub node: Option<&'h Name>,
-    /// What few events have.
+    /// Rarely used fields, such as the error.
     pub extra: Option<&'h Extra>,
 }
 
 impl<'h> EventRef<'h> {
-    /// The event on its own.
+    /// Returns an owned copy.
     pub fn to_event(&self) -> Event {
         Event {
             time: self.time,
@@ -226,12 +226,12 @@ impl<'h> EventRef<'h> {
         }
     }
 
-    /// Whether this begins a client operation.
+    /// Returns whether the event is an invocation.
     pub fn is_invoke(&self) -> bool {
         self.event_type == EventType::Invoke
     }
 
-    /// Why it failed or is indefinite, if that was recorded.
+    /// Returns the recorded error of a `fail` or `info`.
     pub fn error(&self) -> Option<&'h Value> {
         self.extra?.error.as_ref()
     }

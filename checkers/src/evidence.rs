@@ -1,4 +1,4 @@
-//! Evidence: why a verdict is `invalid`, as data. Another crate draws it.
+//! Structured evidence for an `invalid` verdict.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,23 +7,23 @@ use crate::event::EventType;
 use crate::history::{History, OpStatus};
 use crate::value::Value;
 
-/// A proof that a promise was broken.
+/// Proof that a guarantee was violated.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Evidence {
-    /// No order of these operations explains what was seen.
+    /// No order of the operations explains the observed results.
     Linearizability(LinearizabilityEvidence),
-    /// An element of a set met a bad end.
+    /// A set element was lost, duplicated or otherwise mishandled.
     SetElement(SetElementEvidence),
-    /// A few operations that together break a rule; what most checkers have to show.
+    /// A few operations that together violate an invariant. Most checkers use this variant.
     Finding(Finding),
-    /// Transactions that each had to come before the next, and the last before the first.
+    /// A cycle of dependencies between transactions.
     TransactionCycle(TransactionCycle),
 }
 
 impl Evidence {
-    /// The finding in one sentence that a person understands.
+    /// Returns a one-sentence summary of the violation.
     pub fn sentence(&self) -> &str {
         match self {
             Evidence::Linearizability(e) => &e.sentence,
@@ -33,7 +33,7 @@ impl Evidence {
         }
     }
 
-    /// Positions of the events that the evidence speaks of, in order.
+    /// Returns the invocation positions of the quoted operations.
     pub fn positions(&self) -> Vec<usize> {
         match self {
             Evidence::Linearizability(e) => e.window.iter().map(|op| op.call).collect(),
@@ -45,8 +45,8 @@ impl Evidence {
 }
 
 impl Evidence {
-    /// The same about the object `key` of a larger history, in which the event at each position
-    /// stands where `origin` says.
+    /// Translates evidence about the sub-history of `key` to the full history. `origin` maps the
+    /// positions.
     pub(crate) fn lifted(mut self, key: &Value, origin: impl Fn(usize) -> usize) -> Self {
         let lift = |operations: &mut [QuotedOperation]| {
             for quoted in operations {
@@ -84,39 +84,39 @@ impl Evidence {
     }
 }
 
-/// An operation as evidence quotes it: enough to read the argument without the history.
+/// A copy of an operation with enough detail to read the evidence without the history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct QuotedOperation {
     /// Position of the invocation in the history.
     pub call: usize,
-    /// Position of the completion; absent when it may act for ever.
+    /// Position of the completion, or `None` if the outcome is unknown.
     pub ret: Option<usize>,
-    /// Who, as the history names it.
+    /// The number of the client process.
     pub process: u32,
-    /// Which function.
+    /// The function name, such as `read`.
     pub f: String,
-    /// Argument, without the key.
+    /// The argument, without the key.
     pub input: Value,
-    /// Result, without the key, of an `ok`.
+    /// The result of an `ok`, without the key.
     pub output: Option<Value>,
-    /// `ok`, `fail` or `info`.
+    /// The status: `ok`, `fail` or `info`.
     pub fate: String,
-    /// When it was invoked, ns since the run began.
+    /// The invocation time in nanoseconds since the run began.
     pub call_time: u64,
-    /// When it completed, ns; absent when it never did.
+    /// The completion time in nanoseconds, or `None` if the outcome is unknown.
     pub ret_time: Option<u64>,
-    /// In words: `process 3 read 7`.
+    /// A description such as `process 3: read 7`.
     pub text: String,
 }
 
 impl QuotedOperation {
-    /// The operation invoked at `call`, with its key taken off if it has one.
+    /// Quotes the operation invoked at `call`. If `keyed` is set, the key is removed from its values.
     ///
-    /// A position that holds no invocation of a client is quoted as if it were one.
+    /// Any other event at that position is treated as an invocation.
     pub fn at(history: &History, call: usize, keyed: bool) -> Self {
         let invocation = history.get(call);
         let completion = history.partner(call).map(|at| (at, history.event(at)));
-        // An excerpt has completions alone; there each is quoted as if invoked at once.
+        // In a history without invocations, each completion is also its own invocation.
         let completion =
             completion.or(invocation.filter(|event| !event.is_invoke()).map(|event| (call, event)));
         let status = match completion.map(|(_, event)| event.event_type) {
@@ -151,58 +151,59 @@ impl QuotedOperation {
 /// A part of a history of one object that no sequential execution explains.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LinearizabilityEvidence {
-    /// The object: the key whose sub-history fails; absent when there is one object.
+    /// The key whose sub-history is invalid, or `None` if there is a single object.
     pub key: Option<Value>,
-    /// The finding in one sentence.
+    /// A one-sentence summary of the violation.
     pub sentence: String,
-    /// Call position of the first operation that cannot be placed.
+    /// Invocation position of the first operation that cannot be linearized.
     pub blocked: usize,
-    /// How many operations the longest linearizable prefix has.
+    /// The number of operations in the longest linearizable prefix.
     #[serde(default)]
     pub prefix_length: usize,
-    /// Call positions of the last of them, at most 64, in an order that works.
+    /// Invocation positions of up to 64 operations at the end of that prefix, in a valid order.
     pub prefix: Vec<usize>,
-    /// The states in which the object can be after the longest prefixes, written out.
+    /// The possible states of the object after the longest prefixes.
     pub final_states: Vec<String>,
-    /// For each way on from the final states, why it is impossible.
+    /// The reason why each continuation from the final states fails.
     pub steps: Vec<String>,
-    /// The smallest window that still fails, with the states that it may begin in. If there are no such
-    /// states, the budget of the explanation ended before one was found; these are then operations at
-    /// and around the place where the history breaks, and no proof by themselves.
+    /// The smallest window that fails from all of `window_start_states`.
+    ///
+    /// If there are no start states, the budget ran out before a window was found. This then lists
+    /// operations near the violation, which are not a proof by themselves.
     pub window: Vec<QuotedOperation>,
-    /// Call positions of those operations of the window that may take effect in it or not: without
-    /// an answer, or answered after its end, or in flight when it begins.
+    /// Invocation positions of the operations that may or may not take effect in the window: those that
+    /// are indeterminate or overlap either end.
     #[serde(default)]
     pub window_optional: Vec<usize>,
-    /// How many operations of the window are not quoted, because there are too many; the first.
+    /// The number of operations omitted from the start of a very long window.
     #[serde(default)]
     pub window_omitted: usize,
-    /// States possible at the start of the window, written out.
+    /// The possible states at the start of the window.
     pub window_start_states: Vec<String>,
 }
 
-/// A few operations that together break a rule.
+/// A few operations that together violate an invariant.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Finding {
-    /// What is wrong, by its name in the field: `lost`, `wrong-total`, `zones-overlap`.
+    /// The name of the anomaly, such as `lost` or `wrong-total`.
     pub problem: String,
-    /// The object or key that it is about; absent where there is one.
+    /// The affected key, or `None` if there is a single object.
     #[serde(default)]
     pub key: Option<Value>,
-    /// The finding in one sentence that a person understands.
+    /// A one-sentence summary of the violation.
     pub sentence: String,
-    /// The argument, a sentence per step; empty where the one sentence says all.
+    /// The reasoning, one sentence per step. Empty if the summary is enough.
     #[serde(default)]
     pub steps: Vec<String>,
-    /// What there should have been instead of what was found, in words; absent where that is not known.
+    /// A description of the expected result, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected: Option<String>,
-    /// The operations that show it, in the order of the history; as few as possible.
+    /// As few operations as show the violation, in history order.
     pub operations: Vec<QuotedOperation>,
 }
 
 impl Finding {
-    /// A finding about the operations invoked at `calls`, in any order.
+    /// Creates a finding about the operations invoked at `calls`, which need not be sorted.
     pub fn new(history: &History, problem: &str, sentence: String, calls: &[usize]) -> Self {
         let mut calls = calls.to_vec();
         calls.sort_unstable();
@@ -217,7 +218,7 @@ impl Finding {
         }
     }
 
-    /// The same, about the object `key`; `keyed` says whether values are `[key, value]`.
+    /// Sets the affected key. `keyed` means that the history's values are `[key, value]`.
     #[must_use]
     pub fn about(mut self, history: &History, key: Value, keyed: bool) -> Self {
         for quoted in &mut self.operations {
@@ -227,7 +228,7 @@ impl Finding {
         self
     }
 
-    /// The same, with an argument.
+    /// Sets the steps of the reasoning.
     #[must_use]
     pub fn because(mut self, steps: Vec<String>) -> Self {
         self.steps = steps;
@@ -235,57 +236,57 @@ impl Finding {
     }
 }
 
-/// Transactions in a circle: no order explains them.
+/// A cycle of dependencies that no order of the transactions satisfies.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TransactionCycle {
-    /// Which kind of cycle: `G-single-item-realtime`.
+    /// The name of the anomaly, such as `G-single-item-realtime`.
     pub anomaly: String,
-    /// The finding in one sentence that a person understands.
+    /// A one-sentence summary of the violation.
     pub sentence: String,
     /// The transactions in the order of the cycle; the sentences call them T1, T2, ….
     pub transactions: Vec<QuotedOperation>,
-    /// Why each had to come before the next.
+    /// The dependency from each transaction to the next.
     pub steps: Vec<TransactionStep>,
 }
 
-/// Why one transaction of a cycle had to come before the next.
+/// One dependency in a [`TransactionCycle`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TransactionStep {
-    /// Which of the transactions, counted from 0.
+    /// The index of the transaction that must come first.
     pub from: usize,
-    /// Before which.
+    /// The index of the transaction that must come second.
     pub to: usize,
-    /// `ww`, `wr`, `rw`, the same with `p` through a predicate, `process` or `realtime`.
+    /// `ww`, `wr` or `rw` (with a `p` for predicate dependencies), `process` or `realtime`.
     pub relation: String,
-    /// The key through which the data orders them.
+    /// The key that causes a data dependency.
     pub key: Option<Value>,
-    /// The version of it that was written or read.
+    /// The version of the key that was written or read.
     pub value: Option<Value>,
     /// The version that followed.
     pub next_value: Option<Value>,
-    /// In words.
+    /// A description of the dependency.
     pub sentence: String,
 }
 
-/// What went wrong with one element of a set.
+/// An anomaly that affects one element of a set.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SetElementEvidence {
-    /// The element.
+    /// The affected element.
     pub element: Value,
     /// `lost`, `stale`, `duplicated`, `never-added`, `incomparable` or `overtaken`.
     pub problem: String,
-    /// The finding in one sentence.
+    /// A one-sentence summary of the violation.
     pub sentence: String,
-    /// The operations that show it: the add, the last read with it, the first read without it.
+    /// The add, the last read that contains the element, and the first read that lacks it.
     pub operations: Vec<QuotedOperation>,
 }
 
-/// How long after one event another one was, in words; nothing where the history has no times to speak of.
+/// Formats the time between two events. Returns `None` if it is negative or negligible.
 pub(crate) fn time_between(history: &History, earlier: usize, later: usize) -> Option<String> {
     let time = |at| history.get(at).map(|event| event.time);
     let ms = time(later)?.checked_sub(time(earlier)?)? as f64 / 1e6;
     Some(match ms {
-        // Nobody could tell it from nothing.
+        // This would print as 0.00 ms.
         ms if ms < 0.005 => return None,
         ms if ms >= 1000.0 => format!("{:.1} s", ms / 1000.0),
         ms if ms >= 10.0 => format!("{ms:.0} ms"),

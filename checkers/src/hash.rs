@@ -1,16 +1,14 @@
-//! A fast hash for tables of our own numbers and values.
+//! A fast hasher for internal tables.
 //!
-//! The default hash of the standard library resists an adversary who chooses keys; it costs more
-//! than the rest of a search step. Here an adversary could only slow down a search that has a
-//! budget. The function is the one of the Firefox and rustc tables (`FxHash`) with a final mix,
-//! because hashbrown takes the top bits.
+//! The standard hasher resists adversarial keys but costs more than the rest of a search step. Here,
+//! adversarial keys could only slow down a search that has a budget. This is `FxHash`, as used by
+//! Firefox and rustc, with a final mix because hashbrown uses the top bits.
 
 use std::hash::{BuildHasherDefault, Hasher};
 
 /// For `HashMap<K, V, FastHash>`.
 pub(crate) type FastHash = BuildHasherDefault<FastHasher>;
 
-/// See the module.
 #[derive(Clone, Default)]
 pub(crate) struct FastHasher(u64);
 

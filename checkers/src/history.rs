@@ -1,5 +1,4 @@
-//! A history: events in the order in which they happened, validated once, with every completion
-//! paired to its invocation.
+//! Histories: validated sequences of events in which each completion is paired with its invocation.
 
 use std::borrow::Borrow;
 
@@ -19,42 +18,43 @@ pub use crate::compat::history::*;
 
 /// Marks a position without a partner in [`History::partners`].
 const NONE: u32 = u32::MAX;
-/// No node, in [`Head::node`].
+/// Marks an event without a node in [`Head::node`].
 const NO_NAME: u16 = u16::MAX;
-/// Below these bits of [`Head::packed`] is an offset.
+/// The bit layout of [`Head::packed`].
 const TYPE_SHIFT: u32 = 62;
 const HAS_EXTRA: u64 = 1 << 61;
 const OFFSET: u64 = HAS_EXTRA - 1;
 
 /// A validated history.
 ///
-/// Built from [`Event`]s by [`History::new`], or event by event by a [`HistoryBuilder`]; what breaks
-/// the [`Rules`] is an error, never a verdict.
+/// Build one with a [`Recorder`], from [`Event`]s with [`History::new`], or incrementally with a
+/// [`HistoryBuilder`]. Events that break the [`Rules`] cause an error, never a verdict.
 ///
-/// Kept densely: an event is 28 bytes and its value on a tape (see [`crate::encoding`]), so that a
-/// history of ten million transactions fits in the memory of a small machine.
+/// An event takes 28 bytes plus its [encoded value](crate::encoding), so ten million transactions fit in
+/// the memory of a small machine.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     heads: Vec<Head>,
-    /// For an invocation the position of its completion, for a completion that of its invocation.
+    /// Maps the position of each invocation to its completion, and vice versa.
     partners: Vec<u32>,
-    /// The values, in the order of events.
+    /// The encoded values, in event order.
     values: Vec<u8>,
     /// Names of functions and nodes.
     names: Vec<Name>,
-    /// What few events have, in the order of events.
+    /// Rarely used fields, sorted by event position.
     extras: Vec<(u32, Extra)>,
     completions_only: bool,
-    /// Of a part of a history: where each event stands in the whole. Empty for a whole.
+    /// For a sub-history, each event's position in the full history. Otherwise empty.
     origins: Vec<u32>,
     pub(crate) file: file::FileInfo,
 }
 
-/// All of an event that has a fixed size.
+/// The fixed-size part of an event.
 #[derive(Clone, Copy, Debug)]
 struct Head {
     time: u64,
-    /// From the top: type, 2 bits; whether it has an extra, 1 bit; where its value begins on the tape.
+    /// From the highest bit: the event type (2 bits), whether there is an `Extra` (1 bit), and the
+    /// offset of the value.
     packed: u64,
     process: Process,
     f: u16,
@@ -74,7 +74,7 @@ impl History {
     /// Validates `events` by [`Rules::STRICT`] and pairs them.
     ///
     /// # Errors
-    /// The first event that breaks a rule, with its position.
+    /// Returns an error for the first event that breaks a rule.
     pub fn new(events: impl IntoIterator<Item = impl Borrow<Event>>) -> Result<Self, HistoryError> {
         let mut builder = HistoryBuilder::new(Rules::STRICT);
         for event in events {
@@ -83,12 +83,16 @@ impl History {
         Ok(builder.finish())
     }
 
-    /// All events, clients' and nemesis'; the position is the index.
+    /// Iterates over all client and nemesis events in order.
     pub fn events(&self) -> impl DoubleEndedIterator<Item = EventRef<'_>> + ExactSizeIterator {
         (0..self.len()).map(|position| self.event(position))
     }
 
-    /// The event at `position`, which must be below [`len`](Self::len).
+    /// Returns the event at `position`.
+    ///
+    /// # Panics
+    ///
+    /// Panics if `position` is out of range. [`get`](Self::get) returns `None` instead.
     #[inline]
     pub fn event(&self, position: usize) -> EventRef<'_> {
         let head = &self.heads[position];
@@ -112,7 +116,7 @@ impl History {
         }
     }
 
-    /// The parts of the event at `position` that a decoder needs of millions.
+    /// Returns only the fields that a decoder needs, which is faster than [`History::event`].
     #[inline(always)]
     pub(crate) fn brief(&self, position: usize) -> Brief<'_> {
         let head = &self.heads[position];
@@ -132,7 +136,7 @@ impl History {
         }
     }
 
-    /// The event at `position`, if there is one.
+    /// Returns the event at `position`, or `None` if it is out of range.
     pub fn get(&self, position: usize) -> Option<EventRef<'_>> {
         (position < self.len()).then(|| self.event(position))
     }
@@ -142,41 +146,39 @@ impl History {
         Some(&self.extras[at].1)
     }
 
-    /// Where the event at `position` stands in the history that this is a part of; in a whole
-    /// history that is `position`. What a person is told names events so.
+    /// Maps a position in a sub-history to the full history. For a full history, returns `position`. Use
+    /// the result in messages.
     pub fn origin(&self, position: usize) -> usize {
         self.origins.get(position).map_or(position, |origin| *origin as usize)
     }
 
-    /// This is a part of a history, with its events from these positions.
+    /// Marks this as a sub-history whose events come from the positions `origins`.
     pub(crate) fn part_from(self, origins: Vec<u32>) -> Self {
         History { origins, ..self }
     }
 
-    /// Number of events.
+    /// Returns the number of events.
     pub fn len(&self) -> usize {
         self.heads.len()
     }
 
-    /// Whether nothing was recorded.
+    /// Returns whether there are no events.
     pub fn is_empty(&self) -> bool {
         self.heads.is_empty()
     }
 
-    /// Whether no client event is an invocation: an excerpt that says what happened and not when.
-    /// It has no real-time order, and its [`operations`](Self::operations) are the completions.
+    /// Returns whether the history has completions but no invocations. Such a history has no real-time
+    /// order, and its [`operations`](Self::operations) are the completions.
     pub fn completions_only(&self) -> bool {
         self.completions_only
     }
 
-    /// The number that events of the function `f` have in [`EventRef::f_number`]; `None` if there
-    /// is no such event.
+    /// Returns the [`EventRef::f_number`] of the function `f`, or `None` if the name does not occur.
     pub fn f_number(&self, f: &str) -> Option<u16> {
         self.names.iter().position(|name| name == f).map(|at| at as u16)
     }
 
-    /// Position of the completion of the invocation at `position`, or of the invocation of the
-    /// completion there.
+    /// Returns the position of the completion for an invocation, or of the invocation for a completion.
     #[inline]
     pub fn partner(&self, position: usize) -> Option<usize> {
         match self.partners.get(position) {
@@ -185,7 +187,7 @@ impl History {
         }
     }
 
-    /// The client operations, in the order of their invocations.
+    /// Iterates over the client operations in invocation order.
     pub fn operations(&self) -> impl Iterator<Item = Operation<'_>> {
         self.heads.iter().enumerate().filter_map(|(call, head)| {
             if head.process.is_nemesis() {
@@ -202,25 +204,26 @@ impl History {
         })
     }
 
-    /// The nemesis' events with their positions.
+    /// Iterates over the nemesis events with their positions.
     pub fn nemesis(&self) -> impl Iterator<Item = (usize, EventRef<'_>)> {
         self.events().enumerate().filter(|(_, event)| event.process.is_nemesis())
     }
 }
 
-/// What became of an operation.
+/// The outcome of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum OpStatus {
-    /// It happened, between invocation and completion.
+    /// The operation took effect between its invocation and its completion.
     Ok,
-    /// It did not happen.
+    /// The operation did not take effect.
     Fail,
-    /// Unanswered, or answered with `info`: at any time after the invocation, or never.
+    /// The operation is indeterminate: it completed with `info` or not at all. It may take effect at any
+    /// time after its invocation, or never.
     Info,
 }
 
 impl OpStatus {
-    /// The word in which histories and evidence say it.
+    /// Returns the name used in histories and evidence.
     pub fn as_str(self) -> &'static str {
         match self {
             OpStatus::Ok => "ok",
@@ -235,14 +238,14 @@ impl OpStatus {
 pub struct Operation<'h> {
     /// Position of the invocation.
     pub call: usize,
-    /// The invocation.
+    /// The event that started the operation.
     pub invocation: EventRef<'h>,
-    /// Position of the completion, and the completion.
+    /// The completion event and its position.
     pub completion: Option<(usize, EventRef<'h>)>,
 }
 
 impl<'h> Operation<'h> {
-    /// What became of it. An operation that the history leaves open is [`OpStatus::Info`].
+    /// Returns the outcome. An operation without a completion is [`OpStatus::Info`].
     pub fn status(&self) -> OpStatus {
         match self.completion.map(|(_, event)| event.event_type) {
             Some(EventType::Ok) => OpStatus::Ok,
@@ -251,12 +254,12 @@ impl<'h> Operation<'h> {
         }
     }
 
-    /// Who.
+    /// Returns the process that invoked the operation.
     pub fn process(&self) -> Process {
         self.invocation.process
     }
 
-    /// Position at which it had certainly ended; `None` if it may act for ever.
+    /// Returns the position of the `ok` or `fail`, or `None` if the operation is indeterminate.
     pub fn ret(&self) -> Option<usize> {
         match self.completion {
             Some((at, event)) if event.event_type != EventType::Info => Some(at),
@@ -264,7 +267,7 @@ impl<'h> Operation<'h> {
         }
     }
 
-    /// The completing event, `ok`, `fail` or `info`.
+    /// Returns the `ok`, `fail` or `info` event.
     pub fn completion_event(&self) -> Option<EventRef<'h>> {
         self.completion.map(|(_, event)| event)
     }

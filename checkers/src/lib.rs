@@ -1,27 +1,27 @@
-//! Histories of concurrent operations, and the checkers that judge them.
+//! Consistency checkers for histories of concurrent operations.
 //!
-//! Pure: no threads but those of a check, no clock, no files. A reader takes any
-//! [`BufRead`](std::io::BufRead), a check takes a [`History`] and a [`Budget`].
+//! The library uses no async runtime, clock or files, and starts threads only during a check. Readers
+//! take any [`BufRead`](std::io::BufRead). A check takes a [`History`] and a [`Budget`].
 //!
-//! Start at [`History`], then [`Checker`] and [`CheckResult`].
+//! Start with the [`guide`], or with [`History`], [`Checker`] and [`CheckResult`].
 //!
-//! | module | what lives there |
+//! | module | contents |
 //! |---|---|
-//! | [`event`], [`value`] | one line of a history |
-//! | [`encoding`] | how a history stores values |
-//! | [`history`] | events, validated and paired |
+//! | [`event`], [`value`] | events and their arguments and results |
+//! | [`encoding`] | compact storage of values |
+//! | [`history`] | recording, validating and pairing events |
 //! | [`jsonl`] | the `history.jsonl` format |
-//! | [`formats`] | other people's histories, read and written |
-//! | [`checker`] | the trait, and what bounds a check |
-//! | [`answers`] | whether an answer belongs to its request |
+//! | [`formats`] | history formats of other tools |
+//! | [`checker`] | the checker trait and its resource limits |
+//! | [`answers`] | matching responses to requests |
 //! | [`initial`] | systems that did not start empty |
-//! | [`verdict`], [`evidence`] | what a checker answers |
-//! | [`model`], [`models`] | what a register should do |
-//! | [`linearizability`] | whether there is an order that explains everything |
-//! | [`sequential`] | whether there is one that keeps what each process did |
-//! | [`staleness`] | by how many writes and milliseconds reads are behind |
-//! | [`invariants`] | sets, banks, queues, counters, logs, locks, elections: a checker for each |
-//! | [`stats`], [`availability`] | how much was answered, how fast, when and where |
+//! | [`verdict`], [`evidence`] | check results |
+//! | [`model`], [`models`] | sequential specifications: the traits and the built-in models |
+//! | [`linearizability`], [`special`] | linearizability: the general search and near-linear special cases |
+//! | [`sequential`] | sequential consistency |
+//! | [`staleness`] | how far reads lag, in versions and in time |
+//! | [`invariants`] | checkers for sets, banks, queues, counters, logs, locks and elections |
+//! | [`stats`], [`availability`] | success rates and latencies |
 //! | [`registry`] | checkers, models, consistency levels and formats by name |
 //!
 //! ```

@@ -1,7 +1,10 @@
-//! Models: what an object should do, told one operation at a time.
+//! Models: sequential specifications of objects.
 //!
-//! A model says which state follows a state when an operation takes effect there with the result
-//! that the client saw. Everything about concurrency, time and uncertainty is the checker's.
+//! A model defines how one operation changes the state and which results it may return. The checker
+//! handles concurrency and unknown outcomes.
+//!
+//! To write a model, implement [`Spec`]. Implement [`Model`] directly only if the object is
+//! nondeterministic or the search needs hints.
 
 pub(crate) mod footprint;
 
@@ -22,33 +25,38 @@ pub use footprint::{Footprint, Item};
 #[doc(hidden)]
 pub use crate::compat::models::model::*;
 
-/// The sequential behaviour of one object.
+/// The full interface between a sequential specification and the checkers. [`Spec`] is a simpler way to
+/// implement it.
+///
+/// The required methods define the behaviour. `describe`, `describe_state`, `object` and `requirement`
+/// supply the wording of evidence.
+///
+/// The other methods are *search hints*, and their defaults are always safe. The search trusts an
+/// overridden hint, so one that breaks its contract can cause a wrong verdict.
 pub trait Model: Send + Sync {
-    /// What the object holds.
+    /// The state of one object.
     type State: Clone + Eq + Hash + Debug + Send + Sync;
-    /// What a client asks for.
+    /// An operation with its arguments.
     type Input: Clone + Eq + Hash + Debug + Send + Sync;
-    /// What a client is told.
+    /// The result of an operation.
     type Output: Clone + Eq + Hash + Debug + Send + Sync;
-    /// The states that may follow a state: `Option` for a deterministic model, `Vec` for one that
-    /// leaves the system a choice.
+    /// The successors of a state: `Option` for a deterministic model, `Vec` for a nondeterministic one.
     type Next: IntoIterator<Item = Self::State>;
 
-    /// The name by which a user chooses the model.
+    /// Returns the name used in results and error messages.
     fn name(&self) -> &str;
 
-    /// What the object holds before the first operation.
+    /// Returns the state before the first operation.
     fn initial(&self) -> Self::State;
 
-    /// The states in which the object can be after `input` took effect in `state` and answered
-    /// `output`; none if that answer is impossible there.
+    /// Returns the possible states after `input` takes effect in `state` and returns `output`. Returns
+    /// no states if that result is impossible.
     ///
-    /// An `output` of `None` is an answer that nobody saw. The step then stands for the operation
-    /// *taking effect*, whatever it answered; a way to do nothing need not be given, because an
-    /// operation without an answer may always be left out.
+    /// If `output` is `None`, the result is unknown. Return the states in which the operation *took
+    /// effect*. The checker itself considers the case in which it did not.
     fn step(&self, state: &Self::State, input: &Self::Input, output: Option<&Self::Output>) -> Self::Next;
 
-    /// Whether the operation leaves every state in which it is possible as it was.
+    /// Returns whether the operation leaves the state unchanged whenever it is possible.
     ///
     /// This must hold for *all* states: writing 3 is not read-only just because the register
     /// holds 3 already.
@@ -56,52 +64,55 @@ pub trait Model: Send + Sync {
         false
     }
 
-    /// Whether `step` has any result. Override it where that is cheaper to know than the result.
+    /// Returns whether [`step`](Self::step) yields any state. Override it if that is cheaper than
+    /// computing the state.
     fn accepts(&self, state: &Self::State, input: &Self::Input, output: Option<&Self::Output>) -> bool {
         self.step(state, input, output).into_iter().next().is_some()
     }
 
-    /// The typed form of a recorded operation; `None` for one that says nothing about the object
-    /// (a read without an answer, an operation that certainly failed).
+    /// Converts a recorded operation to its typed form. Returns `None` for operations that can be
+    /// ignored, such as failures and indeterminate reads.
     ///
     /// # Errors
-    /// The model does not know the function, or its value has another shape.
+    /// Fails if the function is unsupported or a value has the wrong shape.
     fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<Self>>, DecodeError>;
 
-    /// Makes the calls on one object easier to search without changing the answer.
+    /// Simplifies the calls on one object without changing the verdict.
     ///
-    /// Allowed are only: to remove a call without `ret` that no execution needs, and to give a
-    /// call a `ret`, or an earlier one, that every execution respects. The default does nothing,
-    /// which is always right.
+    /// It may only remove an optional call that no execution needs, or set or lower a `ret` to a bound
+    /// that every execution respects.
     fn settle(&self, _calls: &mut Vec<Call<Self::Input, Self::Output>>) {}
 
-    /// States that cannot come back once they are left, each with the latest position at which a
-    /// call is invoked that certainly takes effect and needs that state.
+    /// Returns states that cannot recur, each with the last invocation position of a non-optional call
+    /// that needs it.
     ///
-    /// A search gives up an execution that leaves such a state earlier. States that may come back,
-    /// or that nobody needs, are left out; the default knows none, which is always right.
+    /// The search abandons executions that leave such a state earlier. Any state may be omitted.
     fn last_needs(&self, _calls: &[Call<Self::Input, Self::Output>]) -> Vec<(Self::State, usize)> {
         Vec::new()
     }
 
-    /// Which of `calls` are blind: possible in every state, with one and the same state after it,
-    /// and which are idle: possible in every state, and no other call can take effect in, or answer
-    /// with, the state after it unless it is blind or idle itself. An idle call in flight may be
-    /// placed just before a blind or an idle one, where nobody notices it. The default knows none,
-    /// which is always right.
+    /// Classifies each of `calls`, or returns an empty vector.
+    ///
+    /// A *blind* call is possible in every state and always produces the same state. An *idle* call is
+    /// possible in every state, and only blind or idle calls can follow it. The search linearizes
+    /// in-flight idle calls just before a blind or idle call, where they cannot be observed.
     fn blind_and_idle(&self, _calls: &[Call<Self::Input, Self::Output>]) -> Vec<StateDependence> {
         Vec::new()
     }
 
-    /// Whether this is a register, so that its histories can be decided by
-    /// [zones](crate::linearizability::special::register), and decoded at once.
+    /// Declares that the model is equivalent to a built-in register, which enables fast decoding and the
+    /// [zones test](crate::special::register).
     fn register_family(&self) -> Option<RegisterFamily> {
         None
     }
 
-    /// Whether `calls`, all those on one object, say anything of it: some call was answered as it could
-    /// not have been in every state to which these calls can lead. Where none was, any order explains
-    /// them, and a verdict would mean nothing.
+    /// Returns whether any result among the `calls` on one object depends on its state.
+    ///
+    /// If no object was observed, any order would pass, so the checker reports `unknown` instead of
+    /// `valid`. A violation is reported regardless of this method.
+    ///
+    /// The default looks for a call with a [`requirement`](Self::requirement). Failing that, it tries
+    /// each result in a sample of the states that the calls produce.
     fn observes(&self, calls: &[Call<Self::Input, Self::Output>]) -> bool {
         let observes = |call: &Call<Self::Input, Self::Output>| {
             call.output.is_some() && self.requirement(&call.input, call.output.as_ref()).is_some()
@@ -109,9 +120,10 @@ pub trait Model: Send + Sync {
         calls.iter().any(observes)
     }
 
-    /// What a near-linear checker says of the calls on one object, with its name; `None` if there is
-    /// none for these. See [`special`](crate::linearizability::special). Asked before
-    /// [`settle`](Self::settle); the history tells processes by the calls' positions.
+    /// Runs a [specialized checker](crate::special) on one object's calls. Returns its name and result,
+    /// or `None` if none applies.
+    ///
+    /// This is called before [`settle`](Self::settle). Use `history` to look up the process of a call.
     fn special(
         &self,
         _calls: &[Call<Self::Input, Self::Output>],
@@ -120,7 +132,7 @@ pub trait Model: Send + Sync {
         None
     }
 
-    /// [`special`](Self::special) for a checker that may have to search, and so needs a budget.
+    /// Like [`special`](Self::special), for a checker that searches and therefore needs a budget.
     fn special_within(
         &self,
         calls: &[Call<Self::Input, Self::Output>],
@@ -130,28 +142,28 @@ pub trait Model: Send + Sync {
         self.special(calls, history)
     }
 
-    /// The values that the operation finds and writes, in a model that starts empty and only returns what
-    /// was written. `None`, the default, is always right.
+    /// Returns the values that the operation observes and writes. Implement it only for objects that
+    /// start empty and return only values that were written.
     fn footprint(&self, _input: &Self::Input, _output: Option<&Self::Output>) -> Option<Footprint> {
         None
     }
 
-    /// The index of an answered call that found a value which no call can have written by then. Asked
-    /// once a search proves hard. `None` is always right.
+    /// Returns the index of a completed call that observed a value before any call could have written
+    /// it. This is called only if the search turns out to be hard.
     fn unwritten(&self, calls: &[Call<Self::Input, Self::Output>]) -> Option<usize> {
         footprint::first_unwritten(self, calls)
     }
 
-    /// For each of `calls` the only state in which it can take effect in any execution of all of
-    /// them, which must be one that cannot come back once it is left; `None` where that is not known.
-    /// Empty, as the default is, if nothing is known at all.
+    /// Returns, for each of `calls`, the only state in which it can take effect in a complete execution,
+    /// if known. That state must be unable to recur. The vector may be empty.
     ///
-    /// A search tries a call in no other state, and in that state no other call.
+    /// The search tries the call only in that state, and tries no other call there.
     fn only_from(&self, _calls: &[Call<Self::Input, Self::Output>]) -> Vec<Option<Self::State>> {
         Vec::new()
     }
 
-    /// The three above at once, for models that learn them together, or more.
+    /// Returns all lookahead hints at once. The default combines [`last_needs`](Self::last_needs),
+    /// [`blind_and_idle`](Self::blind_and_idle) and [`only_from`](Self::only_from).
     fn foresight(&self, calls: &[Call<Self::Input, Self::Output>]) -> SearchHints<Self::State> {
         SearchHints {
             last_needs: self.last_needs(calls),
@@ -161,55 +173,55 @@ pub trait Model: Send + Sync {
         }
     }
 
-    /// What the operation does to whatever state it finds. [`Effect::Depends`], the default, is always right.
+    /// Returns how the operation changes the state. See [`any_other`](Self::any_other).
     fn effect(&self, _input: &Self::Input, _output: Option<&Self::Output>) -> Effect<Self::State> {
         Effect::Depends
     }
 
-    /// The states in which the operation, if its [effect](Self::effect) does not depend, is possible or impossible unlike in
-    /// others; pushed onto `told`.
+    /// Appends the states that the operation distinguishes from all others, such as the value that a
+    /// read returned. Not used if its [effect](Self::effect) is [`Effect::Depends`].
     fn tells_of(&self, _input: &Self::Input, _output: Option<&Self::Output>, _states: &mut Vec<Self::State>) {
     }
 
-    /// A state that no operation leaves or tells of. It stands for all others of which none of the
-    /// operations at hand tells. `None`, the default, if effects depend on states.
+    /// Returns a placeholder state that no operation writes or [distinguishes](Self::tells_of). It
+    /// represents all states that the operations in a window cannot tell apart.
     ///
-    /// An object whose operations replace its state soon forgets what it held, so that what is possible late in a history can
-    /// be known without going through all that was possible before.
+    /// Implement it, with `effect` and `tells_of`, if operations replace the state. The checker can then
+    /// split a long history into parts and search them in parallel.
     fn any_other(&self) -> Option<Self::State> {
         None
     }
 
-    /// About how many bytes a state holds outside of itself that it does not share with the state from which an operation led
-    /// to it: what a search counts against its budget of memory.
+    /// Estimates the heap memory that a state does not share with its predecessor. The search counts it
+    /// against [`Budget::max_bytes`].
     fn heap_bytes(&self, _state: &Self::State) -> usize {
         0
     }
 
-    /// The operation in words, without the process: `read 7`.
+    /// Formats an operation without its process, such as `read 7`. The default uses `Debug`.
     fn describe(&self, input: &Self::Input, output: Option<&Self::Output>) -> String;
 
-    /// The state in words: `7`.
+    /// Formats a state, such as `7`. The default uses `Debug`.
     fn describe_state(&self, state: &Self::State) -> String;
 
-    /// What the object is called in sentences: `the register`.
+    /// Returns a noun phrase for the object, such as `the register`.
     fn object(&self) -> &str;
 
-    /// What the operation needs of the state, as half a sentence: `reading 7 needs the register
-    /// to be 7`; `None` if it is possible in every state.
+    /// Describes the operation's precondition, such as `reading 7 needs the register to be 7`. Returns
+    /// `None` if it has none or to use generic wording.
     fn requirement(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<String>;
 }
 
-/// Which kind of register a model is.
+/// The variant of the built-in register that a model is equivalent to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RegisterFamily {
-    /// One for each key; every value is `[key, value]`.
+    /// Whether there is one register per key, with values `[key, value]`.
     pub keyed: bool,
-    /// Whether it knows `cas`, and what a failed one says.
+    /// The meaning of a failed `cas`, or `None` if `cas` is unsupported.
     pub cas: Option<FailedCas>,
 }
 
-/// What a model knows beforehand of an execution of all calls; each field may be empty.
+/// Facts about every complete execution that let the search prune. Any field may be empty.
 #[derive(Clone, Debug)]
 pub struct SearchHints<S> {
     /// See [`Model::last_needs`].
@@ -218,21 +230,21 @@ pub struct SearchHints<S> {
     pub blindness: Vec<StateDependence>,
     /// See [`Model::only_from`].
     pub only_from: Vec<Option<S>>,
-    /// Which states no execution of all calls comes through.
+    /// States that no complete execution passes through.
     pub hopeless: Option<DeadStates<S>>,
 }
 
-/// Whether it is certain that no execution of all calls at hand comes through a state. To say no is always right.
+/// A predicate for states that no complete execution passes through. Returning false is always safe.
 #[derive(Clone)]
 pub struct DeadStates<S>(Arc<dyn Fn(&S) -> bool + Send + Sync>);
 
 impl<S> DeadStates<S> {
-    /// By this function.
+    /// Wraps a predicate that returns true for dead states.
     pub fn new(is_dead: impl Fn(&S) -> bool + Send + Sync + 'static) -> Self {
         DeadStates(Arc::new(is_dead))
     }
 
-    /// Whether it is certain of `state`.
+    /// Returns whether `state` is known to be a dead end.
     pub fn contains(&self, state: &S) -> bool {
         (self.0)(state)
     }
@@ -244,51 +256,51 @@ impl<S> Debug for DeadStates<S> {
     }
 }
 
-/// See [`Model::effect`].
+/// How an operation changes the state. See [`Model::effect`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect<S> {
-    /// It leaves every state as it is.
+    /// The state is unchanged.
     Nothing,
-    /// It leaves this, whatever it found.
+    /// The state is replaced with this one.
     Replaces(S),
-    /// What it leaves depends on what it finds.
+    /// The new state depends on the old one.
     Depends,
 }
 
-/// See [`Model::blind_and_idle`].
+/// How a call interacts with the state. See [`Model::blind_and_idle`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StateDependence {
-    /// What it finds, or what it leaves, depends.
+    /// The call's result or effect depends on the state.
     Sees,
-    /// It asks for nothing, and somebody may notice what it leaves.
+    /// The call overwrites any state, and its effect may be observed.
     Blind,
-    /// It asks for nothing, and nobody notices.
+    /// The call is possible in any state, and its effect is never observed.
     Idle,
 }
 
-/// An operation as it stands in the history, with its key taken off where there was one.
+/// An operation from a history, as passed to [`Model::decode`].
 #[derive(Clone, Copy, Debug)]
 pub struct Recorded<'h> {
     /// Position of the invocation.
     pub call: usize,
-    /// Position of the completion, of whatever kind.
+    /// Position of the `ok`, `fail` or `info`.
     pub completion: Option<usize>,
-    /// Who asked.
+    /// The process that invoked the operation.
     pub process: Process,
-    /// Which function.
+    /// The function name, such as `read`.
     pub f: &'h str,
     /// Value of the invocation.
     pub argument: ValueRef<'h>,
-    /// Value of the completion, of an `ok` only.
+    /// Value of the completion, if it is an `ok`.
     pub result: Option<ValueRef<'h>>,
-    /// What became of it.
+    /// The operation's status.
     pub fate: OpStatus,
-    /// The key that was taken off argument and result, if there was one.
+    /// The key that [`PerKey`](crate::models::PerKey) removed from the argument and result.
     pub key: Option<ValueRef<'h>>,
 }
 
 impl<'h> Recorded<'h> {
-    /// The operation as the history has it.
+    /// Wraps an operation without removing a key.
     pub fn new(operation: &Operation<'h>) -> Self {
         let status = operation.status();
         Recorded {
@@ -303,34 +315,34 @@ impl<'h> Recorded<'h> {
         }
     }
 
-    /// An error about the invocation.
+    /// Creates an error that points to the invocation.
     pub fn bad_call(&self, problem: impl Into<String>) -> DecodeError {
         DecodeError { position: self.call, problem: problem.into() }
     }
 
-    /// An error about the completion.
+    /// Creates an error that points to the completion.
     pub fn bad_completion(&self, problem: impl Into<String>) -> DecodeError {
         DecodeError { position: self.completion.unwrap_or(self.call), problem: problem.into() }
     }
 }
 
-/// An operation as its model understands it.
+/// The typed form of a [`Recorded`] operation.
 #[derive(Debug)]
 pub struct Decoded<M: Model + ?Sized> {
-    /// Which of several independent objects; `None` where there is one.
+    /// The object's key, or `None` if there is a single object.
     pub key: Option<Value>,
-    /// What was asked.
+    /// The operation and its arguments.
     pub input: M::Input,
-    /// What was answered; `None` if nobody knows.
+    /// The result, or `None` if it is unknown.
     pub output: Option<M::Output>,
 }
 
-/// A history that a model does not understand. It says nothing about the system under test.
+/// An event that a model or checker does not support. This is an input error, not a violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DecodeError {
-    /// Position of the event, counted from 0: its `index`.
+    /// The zero-based position of the event.
     pub position: usize,
-    /// What is wrong, and what to do.
+    /// The cause and, where possible, a remedy.
     pub problem: String,
 }
 
@@ -344,16 +356,16 @@ impl std::error::Error for DecodeError {}
 /// A typed operation on one object. `a` comes before `b` in real time if `a.ret < b.call`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call<I, O> {
-    /// Position of the invocation. It also names the operation.
+    /// Position of the invocation, which also identifies the operation.
     pub call: usize,
-    /// Position by which it had certainly taken effect. `None`: it may take effect at any time
-    /// after `call`, or never.
+    /// Position by which the operation had taken effect. If `None`, it may take effect at any time after
+    /// `call`, or never.
     pub ret: Option<usize>,
-    /// What was asked.
+    /// The operation and its arguments.
     pub input: I,
-    /// What was answered; `None` if nobody knows.
+    /// The result, or `None` if it is unknown.
     pub output: Option<O>,
 }
 
-/// The calls of a model.
+/// A list of calls with the input and output types of model `M`.
 pub type Calls<M> = Vec<Call<<M as Model>::Input, <M as Model>::Output>>;

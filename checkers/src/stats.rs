@@ -1,4 +1,4 @@
-//! What was done, how it ended, how long it took, and what went wrong.
+//! Operation counts, latencies and errors.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -12,19 +12,18 @@ use crate::history::{History, OpStatus, Operation};
 use crate::value::Value;
 use crate::verdict::CheckResult;
 
-/// Which algorithm answers.
 const ALGORITHM: &str = "counting";
-/// How many kinds of errors are told, the most frequent first.
+/// The maximum number of error groups to report.
 const MAX_ERRORS: usize = 64;
-/// How many kinds are told apart while counting: errors with a number in them would otherwise
-/// fill the memory.
+/// The maximum number of groups to track. Errors that contain unique numbers would otherwise fill the
+/// memory.
 const MAX_KINDS: usize = 1024;
-/// How many characters of an error are kept, and compared.
+/// Errors are truncated to this length before grouping.
 const MAX_ERROR_CHARS: usize = 200;
 
 /// Fewer failures than this can be bad luck with the timing of faults.
 const RARE: usize = 20;
-/// A function, and another whose successes test the same promise.
+/// Pairs of a function and a substitute that tests the same guarantee.
 const SUBSTITUTES: [(&str, &str); 5] = [
     ("renew", "acquire"),
     ("release", "acquire"),
@@ -33,87 +32,85 @@ const SUBSTITUTES: [(&str, &str); 5] = [
     ("read", "final-read"),
 ];
 
-/// Numbers over all client operations of a history.
+/// Statistics for the client operations of a history.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Stats {
-    /// From the first event to the last, the nemesis' among them; milliseconds.
+    /// Milliseconds from the first event to the last, including nemesis events.
     pub duration_ms: f64,
-    /// Over all functions.
+    /// Totals across all functions.
     pub all: Outcomes,
-    /// By function, in the order of names.
+    /// Totals for each function.
     pub by_f: BTreeMap<String, Outcomes>,
     /// Errors by function, outcome and text, the most frequent first; at most 64.
     pub errors: Vec<ErrorGroup>,
-    /// Operations whose errors are of further kinds.
+    /// The number of operations whose errors are not listed in `errors`.
     pub errors_omitted: usize,
 }
 
-/// How operations ended.
+/// Operation statistics by status.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Outcomes {
-    /// How many there were.
+    /// The total number of operations.
     pub count: usize,
-    /// Answered: they happened.
+    /// Operations that took effect.
     pub ok: Outcome,
-    /// Refused: they did not happen.
+    /// Operations that definitely failed.
     pub fail: Outcome,
-    /// Indefinite, or never answered.
+    /// Operations with an unknown outcome, including those that never completed.
     pub info: Outcome,
 }
 
-/// How many operations ended in one way, and how long they took.
+/// Statistics for the operations with one status.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Outcome {
-    /// How many.
+    /// The number of operations.
     pub count: usize,
-    /// Time from invocation to completion; absent if none was completed.
+    /// Time from invocation to completion, or `None` if none completed.
     pub latency: Option<Latency>,
 }
 
-/// Quantiles of latency in milliseconds: the smallest value that at least this share of the
-/// operations does not exceed (nearest rank).
+/// Latency percentiles in milliseconds, by the nearest-rank method.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Latency {
-    /// Half of them.
+    /// The median.
     pub p50_ms: f64,
-    /// 95 %.
+    /// The 95th percentile.
     pub p95_ms: f64,
-    /// 99 %.
+    /// The 99th percentile.
     pub p99_ms: f64,
-    /// 99.9 %.
+    /// The 99.9th percentile.
     pub p99_9_ms: f64,
-    /// All.
+    /// The highest latency.
     pub max_ms: f64,
 }
 
 /// Operations that ended with the same error.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ErrorGroup {
-    /// Which function.
+    /// The function name, such as `read`.
     pub f: String,
-    /// `fail` or `info`.
+    /// The status: `fail` or `info`.
     pub fate: String,
-    /// The error: text as it is, anything else as JSON. Cut after 200 characters, with an
-    /// ellipsis to say so.
+    /// The error text, or JSON if it is not a string. Truncated with an ellipsis after 200 characters.
     pub error: String,
-    /// How often.
+    /// The number of occurrences.
     pub count: usize,
-    /// Position of the first completion with it.
+    /// Position of the first occurrence.
     pub first: usize,
-    /// Position of the last.
+    /// Position of the last occurrence.
     pub last: usize,
-    /// Time of the first, ns since the run began.
+    /// Time of the first occurrence, in nanoseconds since the run began.
     pub first_time: u64,
-    /// Time of the last, ns.
+    /// Time of the last occurrence, in nanoseconds.
     pub last_time: u64,
 }
 
 impl Latency {
-    /// The quantiles of `nanoseconds`, which are sorted by it; `None` if there are none.
+    /// Sorts `nanoseconds` in place and returns its percentiles, or `None` if it is empty.
     pub fn of(nanoseconds: &mut [u64]) -> Option<Self> {
         nanoseconds.sort_unstable();
         let last = nanoseconds.len().checked_sub(1)?;
-        // In thousandths, so that no rounding of floats decides on a rank.
+        // Integer arithmetic keeps floating-point rounding from affecting the rank.
         let at = |per_mille: usize| {
             let rank = (nanoseconds.len() * per_mille).div_ceil(1000);
             nanoseconds[rank.saturating_sub(1).min(last)] as f64 / 1e6
@@ -153,7 +150,7 @@ impl Tally {
     }
 }
 
-/// Errors by function, fate and text.
+/// Errors grouped by function, status and text.
 #[derive(Default)]
 struct Errors<'h> {
     groups: BTreeMap<(&'h str, OpStatus, String), ErrorGroup>,
@@ -185,7 +182,7 @@ impl<'h> Errors<'h> {
             }
         };
         group.count += 1;
-        // Operations come in the order of invocation, errors in that of completion.
+        // Operations arrive in invocation order, but `first` and `last` refer to completions.
         if at < group.first {
             (group.first, group.first_time) = (at, completion.time);
         }
@@ -194,7 +191,7 @@ impl<'h> Errors<'h> {
         }
     }
 
-    /// The most frequent, and how many operations had others.
+    /// Returns the largest groups and the number of operations in the rest.
     fn most_frequent(self) -> (Vec<ErrorGroup>, usize) {
         let mut groups: Vec<ErrorGroup> = self.groups.into_values().collect();
         groups.sort_by(|a, b| b.count.cmp(&a.count).then(a.first.cmp(&b.first)));
@@ -212,7 +209,7 @@ fn cut(error: &Value) -> String {
 }
 
 impl Stats {
-    /// Counts a history.
+    /// Computes the statistics for `history`.
     pub fn of(history: &History) -> Self {
         let mut all = Tally::default();
         let mut by_f: BTreeMap<&str, Tally> = BTreeMap::new();
@@ -228,7 +225,7 @@ impl Stats {
         }
         let (errors, errors_omitted) = errors.most_frequent();
         let time = |event: Option<EventRef<'_>>| event.map_or(0, |event| event.time);
-        // In other people's histories time may run backwards.
+        // Timestamps can decrease in imported histories.
         let duration = time(history.events().last()).saturating_sub(time(history.events().next()));
         Stats {
             duration_ms: duration as f64 / 1e6,
@@ -240,11 +237,12 @@ impl Stats {
     }
 }
 
-/// Counts, and asks that every function got something through. After Jepsen's `checker/stats`,
-/// which calls a function without any `ok` invalid; here it is a doubt, because such a history
-/// shows no broken promise. The numbers themselves are [`Stats::of`].
+/// Checks that every function succeeded at least once. Use [`Stats::of`] for the figures.
 ///
-/// A function that was tried fewer than 20 times need not succeed if another tests the same promise,
+/// Jepsen's `checker/stats` reports a function without any `ok` as invalid. This checker reports
+/// `unknown`, because no guarantee was violated.
+///
+/// A function that was tried fewer than 20 times need not succeed if another tests the same guarantee,
 /// as `acquire` does for `renew`. `crash`, which ends a client, never succeeds.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct StatsChecker;
@@ -265,14 +263,14 @@ impl Checker for StatsChecker {
             .by_f
             .iter()
             .filter(|(f, outcomes)| outcomes.ok.count == 0 && !is_dispensable(f, outcomes.count))
-            .map(|(f, outcomes)| format!("none of {} operations `{f}`", outcomes.count))
+            .map(|(f, outcomes)| format!("none of {} `{f}` operations", outcomes.count))
             .collect();
         if stats.all.count == 0 {
-            CheckResult::unknown(ALGORITHM, "no client invoked anything")
+            CheckResult::unknown(ALGORITHM, "the history has no client operations")
         } else if without.is_empty() {
             CheckResult::valid(ALGORITHM)
         } else {
-            CheckResult::unknown(ALGORITHM, format!("{} was answered with ok", without.join(", and ")))
+            CheckResult::unknown(ALGORITHM, format!("{} completed with ok", without.join(", and ")))
         }
     }
 }
@@ -302,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_without_ok_is_a_doubt() {
+    fn function_without_ok_is_unknown() {
         let events = vec![
             event(0, 0, EventType::Invoke, "read", None),
             event(3_000_000, 0, EventType::Ok, "read", None),
@@ -314,7 +312,7 @@ mod tests {
         ];
         let history = History::new(events).unwrap();
         let result = StatsChecker.check(&history, &Budget::default());
-        assert_eq!(result.reason, "none of 2 operations `write` was answered with ok");
+        assert_eq!(result.reason, "none of 2 `write` operations completed with ok");
         let stats = Stats::of(&history);
         assert_eq!((stats.all.count, stats.all.ok.count, stats.all.info.count), (4, 1, 1));
         assert_eq!(stats.by_f["read"].ok.latency.unwrap().max_ms, 3.0);
@@ -327,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rare_failure_is_no_doubt_if_the_promise_was_tested_otherwise() {
+    fn rare_failure_is_valid_if_substitute_succeeded() {
         for (succeeds, fails, times, verdict) in [
             ("acquire", "renew", 2, "valid"),
             ("acquire", "renew", RARE, "unknown"),
@@ -344,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn long_errors_are_cut_and_rare_ones_counted_together() {
+    fn truncates_long_errors_and_limits_groups() {
         let failures = |errors: Vec<String>| {
             let failure = |error: &String| {
                 let invocation = event(0, 0, EventType::Invoke, "read", None);

@@ -1,4 +1,4 @@
-//! Values that operations carry: what JSON and EDN can say, compact and cheap to share.
+//! Dynamically typed values, covering the JSON and EDN data models.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -15,26 +15,26 @@ pub use serialize::to_value;
 
 /// The argument or the result of an operation.
 ///
-/// Lists and strings are reference-counted: a completion usually repeats the value of its
-/// invocation, and a history of a million operations must not pay for it twice.
+/// Lists and strings are reference-counted, because a completion usually repeats the value of its
+/// invocation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Value {
-    /// Absent: an unread value, a register never written. JSON `null`.
+    /// No value, such as a pending read or an unwritten register. JSON `null`.
     #[default]
     Nil,
-    /// A truth value.
+    /// A boolean.
     Bool(bool),
-    /// A 64-bit integer; larger ones are refused by the readers, never rounded.
+    /// A 64-bit integer. Readers reject larger integers instead of rounding them.
     Int(i64),
-    /// A number with a fraction. The readers make an [`Int`](Value::Int) of one without: some clients
-    /// write 1 and are told 1.0, and that is the same number.
+    /// A number with a fractional part. Readers convert whole numbers to [`Int`](Value::Int), because
+    /// some clients write 1 and read back 1.0.
     Float(Float),
-    /// Text.
+    /// A UTF-8 string.
     Str(Arc<str>),
-    /// A sequence.
+    /// An ordered sequence.
     List(Arc<[Value]>),
-    /// Key and value pairs. The readers sort them by key: their order means nothing in JSON, and a
-    /// store may answer in another one than it was asked in.
+    /// Key-value pairs. Readers sort them by key, because JSON objects are unordered and a store may
+    /// reorder them.
     Map(Arc<[(Value, Value)]>),
 }
 
@@ -66,17 +66,17 @@ impl Hash for Float {
 }
 
 impl Value {
-    /// A list of these values.
+    /// Collects `values` into a list.
     pub fn list(values: impl IntoIterator<Item = Value>) -> Self {
         Value::List(values.into_iter().collect())
     }
 
-    /// The pair `[key, value]`: how a workload over several keys names the one it means.
+    /// Creates the list `[key, value]`, the form that histories with several keys use.
     pub fn pair(key: impl Into<Value>, value: impl Into<Value>) -> Self {
         Value::List(Arc::new([key.into(), value.into()]))
     }
 
-    /// The two halves of a list of length two.
+    /// Returns the elements of a two-element list.
     pub fn as_pair(&self) -> Option<(&Value, &Value)> {
         match self.as_list()? {
             [first, second] => Some((first, second)),
@@ -84,7 +84,7 @@ impl Value {
         }
     }
 
-    /// The elements, if this is a list.
+    /// Returns the elements of a list, or `None` for any other type.
     pub fn as_list(&self) -> Option<&[Value]> {
         match self {
             Value::List(values) => Some(values),
@@ -92,7 +92,7 @@ impl Value {
         }
     }
 
-    /// The integer, if this is one.
+    /// Returns the integer, or `None` for any other type.
     pub fn as_int(&self) -> Option<i64> {
         match self {
             Value::Int(n) => Some(*n),
@@ -100,7 +100,7 @@ impl Value {
         }
     }
 
-    /// The text, if this is text.
+    /// Returns the string, or `None` for any other type.
     pub fn as_str(&self) -> Option<&str> {
         match self {
             Value::Str(text) => Some(text),
@@ -108,19 +108,19 @@ impl Value {
         }
     }
 
-    /// The value of a key that is text, if this is a map that has it.
+    /// Looks up a string key in a map.
     pub fn get(&self, key: &str) -> Option<&Value> {
         let Value::Map(entries) = self else { return None };
         entries.iter().find(|(name, _)| name.as_str() == Some(key)).map(|(_, value)| value)
     }
 
-    /// Whether this is [`Value::Nil`].
+    /// Returns whether this is [`Value::Nil`].
     pub fn is_nil(&self) -> bool {
         matches!(self, Value::Nil)
     }
 }
 
-/// The value of a key of a map; nil where there is none.
+/// Looks up a key in a map, returning nil if it is missing.
 impl Index<&str> for Value {
     type Output = Value;
     fn index(&self, key: &str) -> &Value {
@@ -190,7 +190,7 @@ impl From<Vec<Value>> for Value {
     }
 }
 
-/// Compact JSON, the form in which a person sees values in reports and messages.
+/// Formats as compact JSON.
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         json::write(f, self)
@@ -217,7 +217,7 @@ impl Serialize for Value {
                 for (key, value) in entries.iter() {
                     match key {
                         Value::Str(text) => map.serialize_entry(&**text, value)?,
-                        // JSON has no other keys; EDN does, and a key must not be lost.
+                        // EDN allows non-string keys and JSON does not, so convert them to strings.
                         other => map.serialize_entry(&other.to_string(), value)?,
                     }
                 }
@@ -233,7 +233,7 @@ impl<'de> Deserialize<'de> for Value {
     }
 }
 
-/// 2^53: beyond it, not every integer is a float.
+/// 2^53. Above this, an `f64` cannot represent every integer.
 const MAX_EXACT: f64 = 9_007_199_254_740_992.0;
 
 struct ValueVisitor;
@@ -265,7 +265,7 @@ impl<'de> Visitor<'de> for ValueVisitor {
         if x.fract() == 0.0 && x.abs() >= 9_223_372_036_854_775_808.0 {
             return Err(too_large(x));
         }
-        // Up to here every integer is a float of its own. This makes 0 of -0 as well.
+        // The conversion is exact in this range. It also normalizes -0 to 0.
         if x.fract() == 0.0 && x.abs() <= MAX_EXACT {
             return Ok(Value::Int(x as i64));
         }
@@ -289,7 +289,7 @@ impl<'de> Visitor<'de> for ValueVisitor {
         entries.sort_by(|(one, _), (other, _)| one.cmp(other));
         if let Some(twice) = entries.windows(2).find(|pair| pair[0].0 == pair[1].0) {
             let key = &twice[0].0;
-            return Err(de::Error::custom(format_args!("the key {key} stands twice in one object")));
+            return Err(de::Error::custom(format_args!("the key {key} appears twice in one object")));
         }
         Ok(Value::Map(entries.into()))
     }
@@ -308,15 +308,15 @@ mod tests {
     }
 
     #[test]
-    fn objects_are_equal_whatever_the_order_of_their_keys() {
+    fn object_equality_ignores_key_order() {
         assert_eq!(value(r#"{"a":1,"b":{"c":2,"d":3}}"#), value(r#"{"b":{"d":3,"c":2},"a":1}"#));
         assert_ne!(value(r#"{"a":1,"b":2}"#), value(r#"{"a":2,"b":1}"#));
         let error = serde_json::from_str::<Value>(r#"{"a":1,"b":2,"a":1}"#).unwrap_err().to_string();
-        assert!(error.starts_with("the key \"a\" stands twice in one object"), "{error}");
+        assert!(error.starts_with("the key \"a\" appears twice in one object"), "{error}");
     }
 
     #[test]
-    fn a_number_is_the_same_however_it_is_written() {
+    fn whole_floats_parse_as_integers() {
         for (text, n) in [
             ("1.0", 1),
             ("1e3", 1_000),

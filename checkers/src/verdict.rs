@@ -1,4 +1,4 @@
-//! Verdicts, and what a checker says beside one.
+//! Verdicts and check results.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -11,21 +11,21 @@ use crate::value::{Value, to_value};
 #[doc(hidden)]
 pub use crate::compat::verdict::*;
 
-/// What a history shows of a promise. The order is the rule of composition: the worst one wins,
-/// and a doubt is worse than a proof that all is well.
+/// Whether a history satisfies a guarantee. Verdicts are ordered from best to worst, so `max` combines
+/// them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
-    /// The promise was kept, throughout this history.
+    /// The guarantee held throughout this history.
     Valid,
-    /// Neither shown nor refuted. Never to be taken for [`Verdict::Valid`].
+    /// The check was inconclusive. Never treat this as [`Verdict::Valid`].
     Unknown,
-    /// The promise was broken, and there is evidence.
+    /// The guarantee was violated.
     Invalid,
 }
 
 impl Verdict {
-    /// The word in which files and reports say it.
+    /// Returns the name used in files and reports.
     pub fn as_str(self) -> &'static str {
         match self {
             Verdict::Valid => "valid",
@@ -41,42 +41,42 @@ impl std::fmt::Display for Verdict {
     }
 }
 
-/// A checker's whole answer.
+/// A verdict with its reason and evidence.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CheckResult {
-    /// The verdict.
+    /// Whether the guarantee held.
     pub verdict: Verdict,
-    /// Which algorithm answered.
+    /// The algorithm that produced the verdict.
     pub algorithm: Cow<'static, str>,
-    /// One sentence: why. Empty only for a plain `valid`.
+    /// A one-sentence explanation. It can be empty only for `valid`.
     #[serde(default)]
     pub reason: String,
-    /// For `invalid`: what proves it, the most telling first.
+    /// The proof of an `invalid` verdict, most relevant first.
     #[serde(default)]
     pub evidence: Vec<Evidence>,
-    /// Whatever else was measured or established, by name.
+    /// Additional named measurements, specific to the checker.
     #[serde(default)]
     pub details: BTreeMap<String, Value>,
 }
 
 impl CheckResult {
-    /// The promise was kept.
+    /// Creates a `valid` result.
     pub fn valid(algorithm: impl Into<Cow<'static, str>>) -> Self {
         Self::new(Verdict::Valid, algorithm, String::new())
     }
 
-    /// Nothing can be said, and why.
+    /// Creates an `unknown` result.
     pub fn unknown(algorithm: impl Into<Cow<'static, str>>, reason: impl Into<String>) -> Self {
         Self::new(Verdict::Unknown, algorithm, reason.into())
     }
 
-    /// The promise was broken. The reason is the first piece of evidence's sentence.
+    /// Creates an `invalid` result whose reason summarizes the first piece of evidence.
     pub fn invalid(algorithm: impl Into<Cow<'static, str>>, evidence: Vec<Evidence>) -> Self {
         let reason = evidence.first().map(|e| e.sentence().to_owned()).unwrap_or_default();
         CheckResult { evidence, ..Self::new(Verdict::Invalid, algorithm, reason) }
     }
 
-    /// Adds a detail.
+    /// Adds an entry to `details`.
     #[must_use]
     pub fn with(mut self, name: &str, value: impl Serialize) -> Self {
         self.details.insert(name.to_owned(), to_value(&value));

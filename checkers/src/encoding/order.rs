@@ -1,10 +1,10 @@
-//! The order of values on a tape.
+//! Ordering of encoded values.
 
 use std::cmp::Ordering;
 
 use super::{FALSE, FLOAT, Items, LIST, LIST_LONG, MAP, MAP_LONG, NIL, STR, STR_LONG, TRUE, ValueRef};
 
-/// The order of values, that of [`Value`](crate::Value), without making any.
+/// Compares encoded values in the same order as [`Value`](crate::Value), without allocating.
 pub(super) fn compare(one: ValueRef<'_>, other: ValueRef<'_>) -> Ordering {
     match (rank(one.0[0]), rank(other.0[0])) {
         (2, 2) => one.as_int().cmp(&other.as_int()),
@@ -27,7 +27,7 @@ pub(super) fn compare(one: ValueRef<'_>, other: ValueRef<'_>) -> Ordering {
     }
 }
 
-/// Where the kind of value with this first byte stands among the kinds.
+/// Returns the sort rank of the type that `tag` denotes.
 fn rank(tag: u8) -> u8 {
     match tag {
         NIL => 0,
@@ -40,12 +40,12 @@ fn rank(tag: u8) -> u8 {
     }
 }
 
-/// The bytes of a text.
+/// Returns the content of an encoded string.
 fn text(bytes: &[u8]) -> &[u8] {
     if bytes[0] == STR { &bytes[2..] } else { &bytes[5..] }
 }
 
-/// What a list holds, or a map, keys and values in turns.
+/// Returns the elements of a list, or the alternating keys and values of a map.
 fn items(value: ValueRef<'_>) -> Items<'_> {
     match value.as_list() {
         Some(items) => items,

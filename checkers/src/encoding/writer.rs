@@ -1,4 +1,4 @@
-//! Writing values on a tape.
+//! The value encoder.
 
 use std::fmt;
 
@@ -10,29 +10,30 @@ use super::{
 use crate::text::shortened;
 use crate::value::Value;
 
-/// 2^53: beyond it, not every integer is a float.
+/// 2^53. Above this, an `f64` cannot represent every integer.
 const MAX_EXACT: f64 = 9_007_199_254_740_992.0;
 
-/// Writes values at the end of a tape.
+/// Appends encoded values to a buffer.
 ///
-/// A list is begun, its elements are written, and it is ended with their number; a map likewise,
-/// with a key before each of its values.
+/// To write a list, call [`begin`](Self::begin), write the elements, then call
+/// [`end_list`](Self::end_list) with their count. A map works the same way, with each key written before
+/// its value.
 #[derive(Debug)]
 pub struct ValueWriter<'t> {
     bytes: &'t mut Vec<u8>,
 }
 
-/// A list or map that is begun and not yet ended.
+/// A list, set or map that is still being written.
 #[derive(Debug)]
-#[must_use = "what is begun must be ended"]
+#[must_use = "finish the collection with `end_list`, `end_set` or `end_map`"]
 pub struct OpenCollection(usize);
 
-/// A map has one key twice, or a value is larger than 4 GiB.
+/// The reason why a value cannot be encoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EncodeError {
-    /// This key.
+    /// A map contains this key twice.
     KeyTwice(Value),
-    /// Larger than 4 GiB.
+    /// The value is larger than 4 GiB.
     TooLarge,
 }
 
@@ -40,31 +41,31 @@ impl fmt::Display for EncodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             EncodeError::KeyTwice(key) => {
-                write!(f, "the key {} stands twice in one object", shortened(&key.to_string()))
+                write!(f, "the key {} appears twice in one object", shortened(&key.to_string()))
             }
-            EncodeError::TooLarge => f.write_str("a value larger than 4 GiB"),
+            EncodeError::TooLarge => f.write_str("a value is larger than 4 GiB"),
         }
     }
 }
 impl std::error::Error for EncodeError {}
 
 impl<'t> ValueWriter<'t> {
-    /// A writer at the end of `bytes`.
+    /// Creates a writer that appends to `bytes`.
     pub(crate) fn new(bytes: &'t mut Vec<u8>) -> Self {
         ValueWriter { bytes }
     }
 
-    /// Absent.
+    /// Writes nil.
     pub fn nil(&mut self) {
         self.bytes.push(NIL);
     }
 
-    /// A truth value.
+    /// Writes a boolean.
     pub fn bool(&mut self, b: bool) {
         self.bytes.push(if b { TRUE } else { FALSE });
     }
 
-    /// An integer.
+    /// Writes an integer in its shortest form.
     #[inline]
     pub fn int(&mut self, n: i64) {
         if (i64::from(FIRST_INLINE) - INLINE_BIAS..=255 - INLINE_BIAS).contains(&n) {
@@ -81,8 +82,8 @@ impl<'t> ValueWriter<'t> {
         }
     }
 
-    /// A number. One without a fraction that a float holds exactly is the integer: some clients
-    /// write 1 and are told 1.0, and that is the same number.
+    /// Writes a number. A whole number up to 2^53 is stored as an integer, because some clients write 1
+    /// and read back 1.0.
     pub fn float(&mut self, x: f64) {
         if x.fract() == 0.0 && x.abs() <= MAX_EXACT {
             return self.int(x as i64);
@@ -91,10 +92,10 @@ impl<'t> ValueWriter<'t> {
         self.bytes.extend_from_slice(&x.to_le_bytes());
     }
 
-    /// Text.
+    /// Writes a string.
     ///
     /// # Errors
-    /// It is larger than 4 GiB.
+    /// Fails if the string is larger than 4 GiB.
     pub fn str(&mut self, text: &str) -> Result<(), EncodeError> {
         self.text(text.as_bytes())
     }
@@ -113,50 +114,50 @@ impl<'t> ValueWriter<'t> {
         Ok(())
     }
 
-    /// Text of which it is known that it is ASCII, and so that it is text.
+    /// Writes bytes that are known to be ASCII as a string, without UTF-8 validation.
     ///
     /// # Errors
-    /// As [`str`](Self::str).
+    /// See [`str`](Self::str).
     #[inline]
     pub(crate) fn ascii(&mut self, text: &[u8]) -> Result<(), EncodeError> {
         debug_assert!(text.is_ascii());
         self.text(text)
     }
 
-    /// A value that lies on another tape.
+    /// Copies an already encoded value.
     pub fn copy(&mut self, value: ValueRef<'_>) {
         self.bytes.extend_from_slice(value.as_bytes());
     }
 
-    /// A list or a map, whose elements or entries are written next.
+    /// Starts a list, set or map. Write its contents next.
     pub fn begin(&mut self) -> OpenCollection {
         let at = self.bytes.len();
         self.bytes.extend_from_slice(&[0; SHORT_HEADER]);
         OpenCollection(at)
     }
 
-    /// The list is complete, with so many elements.
+    /// Finishes a list of `elements` values.
     ///
     /// # Errors
-    /// It is larger than 4 GiB.
+    /// Fails if the list is larger than 4 GiB.
     #[inline]
     pub fn end_list(&mut self, list: OpenCollection, elements: usize) -> Result<(), EncodeError> {
         self.end(list.0, elements, LIST, LIST_LONG)
     }
 
-    /// The map is complete, with so many entries, each a key and a value.
+    /// Finishes a map of `entries` key-value pairs and sorts it by key.
     ///
     /// # Errors
-    /// A key stands twice, or it is larger than 4 GiB.
+    /// Fails if a key appears twice or the map is larger than 4 GiB.
     pub fn end_map(&mut self, map: OpenCollection, entries: usize) -> Result<(), EncodeError> {
         self.sort_entries(map.0 + SHORT_HEADER, entries)?;
         self.end(map.0, entries, MAP, MAP_LONG)
     }
 
-    /// The elements of the list are a set: their order means nothing, and they are sorted.
+    /// Finishes a set of `elements` values, which is stored as a sorted list.
     ///
     /// # Errors
-    /// It is larger than 4 GiB.
+    /// Fails if the set is larger than 4 GiB.
     pub fn end_set(&mut self, set: OpenCollection, elements: usize) -> Result<(), EncodeError> {
         let start = set.0 + SHORT_HEADER;
         let left = u32::try_from(elements).map_err(|_| EncodeError::TooLarge)?;
@@ -170,10 +171,10 @@ impl<'t> ValueWriter<'t> {
         self.end_list(set, elements)
     }
 
-    /// Any value.
+    /// Writes a [`Value`] of any type.
     ///
     /// # Errors
-    /// It is larger than 4 GiB, or a map in it has one key twice.
+    /// Fails if the value is larger than 4 GiB or contains a map with a duplicate key.
     pub fn value(&mut self, value: &Value) -> Result<(), EncodeError> {
         match value {
             Value::Nil => self.nil(),
@@ -282,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_comes_back_as_it_was_written() {
+    fn values_round_trip() {
         for value in samples() {
             let bytes = encoded(&value);
             assert_eq!(length(&bytes), bytes.len(), "{value}");
@@ -306,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_equal_when_their_bytes_are() {
+    fn encoding_is_canonical() {
         let samples = samples();
         for one in &samples {
             for other in &samples {
@@ -320,11 +321,11 @@ mod tests {
         assert_eq!(encoded(&Value::Float(Float(3.0))), encoded(&Value::Int(3)));
         let twice = Value::Map([entry("b", 2), entry("b", 3)].into());
         let error = ValueWriter::new(&mut Vec::new()).value(&twice).unwrap_err();
-        assert_eq!(error.to_string(), "the key \"b\" stands twice in one object");
+        assert_eq!(error.to_string(), "the key \"b\" appears twice in one object");
     }
 
     #[test]
-    fn the_order_is_that_of_values() {
+    fn encoded_order_matches_value_order() {
         let mut samples = samples();
         samples.push(Value::list([Value::Nil]));
         samples.push(Value::list([Value::Nil, Value::Int(1)]));
@@ -344,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_is_sorted() {
+    fn set_elements_are_sorted() {
         let mut bytes = Vec::new();
         let mut writer = ValueWriter::new(&mut bytes);
         let set = writer.begin();

@@ -1,4 +1,4 @@
-//! Building a history event by event, validated and paired on the way.
+//! Builds a history incrementally, validating and pairing events as they arrive.
 
 use std::collections::HashMap;
 
@@ -16,24 +16,24 @@ enum ProcessState {
     Crashed(u32),
 }
 
-/// All of an event but its value, which is written before.
+/// All fields of an event except its value, which is written first with [`HistoryBuilder::value`].
 #[derive(Clone, Debug)]
 pub struct EventHead {
     /// Nanoseconds since the run began.
     pub time: u64,
-    /// Who.
+    /// The client process, or the nemesis.
     pub process: Process,
-    /// What of the operation.
+    /// Whether the event invokes or completes an operation.
     pub event_type: EventType,
-    /// Which function.
+    /// The function name, from [`HistoryBuilder::name`].
     pub f: NameId,
-    /// The node that the client spoke to.
+    /// The node that the client contacted.
     pub node: Option<NameId>,
-    /// What few events have.
+    /// Rarely used fields, such as the error.
     pub extra: Option<Box<Extra>>,
 }
 
-/// A name that a [`HistoryBuilder`] knows.
+/// An interned name. It is valid only in the [`HistoryBuilder`] that returned it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct NameId(u16);
 
@@ -43,7 +43,7 @@ impl NameId {
     }
 }
 
-/// Builds a history event by event: the value of an event first, then its head.
+/// Builds a history without allocating for each event. Write an event's value first, then push its head.
 ///
 /// ```
 /// use checkers::history::{EventHead, HistoryBuilder, Rules};
@@ -62,7 +62,7 @@ impl NameId {
 pub struct HistoryBuilder {
     history: History,
     rules: Rules,
-    /// Where the value of the next event begins.
+    /// The offset of the next event's value.
     value_start: usize,
     states: HashMap<Process, ProcessState, FastHash>,
     ids: HashMap<Box<str>, NameId, FastHash>,
@@ -71,7 +71,7 @@ pub struct HistoryBuilder {
 }
 
 impl HistoryBuilder {
-    /// A history without events.
+    /// Creates an empty builder that enforces `rules`.
     pub fn new(rules: Rules) -> Self {
         HistoryBuilder {
             history: History::default(),
@@ -84,20 +84,20 @@ impl HistoryBuilder {
         }
     }
 
-    /// How many events there are: the position of the next.
+    /// Returns the number of events, which is also the position of the next one.
     pub fn len(&self) -> usize {
         self.history.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether no event has been pushed.
     pub fn is_empty(&self) -> bool {
         self.history.is_empty()
     }
 
-    /// The id of a name, the same for the same name.
+    /// Interns a function or node name.
     ///
     /// # Errors
-    /// [`HistoryProblem::TooManyNames`]
+    /// Returns [`HistoryProblem::TooManyNames`] if the name table is full.
     pub fn name(&mut self, text: &str) -> Result<NameId, HistoryError> {
         if let Some(id) = self.ids.get(text) {
             return Ok(*id);
@@ -112,19 +112,19 @@ impl HistoryBuilder {
         Ok(id)
     }
 
-    /// Writes the value of the next event; whatever was written for it before is dropped. An event
-    /// without one has nil.
+    /// Returns a writer for the next event's value, discarding anything already written for that event.
+    /// The default value is nil.
     pub fn value(&mut self) -> ValueWriter<'_> {
         self.history.values.truncate(self.value_start);
         ValueWriter::new(&mut self.history.values)
     }
 
-    /// The value of the next event, as far as it was written; only between values is it one.
+    /// Returns the next event's value. It must be completely written.
     pub(crate) fn written(&self) -> ValueRef<'_> {
         ValueRef::new(&self.history.values[self.value_start..])
     }
 
-    /// Function and value of an earlier event.
+    /// Returns the function and value of an earlier event.
     pub(crate) fn asked(&self, position: usize) -> (NameId, ValueRef<'_>) {
         let history = &self.history;
         let head = &history.heads[position];
@@ -133,15 +133,15 @@ impl HistoryBuilder {
         (NameId(head.f), ValueRef::new(&history.values[(head.packed & OFFSET) as usize..ends]))
     }
 
-    /// Ends an event.
+    /// Appends an event with the value that was just written.
     ///
     /// # Errors
-    /// It breaks one of the rules. The event is not in the history then.
+    /// Fails, without adding the event, if it breaks a rule.
     pub fn push(&mut self, mut head: EventHead) -> Result<(), HistoryError> {
         self.push_head(&mut head)
     }
 
-    /// As [`push`](Self::push). Takes the extra out of the head, unless it fails.
+    /// Like [`push`](Self::push), but takes `head.extra` only on success.
     pub(crate) fn push_head(&mut self, head: &mut EventHead) -> Result<(), HistoryError> {
         let position = self.len();
         if position >= NONE as usize - 1 {
@@ -173,10 +173,11 @@ impl HistoryBuilder {
         Ok(())
     }
 
-    /// Adds an event that exists on its own.
+    /// Appends a copy of `event`.
     ///
     /// # Errors
-    /// As [`push`](Self::push), and [`HistoryProblem::Value`].
+    /// Fails like [`push`](Self::push), or with [`HistoryProblem::Value`] if the value cannot be
+    /// encoded.
     pub fn push_event(&mut self, event: &Event) -> Result<(), HistoryError> {
         if let Err(error) = self.value().value(&event.value) {
             return Err(self.error(HistoryProblem::Value(error)));
@@ -192,10 +193,10 @@ impl HistoryBuilder {
         self.push(head)
     }
 
-    /// The history.
+    /// Returns the history. Operations that are still outstanding are indeterminate.
     pub fn finish(self) -> History {
         let mut history = self.history;
-        // A vector that grew holds up to twice what it needs, and a history lives long.
+        // Histories are long-lived, and a vector can have up to twice the capacity it needs.
         history.values.truncate(self.value_start);
         history.values.shrink_to_fit();
         history.heads.shrink_to_fit();
@@ -203,7 +204,7 @@ impl HistoryBuilder {
         history
     }
 
-    /// The position of the invocation that this completes; [`NONE`] for an invocation.
+    /// Returns the position of the invocation that this event completes, or [`NONE`] for an invocation.
     fn pair(&mut self, process: Process, event_type: EventType, f: u16) -> Result<u32, HistoryError> {
         let position = self.len() as u32;
         let state = self.states.entry(process).or_insert(ProcessState::Idle);

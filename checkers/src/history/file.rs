@@ -1,4 +1,4 @@
-//! What a history records about the file that it was read from, and the rewrites that readers apply.
+//! Metadata about a history's source file, and the rewrites that readers apply.
 
 use super::{HAS_EXTRA, Head, History, NONE, OFFSET};
 use crate::encoding::{EncodeError, ValueWriter};
@@ -42,13 +42,13 @@ impl Lines {
 }
 
 impl History {
-    /// The line, from 1, at which the event at `position` starts in its file. `None` if the history
-    /// was not read from a file.
+    /// Returns the 1-based line on which the event at `position` starts, or `None` if the history was
+    /// not read from a file.
     pub fn line(&self, position: usize) -> Option<usize> {
         self.file.lines.get(position)
     }
 
-    /// Assumptions of the reader that can affect the verdict, such as sorting the events by time.
+    /// Returns the reader's assumptions that can affect the verdict, such as sorting events by time.
     /// Show them to the user.
     pub fn warnings(&self) -> &[String] {
         &self.file.warnings

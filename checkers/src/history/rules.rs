@@ -1,4 +1,4 @@
-//! The rules of a history, and what breaks them.
+//! Well-formedness rules for histories.
 
 use std::fmt;
 
@@ -6,63 +6,65 @@ use super::{NO_NAME, NONE};
 use crate::encoding::EncodeError;
 use crate::event::Process;
 
-/// The rules that events must keep to be a history. One outstanding operation per process, and
-/// completions of the function that was invoked, are demanded of everybody.
+/// Optional relaxations of the well-formedness rules.
+///
+/// Two rules always apply: a process has at most one outstanding operation, and a completion has the
+/// same function as its invocation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {
-    /// Time may run backwards: in Jepsen's histories only the order of events counts.
+    /// Allows timestamps to decrease. In Jepsen's histories only the order of events matters.
     pub time_may_decrease: bool,
-    /// A process may go on after an `info`, as a new one would. Old versions of Jepsen recorded that.
+    /// Allows a process to continue after an `info`, as old versions of Jepsen did.
     pub process_survives_info: bool,
-    /// There may be no invocations at all: an excerpt which keeps only what happened, and says
-    /// nothing of when. See [`History::completions_only`](super::History::completions_only).
+    /// Allows a history with no invocations. See
+    /// [`History::completions_only`](super::History::completions_only).
     pub completions_only: bool,
 }
 
 impl Rules {
-    /// For what our own recorder writes.
+    /// No relaxations. Histories that Stormglass records satisfy these rules.
     pub const STRICT: Rules =
         Rules { time_may_decrease: false, process_survives_info: false, completions_only: false };
-    /// For other people's histories.
+    /// All relaxations, for histories from other tools.
     pub const LENIENT: Rules =
         Rules { time_may_decrease: true, process_survives_info: true, completions_only: true };
 }
 
-/// Why events are not a history.
+/// An event that makes a history malformed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HistoryError {
     /// Position of the offending event, counted from 0.
     pub position: usize,
-    /// What is wrong with it.
+    /// The rule that the event breaks.
     pub problem: HistoryProblem,
 }
 
-/// The rules of a history, broken.
+/// The ways in which a history can be malformed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum HistoryProblem {
-    /// Time ran backwards.
+    /// A timestamp is smaller than the previous one.
     TimeDecreases {
-        /// This event's time, ns.
+        /// This event's time in nanoseconds.
         time: u64,
-        /// The time before it, ns.
+        /// The previous event's time in nanoseconds.
         previous: u64,
     },
     /// A second invocation while one is outstanding.
     StillOutstanding {
-        /// Who.
+        /// The process that invoked twice.
         process: Process,
         /// Position of the outstanding invocation.
         outstanding: usize,
     },
-    /// A completion out of nothing.
+    /// A completion without an invocation.
     NotInvoked {
-        /// Who.
+        /// The process named in the completion.
         process: Process,
     },
-    /// A completion of another function.
+    /// A completion whose function differs from its invocation's.
     OtherFunction {
-        /// Who.
+        /// The process that ran the operation.
         process: Process,
         /// Function of the invocation.
         invoked: String,
@@ -71,21 +73,21 @@ pub enum HistoryProblem {
         /// Position of the invocation.
         invocation: usize,
     },
-    /// An invocation by a dead process.
+    /// An invocation by a process whose last operation ended with `info`.
     AfterInfo {
-        /// Who.
+        /// The process that was reused.
         process: Process,
         /// Position of the `info`.
         info: usize,
     },
-    /// An invocation where so far there were only completions.
+    /// An invocation in a history that started with unpaired completions.
     SuddenInvocation {
-        /// Who.
+        /// The process named in the invocation.
         process: Process,
     },
-    /// Beyond what positions can count.
+    /// The number of events does not fit in 32 bits.
     TooLong,
-    /// Beyond what any system has.
+    /// The number of distinct function and node names does not fit in 16 bits.
     TooManyNames,
     /// A value that cannot be stored.
     Value(EncodeError),
@@ -121,18 +123,18 @@ impl fmt::Display for HistoryProblem {
             ),
             HistoryProblem::AfterInfo { process, info } => write!(
                 f,
-                "process {process} invokes again after its `info` at event {info}; \
-                 its worker must go on as a new process"
+                "process {process} invokes again after its `info` at event {info}; give the client a \
+                 new process number"
             ),
             HistoryProblem::SuddenInvocation { process } => write!(
                 f,
-                "process {process} invokes, but the events before are completions without invocations; \
-                 a history has all of its invocations, or none"
+                "process {process} invokes, but the earlier events are completions without invocations; \
+                 record all invocations or none"
             ),
             HistoryProblem::TooLong => write!(f, "the history has more than {} events", NONE - 1),
             HistoryProblem::TooManyNames => write!(
                 f,
-                "more than {} different names of functions and nodes; is this a history?",
+                "more than {} different names of functions and nodes; check that the input is a history",
                 NO_NAME - 1
             ),
             HistoryProblem::Value(error) => error.fmt(f),

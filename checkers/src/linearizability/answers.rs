@@ -1,4 +1,4 @@
-//! What a read could have been told instead: the checker is asked, value by value.
+//! Finds the results that a read could legally have returned, by checking each candidate.
 
 use super::shrink::is_of_key;
 use crate::checker::{Budget, Checker, check_guarded};
@@ -6,8 +6,10 @@ use crate::history::{History, HistoryBuilder, OpStatus, Rules};
 use crate::value::Value;
 use crate::verdict::Verdict;
 
-/// Those of `values` with which the operation invoked at `read` could have been answered. What happened after it had ended
-/// is not looked at, except that what failed never took effect. `key` is that of its object; absent where there is one.
+/// Returns those `values` that the operation invoked at `read` could legally have returned.
+///
+/// Events after its completion are ignored, except that failed operations never take effect. `key`
+/// identifies the object, or is `None` if there is only one.
 pub fn possible_answers(
     history: &History,
     checker: &dyn Checker,

@@ -1,22 +1,20 @@
-//! Sets of small numbers, as wide as a history needs.
+//! Bit sets, sized to the concurrency of a history.
 
 use std::fmt::Debug;
 use std::hash::Hash;
 
-/// A set of numbers below a capacity fixed when it is made.
+/// A bit set with a fixed capacity.
 pub(super) trait Bits: Clone + Eq + Hash + Debug + Send + Sync {
     fn empty(capacity: usize) -> Self;
     fn contains(&self, at: usize) -> bool;
     fn insert(&mut self, at: usize);
     fn remove(&mut self, at: usize);
     fn is_subset(&self, other: &Self) -> bool;
-    /// The members of `self` that `other` has not.
+    /// Returns the set difference.
     fn without(&self, other: &Self) -> Self;
-    /// Takes out the smallest member.
+    /// Removes and returns the smallest member.
     fn pop(&mut self) -> Option<usize>;
-    /// How many members.
     fn len(&self) -> usize;
-    /// Bytes outside of the value itself.
     fn heap_bytes(&self) -> usize;
 }
 
@@ -57,7 +55,7 @@ macro_rules! word_bits {
 }
 word_bits!(u64);
 
-/// Any number of bits.
+/// A heap-allocated bit set of any capacity.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Wide(Box<[u64]>);
 
@@ -92,10 +90,10 @@ impl Bits for Wide {
     }
 }
 
-/// Whether some set of an antichain is a subset of `new`; if none is, `new` joins it.
+/// Returns whether the antichain contains a subset of `new`. If not, inserts `new`.
 ///
-/// The sets are those of optional operations used up on the way to one configuration: whoever
-/// used fewer can do all that the others can.
+/// Each set holds the optional operations used to reach one configuration. A path that used a subset can
+/// continue in every way that the others can.
 pub(super) fn covered<B: Bits>(antichain: &mut Antichain<B>, new: &B) -> bool {
     match antichain {
         Antichain::One(old) if old.is_subset(new) => true,
@@ -118,7 +116,7 @@ pub(super) fn covered<B: Bits>(antichain: &mut Antichain<B>, new: &B) -> bool {
     }
 }
 
-/// Sets none of which contains another.
+/// A collection of sets in which none contains another.
 #[derive(Debug)]
 pub(super) enum Antichain<B> {
     One(B),
@@ -154,13 +152,13 @@ mod tests {
     }
 
     #[test]
-    fn every_width_is_a_set() {
+    fn both_widths_behave_as_sets() {
         behaves_as_a_set::<u64>(64);
         behaves_as_a_set::<Wide>(1000);
     }
 
     #[test]
-    fn an_antichain_keeps_the_smallest_sets() {
+    fn antichain_keeps_minimal_sets() {
         let mut chain = Antichain::One(0b110_u64);
         assert!(covered(&mut chain, &0b111));
         assert!(!covered(&mut chain, &0b001));

@@ -1,4 +1,4 @@
-//! The checker, and the same for operations that never were events.
+//! Entry points for histories and for typed calls.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -20,23 +20,19 @@ use crate::model::{Call, Calls, DecodeError, Decoded, Footprint, Model, Recorded
 use crate::value::Value;
 use crate::verdict::CheckResult;
 
-/// Of a history of completions alone.
-const NO_INVOCATIONS: &str = "the history has no invocations, so it does not say what came before what";
-/// Of one in which nobody was answered.
-pub(super) const UNANSWERED: &str = "no client operation was answered with ok; there is nothing to judge";
-/// Of one in which answers say nothing.
-pub(super) const UNOBSERVED: &str =
-    "nothing was observed: no read and no cas succeeded; any order explains that";
-/// The name of the special one for registers.
+const NO_INVOCATIONS: &str = "the history has no invocations, so its real-time order is unknown";
+pub(super) const UNANSWERED: &str = "no client operation completed with ok; there is nothing to check";
+pub(super) const UNOBSERVED: &str = "nothing was observed: no read, cas or other state-dependent operation succeeded, so any order \
+     would pass";
+/// The name of the specialized algorithm for registers.
 const ZONES: &str = "zones";
-/// Below this many calls a thread costs more than it gains.
+/// With fewer calls, starting threads costs more than it saves.
 const PARALLEL_THRESHOLD: usize = 20_000;
 
-/// Judges whether a history is linearizable with respect to a model.
+/// Checks whether a history is linearizable with respect to a model.
 ///
-/// Each object is given to the near-linear checker of its kind, if there is one (see
-/// [`special`](super::special)), and to the general search if that one does not accept it. The
-/// judgement's `algorithm` says which of them answered.
+/// Each object goes to a [near-linear checker](crate::special) if one applies, and to the general search
+/// otherwise. [`CheckResult::algorithm`] names the algorithms that were used.
 #[derive(Clone, Debug)]
 pub struct Linearizability<M> {
     model: M,
@@ -46,31 +42,30 @@ pub struct Linearizability<M> {
 /// The calls on one object.
 #[derive(Clone, Debug)]
 pub struct Object<M: Model> {
-    /// Its key; `None` where there is one object.
+    /// The object's key, or `None` if there is a single object.
     pub key: Option<Value>,
-    /// Its calls, in the order of invocation.
+    /// The calls, in invocation order.
     pub calls: Calls<M>,
 }
 
 impl<M: Model> Linearizability<M> {
-    /// A checker against `model`.
+    /// Creates a checker for `model`.
     pub fn new(model: M) -> Self {
         Linearizability { model, general_only: false }
     }
 
-    /// The same, with nothing but the general search: to compare the two.
+    /// Disables the specialized checkers, for comparing them with the general search.
     #[must_use]
     pub fn general_only(mut self) -> Self {
         self.general_only = true;
         self
     }
 
-    /// The history as the model sees it: one list of calls per object, in the order in which the
-    /// objects are first used.
+    /// Decodes the history into one list of calls per object, in order of first use.
     ///
     /// # Errors
-    /// The first event that the model does not understand. The history says nothing then about
-    /// the system; whoever chose the model must choose another.
+    /// Returns an error for the first event that the model cannot decode. This indicates the wrong
+    /// model, not a fault in the system.
     pub fn objects(&self, history: &History) -> Result<Vec<Object<M>>, DecodeError> {
         let mut objects: Vec<Object<M>> = Vec::new();
         let mut by_key: HashMap<Option<Value>, usize, FastHash> = HashMap::default();
@@ -91,18 +86,19 @@ impl<M: Model> Linearizability<M> {
     }
 }
 
-/// Whether `calls` on one object are linearizable. `steps`, bytes and stop are bounded by the
-/// budget; an answer that it cuts short is [`Answer::Unknown`].
+/// Checks whether typed `calls` on one object are linearizable, without a [`History`] or decoding.
+/// Returns [`Answer::Unknown`] if the budget runs out. See [`Spec`](crate::model::Spec) for an example.
 ///
-/// Calls may be in any order; two must not have the same `call` position. A call without `ret`
-/// is optional. Nothing else is checked: a `ret` before its `call` counts as one at its `call`.
+/// The calls may be in any order but must have distinct `call` positions. A call without `ret` is
+/// optional. Positions are not validated: a `ret` before its `call` is treated as equal to it. An empty
+/// list is linearizable.
 pub fn check_operations<M: Model>(model: &M, calls: Calls<M>, budget: &Budget<'_>) -> Answer<M> {
     let mut searched = solve_all(model, vec![calls], budget, WhenHard::KeepSearching);
     searched.answers.pop().unwrap_or(Answer::Linearizable)
 }
 
-/// Whether no execution of `calls` begins in one of `states`: what a [`Refutation`](super::Refutation) claims of its
-/// window. `None` if `steps` did not suffice to know.
+/// Returns whether `calls` are impossible from all of `states`, or `None` if that takes more than
+/// `steps`. Use it to verify the window of a [`Refutation`](super::Refutation).
 pub fn fails_from<M: Model>(model: &M, calls: &Calls<M>, states: &[M::State], steps: u64) -> Option<bool> {
     let mut limits = Limits { steps, bytes: usize::MAX, stop: None };
     let fails = fails(model, calls, states, &mut limits);
@@ -127,7 +123,7 @@ impl<M: Model> Checker for Linearizability<M> {
             return operation.invocation.f.as_str() == "read";
         }
         let decoded = self.model.decode(&Recorded::new(operation));
-        // One that says nothing about the object does nothing to it either, or failed.
+        // An operation that decodes to `None` either failed or has no effect.
         decoded.is_ok_and(|decoded| {
             decoded.is_none_or(|call| self.model.is_read_only(&call.input, call.output.as_ref()))
         })
@@ -138,7 +134,7 @@ impl<M: Model> Checker for Linearizability<M> {
     }
 
     fn knows_processes(&self) -> bool {
-        // A lock belongs to whoever took it.
+        // A lock belongs to the process that acquired it.
         ["mutex", "lock"].iter().any(|word| self.model.name().contains(word))
     }
 
@@ -174,12 +170,12 @@ impl<M: Model> Linearizability<M> {
         }
         let operations: usize = all.registers.iter().map(|register| register.operations).sum();
         let threads = if operations < PARALLEL_THRESHOLD { 1 } else { budget.threads };
-        // What is not given to its special checker then, the search is given, which asks as well.
+        // After cancellation, the remaining objects go to the search, which reports the reason.
         let poller = StopPoller::new(budget.stop);
         let answers = map(threads, all.registers.len(), |at| {
             let ops = all.registers[at].take();
             let answer = match self.general_only || poller.before(ops.len()).is_some() {
-                true => SpecialResult::NotMine("only the search is asked"),
+                true => SpecialResult::NotMine("specialized checkers are disabled"),
                 false => register::check(&ops),
             };
             let left = match &answer {
@@ -207,7 +203,7 @@ impl<M: Model> Linearizability<M> {
         }
         let operations: usize = objects.iter().map(|object| object.calls.len()).sum();
         let threads = if operations < PARALLEL_THRESHOLD { 1 } else { budget.threads };
-        // What is not given to its special checker then, the search is given, which asks as well.
+        // After cancellation, the remaining objects go to the search, which reports the reason.
         let poller = StopPoller::new(budget.stop);
         let share = Budget {
             max_steps: budget.max_steps / objects.len() as u64,
@@ -227,7 +223,7 @@ impl<M: Model> Linearizability<M> {
         for (object, special) in objects.into_iter().zip(special) {
             named.push((object.key, object.calls.len()));
             let (algorithm, special) =
-                special.unwrap_or((SEARCH, SpecialResult::NotMine("there is none for this model")));
+                special.unwrap_or((SEARCH, SpecialResult::NotMine("the model has no specialized checker")));
             name = if algorithm == SEARCH { name } else { algorithm };
             answers.push(FirstPass { special, left: object.calls });
         }
@@ -236,13 +232,13 @@ impl<M: Model> Linearizability<M> {
     }
 }
 
-/// What a special checker said of one object, and the calls, if they may have to be searched.
+/// A specialized checker's result for one object, with the calls in case a search is needed.
 struct FirstPass<M: Model> {
     special: SpecialResult,
     left: Calls<M>,
 }
 
-/// Searches the objects that have no answer yet, unless one is refuted already.
+/// Searches the undecided objects, unless another is already known to be invalid.
 fn search_the_rest<M: Model>(
     model: &M,
     history: &History,
@@ -303,7 +299,7 @@ fn search_the_rest<M: Model>(
 }
 
 fn nothing_to_check(algorithm: &'static str, answered: bool, observed: bool) -> Option<CheckResult> {
-    // A cas that failed may be an answer, and then it says something.
+    // A failed cas can be an observation even if nothing completed with `ok`.
     let reason = match (answered || observed, observed) {
         (false, _) => UNANSWERED,
         (true, false) => UNOBSERVED,

@@ -1,17 +1,14 @@
-//! All that is possible late in a history, without going through all that was possible before.
+//! Computes the exact frontier late in a history without exploring everything before it.
 //!
-//! Two sweeps go side by side from one place: one from a configuration that a search came through, the other
-//! from every conceivable one, with any state that somebody may ask for and any of the calls in flight
-//! placed. What can really be is always between the two: the first only finds what can be,
-//! the second finds all that can be, and more. A register soon forgets: after a few writes and
-//! reads the two have the same configurations, and from there on it is known exactly what can be. (Propp
-//! and Wilson 1996, "coupling from the past", sample the end of a process in this way.)
+//! Two sweeps run in lockstep from the same cursor. One starts from a configuration that the search
+//! reached, so it under-approximates the frontier. The other starts from every relevant state with every
+//! subset of the in-flight calls linearized, so it over-approximates. Because writes replace a
+//! register's state, the two usually coincide after a few operations, and from then on the frontier is
+//! exact. (Compare "coupling from the past", Propp and Wilson 1996.)
 //!
-//! If the sweep then ends at an event that nothing passes, the history is refuted and explained, and
-//! the search need not go back to the beginning to see that nothing else was possible. Whatever was
-//! remembered of the time before can be forgotten, so that a long search needs no more memory than a short
-//! one. Quiescent places, where nothing is in flight, are the simplest case of this, but a busy
-//! object has none.
+//! If the sweep then gets stuck, the history is refuted without backtracking to the start. The cache for
+//! earlier events can also be dropped, so memory does not grow with the length of the history. Quiescent
+//! points, where nothing is in flight, are the simplest case, but a busy object has none.
 
 use std::collections::{HashMap, HashSet};
 
@@ -24,21 +21,21 @@ use super::sweep::{Reached, Step, Sweep};
 use crate::hash::FastHash;
 use crate::model::{Effect, Model};
 
-/// How many configurations the second sweep may begin with.
+/// The maximum number of starting configurations for the over-approximation.
 const MAX_CONFIGURATIONS: usize = 1 << 14;
-/// How many steps the two may take until they meet.
+/// The maximum number of steps for each sweep before they must coincide.
 const STEPS: u64 = 200_000;
-/// How many events pass between two places that are remembered for the explanation, and how many of them are.
+/// The number of events between frontiers that are saved for the explanation.
 const EVERY: usize = 64;
 const KEPT: usize = 64;
 
-/// All configurations possible at a place.
+/// A sweep whose frontier is exact.
 pub(super) struct Coalesced<'p, 'm, M: Model, B> {
     sweep: Sweep<'p, 'm, M, B>,
 }
 
-/// What can be known from a place on at which a search was in `configuration`; `None` if the two
-/// sweeps do not meet before the event at `end`.
+/// Runs both sweeps from the cursor of `found`. Returns `None` if they do not coincide before the event
+/// at `end`.
 pub(super) fn coalesce<'p, 'm, M: Model, B: Bits>(
     problem: &'p Problem<'m, M>,
     found: Frontier<B, M::State>,
@@ -63,29 +60,29 @@ pub(super) fn coalesce<'p, 'm, M: Model, B: Bits>(
     None
 }
 
-/// From a place to the event before which it ends.
+/// A half-open range of events.
 pub(super) struct Window<B> {
     pub(super) begin: Cursor<B>,
     pub(super) end: usize,
 }
 
-/// What can be conceived of some places without knowing what came before.
+/// A superset of the states at the start of each window, computed without searching.
 pub(super) struct CandidateStates<'p, 'm, M: Model> {
     problem: &'p Problem<'m, M>,
-    /// The state that stands for others.
+    /// The placeholder for all states that no operation distinguishes.
     pub(super) any_other: M::State,
-    /// For each place the states of which somebody tells between there and some end, if they may have been left before.
-    /// `None` where some operation's effect depends on what it finds.
+    /// For each window, the states that its operations distinguish and that may already have been
+    /// written. `None` if an operation's effect depends on the state.
     states: Vec<Option<Vec<M::State>>>,
 }
 
 impl<'p, 'm, M: Model> CandidateStates<'p, 'm, M> {
-    /// Of the places at which windows begin. `None` if the model's operations do not replace states.
+    /// Returns `None` unless the model's operations replace the state.
     pub(super) fn new<B: Bits>(problem: &'p Problem<'m, M>, windows: &[Window<B>]) -> Option<Self> {
         let any_other = problem.model.any_other()?;
         let distinguished: Vec<Option<Vec<M::State>>> =
             windows.iter().map(|window| distinguished(problem, window)).collect();
-        // The position after which a state can be there.
+        // The earliest position at which each state can exist.
         let mut since: HashMap<&M::State, usize, FastHash> =
             distinguished.iter().flatten().flatten().map(|state| (state, usize::MAX)).collect();
         let mut any_since = usize::MAX;
@@ -115,8 +112,8 @@ impl<'p, 'm, M: Model> CandidateStates<'p, 'm, M> {
         Some(CandidateStates { problem, any_other, states })
     }
 
-    /// Every configuration that is conceivable at a place, which is that of the window of this number; `None` if they are
-    /// more than `most`.
+    /// Returns all candidate configurations at the start of `window`, or `None` if there are more than
+    /// `most`.
     pub(super) fn at<B: Bits>(
         &self,
         window: usize,
@@ -133,7 +130,7 @@ impl<'p, 'm, M: Model> CandidateStates<'p, 'm, M> {
         let capacity = problem.bits_needed();
         let mut all = Vec::with_capacity(states.len() << slots.len());
         for state in states {
-            // What can be placed at once is.
+            // Reads are linearized as soon as the state allows.
             let read =
                 |slot: usize| cursor.reads.contains(slot) && problem.accepts(state, cursor.occupant[slot]);
             let always = slots.iter().enumerate().filter(|&(_, &slot)| read(slot));
@@ -145,7 +142,7 @@ impl<'p, 'm, M: Model> CandidateStates<'p, 'm, M> {
                         placed.insert(slot);
                     }
                 }
-                // Whoever has used none of the calls that never return can do what any other can.
+                // A configuration that has used no optional calls subsumes all others.
                 all.push(Configuration { placed, used: B::empty(capacity), state: state.clone() });
             }
         }
@@ -153,8 +150,8 @@ impl<'p, 'm, M: Model> CandidateStates<'p, 'm, M> {
     }
 }
 
-/// The states of which operations tell that may take effect within a window, each once; `None` if
-/// the effect of one of them depends on what it finds.
+/// Returns the distinct states that a window's operations distinguish, or `None` if an effect depends on
+/// the state.
 fn distinguished<M: Model, B: Bits>(problem: &Problem<'_, M>, window: &Window<B>) -> Option<Vec<M::State>> {
     let cursor = &window.begin;
     let mut in_flight = cursor.in_flight.clone();
@@ -188,13 +185,12 @@ pub(super) fn same<B: Bits, S: Clone + Eq + std::hash::Hash>(
 }
 
 impl<M: Model, B: Bits> Coalesced<'_, '_, M, B> {
-    /// The place, and all that is possible there.
     pub(super) fn into_frontier(self) -> Frontier<B, M::State> {
         self.sweep.into_frontier()
     }
 
-    /// Whether the history can be explained to the end of the search, if that can be known within the limits; and
-    /// the steps that it took.
+    /// Sweeps to the end of the search's range. Returns the result, if the limits allow one, and the
+    /// steps taken.
     pub(super) fn finish(
         mut self,
         problem: &Problem<'_, M>,

@@ -1,4 +1,4 @@
-//! From the answers for each object to a judgement.
+//! Combines the results for individual objects into one check result.
 
 use std::borrow::Cow;
 
@@ -12,17 +12,16 @@ use crate::model::Model;
 use crate::value::Value;
 use crate::verdict::CheckResult;
 
-/// How many objects' evidence a judgement carries, and how many open ones it names.
+/// The maximum number of invalid objects, and of undecided objects, to report.
 const MAX_REPORTED_OBJECTS: usize = 8;
 
-/// An object, without its calls, and what became of it.
+/// An object's key, size and result.
 pub(super) struct Outcome<M: Model> {
     pub(super) key: Option<Value>,
     pub(super) operations: usize,
     pub(super) answer: ObjectResult<M>,
 }
 
-/// What is known of one object.
 pub(super) enum ObjectResult<M: Model> {
     Valid,
     /// Refuted by a special checker.
@@ -79,7 +78,7 @@ pub(super) fn combine<M: Model>(
         })
         .collect();
     let result = if !refuted.is_empty() {
-        // The violation that shows first comes first.
+        // Report the earliest violation first.
         refuted.sort_by_key(|(at, _)| *at);
         let reported = refuted.iter().take(MAX_REPORTED_OBJECTS);
         let evidence = reported.filter_map(|(_, outcome)| evidence(model, history, outcome)).collect();

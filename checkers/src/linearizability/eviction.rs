@@ -1,10 +1,9 @@
-//! A search remembers what it visited, and so holds the more the longer a history is. But once all that
-//! is possible at a later place is known, what lies before it can be forgotten.
+//! Bounds the search cache. Once the exact frontier at some event is known, all earlier entries can be
+//! dropped.
 //!
-//! [`coalesce`](super::coalesce) learns that for objects that soon forget. This is for all others: a sweep goes from
-//! the last place at which all was known to one not far behind the furthest that the search came to.
-//! It may take some times the steps that the search took for the same events. Where it needs more,
-//! because there is much that is possible and the search was lucky, memory is what it costs.
+//! [`coalesce`](super::coalesce) finds such a frontier if operations replace the state. For other
+//! models, a sweep advances from the last exact frontier to just behind the search. It may take a small
+//! multiple of the search's steps for the same events. If it needs more, the cache keeps growing.
 
 use super::bits::Bits;
 use super::problem::Problem;
@@ -12,12 +11,12 @@ use super::search::{Frontier, Limits, Search};
 use super::sweep::{Step, Sweep};
 use crate::model::Model;
 
-/// How many steps the sweep may take for each of the search's.
+/// The number of sweep steps allowed per search step.
 const SWEEP_STEP_RATIO: u64 = 2;
-/// How many configurations may be possible at the place.
+/// The maximum size of the new frontier.
 const MAX_CONFIGURATIONS: usize = 1 << 12;
 
-/// All that is possible at `layer`, if the sweep there is worth its time; and the steps that it took.
+/// Returns the frontier at `layer`, if it is cheap to compute, and the steps taken.
 pub(super) fn catch_up<M: Model, B: Bits>(
     problem: &Problem<'_, M>,
     search: &Search<'_, '_, M, B>,
@@ -37,7 +36,7 @@ pub(super) fn catch_up<M: Model, B: Bits>(
     sweep.dead_states = search.lookahead.dead_states.as_ref();
     let step = sweep.run(&limits);
     let steps = sweep.steps;
-    // It is not stuck where the search came by.
+    // The sweep cannot get stuck at an event that the search has passed.
     let arrived = matches!(step, Step::End) && sweep.reached.len() <= MAX_CONFIGURATIONS;
     #[cfg(test)]
     if arrived {

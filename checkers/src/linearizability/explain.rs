@@ -1,14 +1,12 @@
-//! From "no configuration passes this event" to a small proof.
+//! Builds a small proof from the event at which the search got stuck.
 //!
-//! The search says at which return it ended. A sweep over the last few hundred events before it
-//! gives all states that were possible at each of them. The proof is the shortest stretch of
-//! events that fails from *every* state possible at its start, with all that is uncertain at its
-//! edges granted: an operation that was in flight at the start may have taken effect before or
-//! may take effect within, one that returns after the end likewise, and reads across an edge are
-//! left out. Whatever still fails then fails in the whole history.
+//! A sweep over the preceding few hundred events finds all possible states at each. The proof is the
+//! shortest window that fails from *every* state possible at its start. The edges are treated
+//! permissively: an operation that overlaps either edge is optional, and a read that overlaps one is
+//! dropped. If the window still fails, so does the whole history.
 //!
-//! Making a proof smaller by leaving out writes would be wrong: a read of the value left out
-//! would be a new violation. Only reads are left out.
+//! Only reads are removed to shrink a proof. Removing a write would make a read of its value a new,
+//! false violation.
 
 use super::bits::Bits;
 use super::problem::{Cursor, Problem, Role};
@@ -16,70 +14,67 @@ use super::search::{CHECKPOINT, Frontier, Limits, Stop};
 use super::sweep::{Reached, Step, Sweep};
 use crate::model::{Call, Calls, Model};
 
-/// How many steps an explanation may take, apart from the search that it explains; but never more than
-/// its object's share of the budget. Whoever gives a search few steps has a verdict that is explained
-/// within as many again.
+/// The step limit for an explanation, in addition to the search. It is also capped by the object's share
+/// of the budget.
 const STEPS: u64 = 400_000;
-/// How many bytes its tables may hold.
+/// The memory limit for an explanation.
 const BYTES: usize = 256 << 20;
-/// How many starts of a window are tried one by one before the strides grow.
+/// The number of window starts to try one by one before the stride grows.
 const CLOSE_STARTS: usize = 96;
-/// How many operations of the prefix, states, and ways on are kept.
+/// The maximum number of prefix operations, states and transitions to report.
 const KEPT: usize = 64;
-/// How many operations of each kind are named where there is no window.
+/// The number of nearby operations of each kind to report if no window is found.
 const NEIGHBOURS: usize = 4;
-/// The largest window from which reads are left out one by one.
+/// The largest window from which reads are removed one by one.
 const MAX_SHRUNK_WINDOW: usize = 256;
 
-/// Why calls are not linearizable.
+/// An explanation of why calls are not linearizable.
 #[derive(Clone, Debug)]
 pub struct Refutation<M: Model> {
-    /// `call` of the first operation that cannot be placed: no order of the operations explains
-    /// everything up to its return, and one explains everything before.
+    /// The `call` position of the first operation that cannot be linearized. The history is linearizable
+    /// up to, but not including, its return.
     ///
-    /// If not `located`: the operation before whose return the longest prefix found ends.
+    /// If `located` is false, this is the operation at which the longest known prefix ends.
     pub blocked: usize,
-    /// Whether it is known where the history breaks, not only that it does. The search for it has
-    /// bounds of its own. Within them it can happen that the place is found, but not the states
-    /// and the window.
+    /// Whether the position of the violation is known. Explanations have their own limits, so the states
+    /// and the window can be missing even if this is true.
     pub located: bool,
-    /// What it would need, in words, and what there is.
+    /// A description of the state that the operation needs and the states that are possible.
     pub why: String,
-    /// How many operations the longest linearizable prefix has.
+    /// The number of operations in the longest linearizable prefix.
     pub prefix_length: usize,
-    /// The last of them, at most 64, in an order that works.
+    /// Up to 64 operations at the end of that prefix, in a valid order.
     pub prefix: Vec<usize>,
-    /// All states in which the object can be when `blocked` must be placed; at most 64.
+    /// Up to 64 states that are possible when `blocked` must take effect.
     pub final_states: Vec<M::State>,
-    /// What else could be placed then, from each of those states, and where it leads.
+    /// The operations that could come next in each of those states.
     pub ways_on: Vec<Transition<M::State>>,
-    /// The shortest stretch that fails from each of `window_start_states`. A call without `ret`
-    /// may take effect or not: it never returned, or not within the window, or it was in flight
-    /// when the window began. Empty if there was no time to look for it.
+    /// The shortest window that fails from all of `window_start_states`, or empty if the budget ran out.
+    /// A call without `ret` is optional: it is indeterminate or overlaps an edge of the window.
     pub window: Calls<M>,
     /// All states possible where the window begins.
     pub window_start_states: Vec<M::State>,
-    /// Where there is no window: a few operations among which the reader should look. `blocked`, what was in flight
-    /// with it, the last that had returned before it began, and the last after which, if they had come
-    /// first, it would be possible.
+    /// Operations to inspect if there is no window: `blocked`, concurrent updates, the last updates
+    /// before it, and the last ones that could have made it possible.
     pub around: Calls<M>,
 }
 
-/// An operation that could be placed in a final state.
+/// An attempt to apply an operation in one of the final states of a [`Refutation`].
 #[derive(Clone, Debug)]
 pub struct Transition<S> {
-    /// The final state.
+    /// The state before the operation.
     pub from: S,
-    /// `call` of the operation.
+    /// The operation's `call` position.
     pub call: usize,
-    /// The states after it; none if it is impossible there.
+    /// The resulting states. Empty if the operation is impossible in `from`.
     pub to: Vec<S>,
 }
 
-/// Explains why no configuration passes the event at `end`. `starts(layer)` gives all
-/// configurations at a checkpoint at or before `layer`, and where that is; it must give the
-/// beginning if asked for 0. It takes at most [`STEPS`] and [`Problem::explanation`] steps. Whoever is
-/// told to stop has a smaller proof, not another verdict.
+/// Explains why no configuration passes the event at `end`.
+///
+/// `starts(layer)` must return an exact frontier at or before `layer`. The work is limited by [`STEPS`]
+/// and [`Problem::explanation`]. Cancellation makes the proof less detailed but does not change the
+/// verdict.
 pub(super) fn explain<M: Model, B: Bits>(
     problem: &Problem<'_, M>,
     end: usize,
@@ -108,18 +103,17 @@ pub(super) fn explain<M: Model, B: Bits>(
     refutation
 }
 
-/// A refutation that knows only that there is a violation.
+/// Returns a refutation for a violation whose position is unknown.
 pub(super) fn unlocated<M: Model>(problem: &Problem<'_, M>, furthest: usize) -> Refutation<M> {
     Refutation {
         located: false,
-        why: "no order of the operations explains all of them; where it breaks was not found within the \
-              bounds of an explanation"
+        why: "no order of the operations is valid; the budget ran out before the violation was located"
             .to_owned(),
         ..bare(problem, furthest.min(problem.events.len().saturating_sub(1)))
     }
 }
 
-/// What is known without any sweep, if it is known that no configuration passes the event at `end`.
+/// Returns a refutation that names only the operation that returns at `end`.
 pub(super) fn bare<M: Model>(problem: &Problem<'_, M>, end: usize) -> Refutation<M> {
     let blocked = problem.call(problem.events[end].call);
     Refutation {
@@ -128,7 +122,7 @@ pub(super) fn bare<M: Model>(problem: &Problem<'_, M>, end: usize) -> Refutation
         why: problem
             .model
             .requirement(&blocked.input, blocked.output.as_ref())
-            .unwrap_or_else(|| "there is no state in which it is possible".to_owned()),
+            .unwrap_or_else(|| "it is impossible in every reachable state".to_owned()),
         prefix_length: problem.events[..end].iter().filter(|event| event.returns).count(),
         prefix: Vec::new(),
         final_states: Vec::new(),
@@ -217,8 +211,8 @@ impl<'p, 'm, M: Model, B: Bits> LeadUp<'p, 'm, M, B> {
         let blocked = problem.call(problem.events[self.end].call);
         let object = problem.model.object();
         refutation.why = match problem.model.requirement(&blocked.input, blocked.output.as_ref()) {
-            Some(needs) => format!("{needs}, but it can only be {} there", self.list(&states)),
-            None => format!("{object} can only be {} there", self.list(&states)),
+            Some(needs) => format!("{needs}, but it can only be {} at that point", self.list(&states)),
+            None => format!("{object} can only be {} at that point", self.list(&states)),
         };
         refutation.ways_on = states
             .iter()
@@ -259,7 +253,7 @@ impl<'p, 'm, M: Model, B: Bits> LeadUp<'p, 'm, M, B> {
         }
     }
 
-    /// The shortest window that fails, if it begins in this approach.
+    /// Returns the shortest failing window that starts within the swept range.
     fn window(&self, limits: &mut Limits<'_>) -> Option<(Calls<M>, Vec<M::State>)> {
         let blocked = self.problem.events[self.end].call;
         let latest = (self.from..self.end).rev().find(|&layer| self.problem.events[layer].call == blocked)?;
@@ -289,7 +283,7 @@ impl<'p, 'm, M: Model, B: Bits> LeadUp<'p, 'm, M, B> {
         Some((window, states))
     }
 
-    /// After a stride: a later start may fail as well.
+    /// Bisects the last stride for a later start that also fails.
     fn later_start(
         &self,
         mut window: Calls<M>,
@@ -308,7 +302,7 @@ impl<'p, 'm, M: Model, B: Bits> LeadUp<'p, 'm, M, B> {
         (window, fails)
     }
 
-    /// The window that begins before the event at `start`, if it fails from all states there.
+    /// Returns the window from the event at `start` if it fails from every state there.
     fn fails_from(&self, cursor: &mut Cursor<B>, start: usize, limits: &mut Limits<'_>) -> Option<Calls<M>> {
         cursor.go_to(self.problem, start);
         let window = self.calls_from(cursor);
@@ -333,7 +327,7 @@ impl<'p, 'm, M: Model, B: Bits> LeadUp<'p, 'm, M, B> {
         returned.sort_unstable();
         for event in events.iter().filter(|event| !event.returns) {
             let call = problem.call(event.call);
-            // A return without an answer is one that was worked out, perhaps from reads outside.
+            // A return without an output was inferred, possibly from reads outside the window.
             let returns = returned.binary_search(&event.call).is_ok() && call.output.is_some();
             if returns {
                 window.push(call.clone());
@@ -373,14 +367,14 @@ impl<'p, 'm, M: Model, B: Bits> LeadUp<'p, 'm, M, B> {
     }
 }
 
-/// Whether it is certain that no execution of `calls` begins in one of `states`.
+/// Returns true if `calls` are proved impossible from all of `states`.
 pub(super) fn fails<M: Model>(
     model: &M,
     calls: &Calls<M>,
     states: &[M::State],
     limits: &mut Limits<'_>,
 ) -> bool {
-    // A window is too small for its sweep to ask, and there may be thousands of them.
+    // A window is too small for its sweep to poll for cancellation, and there can be thousands.
     if limits.stopped() {
         limits.steps = 0;
     }

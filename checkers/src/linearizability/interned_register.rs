@@ -1,5 +1,5 @@
-//! A register whose values are names: what the search works on where a history was decoded into
-//! columns. It is the registers of [`models`](crate::models), with numbers for values.
+//! The register model over interned value IDs. The search uses it for histories decoded by
+//! `registers.rs`.
 
 use super::registers::Registers;
 use super::special::register::{Action, INITIAL, RegisterOp};
@@ -9,10 +9,9 @@ use crate::models::register::{self, RegisterInput, RegisterOutput};
 use crate::models::register_hints;
 use crate::value::Value;
 
-/// The name of no value.
+/// An ID that no value has.
 const UNUSED_ID: u64 = u64::MAX;
 
-/// See the module.
 #[derive(Clone, Copy)]
 pub(super) struct InternedRegister<'r, 'h> {
     pub(super) registers: &'r Registers<'h>,
@@ -22,7 +21,7 @@ type Input = RegisterInput<u64>;
 type Output = RegisterOutput<u64>;
 
 impl InternedRegister<'_, '_> {
-    /// Columns as typed calls.
+    /// Converts compact operations to typed calls.
     pub(super) fn calls(ops: &[RegisterOp]) -> Vec<Call<Input, Output>> {
         let call = |op: &RegisterOp| {
             let answered = op.span.answered();
@@ -91,7 +90,7 @@ impl Model for InternedRegister<'_, '_> {
     }
 
     fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<Self>>, DecodeError> {
-        Err(operation.bad_call("a history is decoded by its own model"))
+        Err(operation.bad_call("the interned register model cannot decode histories"))
     }
 
     fn settle(&self, calls: &mut Vec<Call<Input, Output>>) {

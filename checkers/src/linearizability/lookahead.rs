@@ -1,13 +1,19 @@
-//! What a search may know of what comes.
+//! Pruning rules that use knowledge of later operations.
 //!
-//! A state that cannot come back is not left while an operation
-//! that needs it has yet to be invoked. And when a write is placed, so are, just before it, all
-//! writes in flight whose value nobody ever finds: in any execution that places such a write later,
-//! what follows it is another write, so it can be moved. Where the model knows the one state from which
-//! a call can go on, it is tried in no other, and where it knows that nothing goes
-//! on from a state to the end, that state is not entered. That loses no execution of the *whole*
-//! history, and often most of the work; but what such a search reaches before it ends is not all
-//! that is possible there.
+//! The rules come from the model's [`SearchHints`]:
+//!
+//! - The search does not leave a state that cannot recur while an operation that needs it has yet to be
+//!   invoked.
+//!
+//! - In-flight writes whose values are never observed are linearized just before any other write. An
+//!   execution that has such a write later must follow it with another write, so it can be moved.
+//!
+//! - A call that is possible in only one state is not tried in others.
+//!
+//! - States from which the end is unreachable are not entered.
+//!
+//! These rules often save most of the work and lose no execution of the *whole* history. However, a
+//! pruned search does not reach every configuration that a prefix allows.
 
 use std::collections::HashMap;
 
@@ -15,15 +21,15 @@ use super::problem::Problem;
 use crate::hash::FastHash;
 use crate::model::{DeadStates, Model, SearchHints, StateDependence};
 
-/// What a search knows of what comes; nothing, for one that does not look ahead.
+/// A model's hints, indexed for the search. Empty if lookahead is disabled.
 pub(super) struct Lookahead<M: Model> {
     /// Position before which a state must not be left.
     pub(super) last_needs: HashMap<M::State, usize, FastHash>,
-    /// By call.
+    /// Indexed by call.
     pub(super) dependence: Vec<StateDependence>,
     /// The only state from which to try a call, by call.
     pub(super) only_from: Vec<Option<M::State>>,
-    /// Which states not to enter.
+    /// States that the search skips.
     pub(super) dead_states: Option<DeadStates<M::State>>,
 }
 
@@ -37,7 +43,7 @@ impl<M: Model> Lookahead<M> {
         }
     }
 
-    /// `None` if there is nothing to be seen.
+    /// Returns `None` if the model has no useful hints.
     pub(super) fn of(problem: &Problem<'_, M>) -> Option<Self> {
         let hints = problem.model.foresight(&problem.calls);
         let SearchHints { last_needs: needs, blindness: dependence, only_from, hopeless: dead_states } =
@@ -50,7 +56,7 @@ impl<M: Model> Lookahead<M> {
         Some(Lookahead { last_needs: needs.into_iter().collect(), dependence, only_from, dead_states })
     }
 
-    /// Whether it is known of some call from which state alone it can be placed.
+    /// Returns whether the model restricts calls to single states.
     pub(super) fn restricts_calls(&self) -> bool {
         !self.only_from.is_empty()
     }

@@ -1,42 +1,49 @@
-//! Linearizability (Herlihy and Wing 1990): every operation seems to take effect at one instant
+//! Linearizability (Herlihy and Wing 1990): every operation appears to take effect at one instant
 //! between its invocation and its completion.
 //!
-//! An operation with `info`, or without a completion, may take effect at any time after its
-//! invocation, or never. One with `fail` did not. `a` precedes `b` if its completion stands before
-//! `b`'s invocation in the history; times are not looked at.
+//! Use [`Linearizability`] to check a history, or [`check_operations`] to check typed calls.
 //!
-//! | file | what |
+//! An *indeterminate* operation (`info`, or no completion) may take effect at any time after its
+//! invocation, or never. A `fail` has no effect. Operation `a` precedes `b` if its completion comes
+//! before `b`'s invocation in the history. Timestamps are ignored.
+//!
+//! | file | purpose |
 //! |---|---|
-//! | `checker.rs` | **start here**: histories in, judgements out |
-//! | `special/` | near-linear checkers, asked first |
-//! | `registers.rs`, `interned_register.rs` | from the tape to the columns of one of them, and on to the search |
-//! | `rounds.rs` | objects side by side, with one budget |
-//! | `parts.rs` | a long history of one object in parts, side by side |
-//! | `solve.rs` | one object, or a part of it |
-//! | `problem.rs`, `bits.rs` | its calls as a line of events with slots |
-//! | `search.rs`, `lookahead.rs` | depth first, with a cache: the judge |
-//! | `sweep.rs` | breadth first: all that is possible at an event |
-//! | `coalesce.rs`, `eviction.rs` | what is exactly known late in a history, so that the rest can be forgotten |
-//! | `explain.rs` | from a violation to evidence |
-//! | `combine.rs`, `report.rs` | from answers and evidence to a judgement |
-//! | `symptoms.rs`, `symptom_text.rs` | what a violation of registers looks like, by name and in words |
-//! | `answers.rs` | what a read could have been told instead |
-//! | `unwritten.rs` | whether a blamed operation found a value that is never written |
-//! | `shrink.rs` | the smallest part of a history that is still a violation |
+//! | `checker.rs` | entry points; **start here** |
+//! | `registers.rs`, `interned_register.rs` | fast decoding of register histories |
+//! | `rounds.rs` | checks objects in parallel under one budget |
+//! | `parts.rs` | splits one object's long history into independent parts |
+//! | `solve.rs` | chooses the algorithm for one object or part |
+//! | `problem.rs`, `bits.rs` | lays out calls as events and slots |
+//! | `search.rs`, `lookahead.rs` | the depth-first search and its pruning |
+//! | `sweep.rs` | the breadth-first search |
+//! | `coalesce.rs`, `eviction.rs` | find exact frontiers so that the cache can be dropped |
+//! | `explain.rs` | finds a small failing window |
+//! | `combine.rs`, `report.rs` | build the check result |
+//! | `symptoms.rs`, `symptom_text.rs` | name and describe register anomalies |
+//! | `answers.rs` | lists the legal results of a read |
+//! | `unwritten.rs` | detects reads of values that were never written |
+//! | `shrink.rs` | minimizes a counterexample |
 //!
-//! # Two algorithms, one space
+//! # Algorithms
 //!
-//! Both walk through the same configurations: a place in the line of events, the calls in flight there that have
-//! taken effect, and the state. *Wing–Gong–Lowe* goes depth first and remembers where it was, so a
-//! linearizable history costs it little more than its length; *just-in-time linearization* (Lowe 2017) goes breadth first, keeps the
-//! configurations of one event alone, and so needs no more memory for a long history than for a short one. The
-//! first begins. When it remembers much, the second finds out all that is possible late in the history, if that is
-//! cheap, so that the first goes on from there with an empty memory; when its memory is full, the second takes over; and
-//! what has to be explained, it explains. The judgement names who answered.
+//! Two algorithms explore the same *configurations*: a position in the event sequence, the in-flight
+//! calls that have taken effect, and the state. The set of configurations at one position is a
+//! *frontier*.
 //!
-//! (Wing and Gong's search keeps the *set of all calls* that have taken effect. Since a call can take effect only while it is
-//! in flight, the place of the first return that is still to be explained stands for all but those in
-//! flight, and each such return allows exactly what Lowe's just-in-time rule allows.)
+//! - *Wing–Gong–Lowe* (the search) is depth-first and caches visited configurations. Its cost on a
+//!   linearizable history is usually close to linear.
+//!
+//! - *Just-in-time linearization* (the sweep; Lowe 2017) is breadth-first. It keeps one frontier, so its
+//!   memory does not grow with the length of the history.
+//!
+//! The search runs first. When its cache grows large, the sweep tries to compute a late frontier from
+//! which the search can restart with an empty cache. If memory runs out, the sweep takes over. The sweep
+//! also produces the explanations.
+//!
+//! Wing and Gong track the set of *all* calls that have taken effect. A call can take effect only while
+//! it is in flight, so the position of the first unexplained return determines that set except for the
+//! in-flight calls. Each such return allows the same choices as Lowe's just-in-time rule.
 
 mod answers;
 mod bits;

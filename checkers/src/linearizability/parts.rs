@@ -1,15 +1,12 @@
-//! One object in parts, side by side.
+//! Splits the history of one object into parts that can be searched in parallel.
 //!
-//! A long history is cut at quiet places. What is possible at a cut depends on all that came before, but
-//! not for long: if from every conceivable configuration at the cut the same ones are reached a few
-//! operations later, then those are all that is possible there, whatever came before; unless nothing is,
-//! which the part before will say. So the history consists of parts that can be searched at the same
-//! time, each from all that is possible where it begins, and it is linearizable if and only if each of
-//! them can be passed. (With nothing in flight at a cut this is the splitting at quiescent points; a busy object has
-//! few of those.)
+//! A long history is cut where few calls are in flight. If every candidate configuration at a cut leads
+//! to the same frontier a few operations later, that frontier is exact whatever came before (unless the
+//! previous part is invalid). Each part is searched from its starting frontier, and the history is
+//! linearizable if and only if every part is. This generalizes splitting at quiescent points, which are
+//! rare on a busy object.
 //!
-//! Where the parts begin depends on the history alone, not on the number of threads, nor does any
-//! answer.
+//! Neither the cuts nor the result depend on the number of threads.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash};
@@ -26,27 +23,27 @@ use super::sweep::{Reached, Step, Sweep};
 use crate::hash::FastHash;
 use crate::model::Model;
 
-/// How many calls a part has, or some more.
+/// The approximate minimum number of calls in a part.
 const CALLS: usize = if cfg!(test) { 20 } else { 20_000 };
-/// How many parts there are at most: each needs some memory.
+/// The maximum number of parts, which bounds their memory.
 const PARTS: usize = 64;
-/// Among how many places a quiet one is looked for.
+/// The number of events to scan for a point with few calls in flight.
 const QUIET_SCAN: usize = 256;
-/// Within how many events after a cut it must be forgotten what was before.
+/// The sweeps must coincide within this many events after a cut.
 const HORIZON: usize = 512;
-/// How many steps may be taken for it: less than a part takes in itself.
+/// The step limit for one cut, well below the cost of searching a part.
 const STEPS: u64 = 5_000;
-/// From how many conceivable configurations it is tried.
+/// The maximum number of candidate configurations at a cut.
 const ROOTS: usize = 512;
-/// How many bytes the configurations of one event may take meanwhile.
+/// The memory limit for one frontier while cutting.
 const BYTES: usize = 4 << 20;
-/// After so many places in a row where it was in vain, the rest is one part.
+/// After this many consecutive failed cuts, the rest of the history is one part.
 const MAX_FAILED_CUTS: usize = 3;
 
-/// Where parts begin, with all that is possible there.
+/// The starting frontier of each part.
 pub(super) type Cuts<B, S> = Vec<Frontier<B, S>>;
 
-/// Cuts a long history; one that is short, or has no place to cut, has one part. And the steps that it took.
+/// Returns the cuts and the steps taken. A history that is short or cannot be cut has one part.
 pub(super) fn cuts<M: Model, B: Bits>(
     problem: &Problem<'_, M>,
     limits: &Limits<'_>,
@@ -86,8 +83,8 @@ pub(super) fn cuts<M: Model, B: Bits>(
     (cuts, steps)
 }
 
-/// The place among the next ones at which the fewest calls are in flight. `None` if by then some were invoked that
-/// never return: how many of them were used depends on the whole past.
+/// Returns the nearby cursor with the fewest calls in flight. Returns `None` after an optional call was
+/// invoked, because its use depends on the whole past.
 fn quiet<M: Model, B: Bits>(problem: &Problem<'_, M>, cursor: &mut Cursor<B>) -> Option<Cursor<B>> {
     let mut best: Option<(usize, Cursor<B>)> = None;
     let end = (cursor.layer + QUIET_SCAN).min(problem.events.len());
@@ -104,8 +101,7 @@ fn quiet<M: Model, B: Bits>(problem: &Problem<'_, M>, cursor: &mut Cursor<B>) ->
     best.map(|(_, cursor)| cursor)
 }
 
-/// The place within a window from which on it does not matter in which of `roots` the history was, and all
-/// that is possible there.
+/// Returns the first frontier in the window that is the same for all surviving `roots`.
 fn meet<M: Model, B: Bits>(
     problem: &Problem<'_, M>,
     window: &Window<B>,
@@ -141,7 +137,7 @@ fn meet<M: Model, B: Bits>(
         }
         merge(&mut sweeps);
         if let [one] = &sweeps[..] {
-            // What goes on from the state that stands for others is not all that goes on from those.
+            // A frontier that still contains the placeholder state is not exact.
             let real = one.reached.iter().all(|reached| reached.configuration.state != *any_other);
             if real && one.cursor.optional == 0 {
                 #[cfg(test)]
@@ -153,7 +149,7 @@ fn meet<M: Model, B: Bits>(
     None
 }
 
-/// Of sweeps that reached the same only one goes on.
+/// Removes sweeps with duplicate frontiers.
 fn merge<M: Model, B: Bits>(sweeps: &mut Vec<Sweep<'_, '_, M, B>>) {
     let mut alike: HashMap<u64, Vec<usize>, FastHash> = HashMap::default();
     let mut at = 0;
@@ -168,13 +164,14 @@ fn merge<M: Model, B: Bits>(sweeps: &mut Vec<Sweep<'_, '_, M, B>>) {
     }
 }
 
-/// A hash of a set, whatever its order.
+/// Returns an order-independent hash of a frontier.
 fn fingerprint<B: Bits, S: Clone + Eq + Hash>(reached: &[Reached<B, S>]) -> u64 {
     let hash = FastHash::default();
     reached.iter().fold(0, |all, reached| hash.hash_one(&reached.configuration).wrapping_add(all))
 }
 
-/// Searches the parts between cuts. If that decides nothing: how many steps it took.
+/// Searches the parts between the cuts. If the result is undecided, returns the steps taken as the
+/// error.
 pub(super) fn solve_parts<M: Model, B: Bits>(
     problem: &Problem<'_, M>,
     lookahead: Option<&Lookahead<M>>,
@@ -190,7 +187,7 @@ pub(super) fn solve_parts<M: Model, B: Bits>(
     let each = Limits { steps, bytes: limits.bytes / threads, ..*limits };
     let refuted = AtomicUsize::new(usize::MAX);
     let solved: Vec<Option<Solved<M>>> = map(threads, cuts.len(), |at| {
-        // What comes after a part that cannot be passed is not asked for.
+        // Skip the parts after an invalid one.
         if refuted.load(Ordering::Relaxed) < at {
             return None;
         }

@@ -1,5 +1,4 @@
-//! The calls on one object, laid out for a search: a line of events, and a slot for each call in
-//! flight.
+//! Lays out one object's calls for the search: a sequence of events, and a slot for each in-flight call.
 
 use std::collections::HashMap;
 
@@ -7,53 +6,51 @@ use super::bits::Bits;
 use crate::hash::FastHash;
 use crate::model::{Call, Calls, Model};
 
-/// No call.
+/// Marks a missing index.
 pub(super) const NONE: u32 = u32::MAX;
 
-/// What a search does with a call.
+/// How the search treats a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
-    /// Returns, and changes no state: placed as soon as the state allows it.
+    /// Completed and read-only. Linearized as soon as the state allows.
     Read,
-    /// Returns, and must be placed before it does.
+    /// Completed. Must be linearized before it returns.
     Required,
-    /// Never returns: may be placed at any time, or never.
+    /// Never returns. May be linearized at any time, or not at all.
     Optional,
 }
 
-/// A call or a return of `call`, an index into [`Problem::calls`].
+/// The invocation or return of `call`, an index into [`Problem::calls`].
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Event {
     pub(super) call: u32,
     pub(super) returns: bool,
 }
 
-/// What a call asks for, and what it was answered.
 type Signature<'c, M> = (&'c <M as Model>::Input, Option<&'c <M as Model>::Output>);
 
-/// See the module.
 pub(super) struct Problem<'m, M: Model> {
     pub(super) model: &'m M,
     pub(super) calls: Calls<M>,
     pub(super) roles: Vec<Role>,
-    /// For calls that return: a slot that is theirs while they are in flight. For the others:
-    /// their number, in the order of invocation; it stays theirs.
+    /// For a call that returns, the slot that it occupies while in flight. For an optional call, its
+    /// index in `optional`.
     pub(super) slots: Vec<u32>,
     pub(super) events: Vec<Event>,
-    /// The call of each number, of those that never return.
+    /// The calls that never return, in invocation order.
     pub(super) optional: Vec<u32>,
-    /// The previous number that asks for the same thing, or [`NONE`]. Calls that never return and
-    /// ask for the same cannot be told apart, so a search takes the earlier one first.
+    /// For each optional call, the previous identical one, or [`NONE`]. Identical optional calls are
+    /// interchangeable, so the search uses the earliest first.
     pub(super) same_before: Vec<u32>,
-    /// How many calls that return are in flight at most.
+    /// The maximum number of non-optional calls in flight at once.
     pub(super) width: usize,
-    /// How many steps an explanation of it may take at most, beside those of the search.
+    /// The step limit for an explanation, in addition to the search.
     pub(super) explanation: u64,
 }
 
 impl<'m, M: Model> Problem<'m, M> {
     pub(super) fn new(model: &'m M, mut calls: Calls<M>) -> Self {
-        // An operation that changes nothing, and may not have happened, says nothing.
+        // An optional read-only operation adds no constraint.
         calls.retain(|c| c.ret.is_some() || !model.is_read_only(&c.input, c.output.as_ref()));
         calls.sort_by_key(|call| call.call);
         let roles: Vec<Role> = calls.iter().map(|call| role(model, call)).collect();
@@ -96,8 +93,8 @@ impl<'m, M: Model> Problem<'m, M> {
         }
     }
 
-    /// The calls of the first `layer` events: what returns later may have taken effect or not. Dates
-    /// that were worked out may rest on what comes later, and are taken back.
+    /// Returns the calls in the first `layer` events. Calls that return later become optional. Inferred
+    /// returns are dropped because they may depend on later events.
     pub(super) fn prefix(&self, layer: usize) -> Calls<M> {
         let mut calls: Vec<Option<Call<M::Input, M::Output>>> = vec![None; self.calls.len()];
         for event in &self.events[..layer] {
@@ -116,7 +113,7 @@ impl<'m, M: Model> Problem<'m, M> {
         calls.into_iter().flatten().filter(constrains).collect()
     }
 
-    /// How many bits a set over slots, or over calls that never return, needs.
+    /// Returns the capacity needed for a set of slots or of optional calls.
     pub(super) fn bits_needed(&self) -> usize {
         self.width.max(self.optional.len())
     }
@@ -151,9 +148,10 @@ fn role<M: Model>(model: &M, call: &Call<M::Input, M::Output>) -> Role {
     }
 }
 
-/// Calls, which are sorted, and returns in their order. At one position calls come first (intervals are closed), and
-/// returns of calls without an answer last: their dates were derived from those of others, whom
-/// a blocked search should blame.
+/// Merges the invocations of the sorted `calls` with their returns.
+///
+/// At equal positions, invocations come first because intervals are closed. Inferred returns come last,
+/// so that a stuck search blames the call that they were inferred from.
 fn order_events<I, O>(calls: &[Call<I, O>]) -> Vec<Event> {
     let mut returns: Vec<(u64, u32)> = Vec::with_capacity(calls.len());
     for (at, call) in calls.iter().enumerate() {
@@ -176,18 +174,18 @@ fn order_events<I, O>(calls: &[Call<I, O>]) -> Vec<Event> {
     events
 }
 
-/// A place in the line of events, with the calls in flight there.
+/// A position in the event sequence, with the calls in flight there.
 #[derive(Clone)]
 pub(super) struct Cursor<B> {
-    /// How many events lie behind.
+    /// The number of events passed.
     pub(super) layer: usize,
     /// The call in each slot.
     pub(super) occupant: Vec<u32>,
-    /// Slots of calls in flight that return.
+    /// The occupied slots.
     pub(super) in_flight: B,
-    /// Those of them that change no state.
+    /// The slots that hold read-only calls.
     pub(super) reads: B,
-    /// How many calls that never return have been invoked.
+    /// The number of optional calls invoked so far.
     pub(super) optional: usize,
 }
 
@@ -203,14 +201,14 @@ impl<B: Bits> Cursor<B> {
         }
     }
 
-    /// Past the next event.
+    /// Moves past the next event.
     pub(super) fn forward<M: Model>(&mut self, problem: &Problem<'_, M>) {
         let event = problem.events[self.layer];
         self.layer += 1;
         self.pass(problem, event, !event.returns);
     }
 
-    /// Before the previous event.
+    /// Moves back before the previous event.
     pub(super) fn back<M: Model>(&mut self, problem: &Problem<'_, M>) {
         self.layer -= 1;
         let event = problem.events[self.layer];
@@ -247,8 +245,7 @@ impl<B: Bits> Cursor<B> {
         }
     }
 
-    /// Numbers of the calls that never return which a configuration that has used `used` may take
-    /// next.
+    /// Returns the indices of the optional calls that may come next, given those already `used`.
     pub(super) fn available_optional<'s, M: Model>(
         &self,
         problem: &'s Problem<'_, M>,

@@ -1,9 +1,8 @@
-//! Histories of registers, straight from the tape into the columns of the [zones
-//! test](super::special::register), without a typed call for each operation.
+//! Decodes register histories directly into the input of the [zones test](crate::special::register),
+//! without building typed calls.
 //!
-//! It understands what the models `register`, `cas-register` and their `per-key` forms understand, as
-//! long as it is written in the usual way. Whatever is unusual, or wrong, is left to the models, which
-//! accept it or say what is wrong with it.
+//! This fast path covers the usual forms of `register`, `cas-register` and their `per-key` variants.
+//! Anything else falls back to the model, which accepts it or reports an error.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -20,29 +19,29 @@ use crate::model::RegisterFamily;
 use crate::models::FailedCas;
 use crate::value::Value;
 
-/// Below this many events a thread costs more than it gains.
+/// With fewer events per thread, starting threads costs more than it saves.
 const PARALLEL_THRESHOLD: usize = 20_000;
-/// Integers as keys below this are found in a table.
+/// Integer keys below this limit use an array instead of a hash map.
 const DENSE_KEYS: i64 = 1 << 20;
-/// Marks the name of a value that is not a small integer.
+/// Marks the ID of a value that is stored in the intern table.
 const INTERNED: u64 = 1 << 63;
-/// The largest integer that is its own name, but for one.
+/// The largest integer whose ID is simply its value plus one.
 const MAX_INLINE: i64 = i64::MAX - 1;
 
 /// A history as operations on registers.
 pub(super) struct Registers<'h> {
     /// The registers, in the order in which they are first used.
     pub(super) registers: Vec<OneRegister<'h>>,
-    /// Whether some client operation was answered with ok.
+    /// Whether any operation completed with `ok`.
     pub(super) answered: bool,
-    /// Whether some operation found something.
+    /// Whether any operation observed a value.
     pub(super) observed: bool,
-    /// The values that have names by number.
+    /// The intern table.
     interned: Vec<ValueRef<'h>>,
 }
 
 impl Registers<'_> {
-    /// The value of a name.
+    /// Returns the value with the given ID.
     pub(super) fn value(&self, id: u64) -> Value {
         match (id, id & INTERNED) {
             (INITIAL, _) => Value::Nil,
@@ -52,17 +51,16 @@ impl Registers<'_> {
     }
 }
 
-/// The operations on one register, in pieces.
+/// The operations on one register, in one piece per decoding thread.
 pub(super) struct OneRegister<'h> {
-    /// Its key; `None` where there is one register.
+    /// `None` if there is a single register.
     pub(super) key: Option<ValueRef<'h>>,
     pieces: Mutex<Vec<Vec<RegisterOp>>>,
-    /// How many operations.
     pub(super) operations: usize,
 }
 
 impl OneRegister<'_> {
-    /// The operations in the order of their invocations; they can be taken once.
+    /// Moves the operations out, in invocation order.
     pub(super) fn take(&self) -> Vec<RegisterOp> {
         let mut pieces =
             std::mem::take(&mut *self.pieces.lock().unwrap_or_else(PoisonError::into_inner)).into_iter();
@@ -74,17 +72,17 @@ impl OneRegister<'_> {
     }
 }
 
-/// What one thread made of a part of the events.
+/// The output of one decoding thread.
 struct Part<'h> {
     keys: Vec<ValueRef<'h>>,
     ops: Vec<Vec<RegisterOp>>,
     answered: bool,
     observed: bool,
-    /// Values that are no small integers: their names mean nothing in another part.
+    /// This part's intern table. Its IDs are not valid in other parts.
     interned: Vec<ValueRef<'h>>,
 }
 
-/// The history as registers; `None` if anything in it is unusual.
+/// Returns `None` if the history needs the model's full decoder.
 pub(super) fn decode(history: &History, family: RegisterFamily, threads: usize) -> Option<Registers<'_>> {
     if history.completions_only() {
         return None;
@@ -128,7 +126,7 @@ fn merge(parts: Vec<Part<'_>>, keyed: bool) -> Registers<'_> {
     all
 }
 
-/// Numbers for keys, in the order of their first use.
+/// Numbers keys in order of first use.
 #[derive(Default)]
 struct Keys<'h> {
     dense: Vec<u32>,
@@ -157,7 +155,7 @@ impl<'h> Keys<'h> {
     }
 }
 
-/// Names for values: equal names mean equal values.
+/// Assigns equal IDs to equal values.
 #[derive(Default)]
 struct Interner<'h> {
     numbers: HashMap<&'h [u8], u64, FastHash>,
@@ -192,7 +190,7 @@ struct Decoder<'h> {
 }
 
 impl<'h> Decoder<'h> {
-    /// The operations that are invoked in a range of the events; `None` if anything is unusual.
+    /// Decodes the operations invoked in `range`, or returns `None` if one needs the full decoder.
     fn part(&self, range: Range<usize>) -> Option<Part<'h>> {
         let mut part = Part {
             keys: Vec::new(),
@@ -226,7 +224,7 @@ impl<'h> Decoder<'h> {
             }
             let ops = &mut part.ops[at];
             if ops.len() == ops.capacity() {
-                // As many as there will be if it goes on like this, and a few more.
+                // Extrapolate the final length and add a margin.
                 let end = ops.len() as u64 * events as u64 / (done as u64 + 1);
                 ops.reserve(
                     (end as usize + end as usize / 8).saturating_sub(ops.len()).clamp(8, ops.len() * 32 + 8),
@@ -238,7 +236,7 @@ impl<'h> Decoder<'h> {
         Some(part)
     }
 
-    /// One operation: `None` if it is unusual, `Some(None)` if it says nothing.
+    /// Returns `None` if the operation needs the full decoder, and `Some(None)` if it can be ignored.
     #[inline]
     fn operation(
         &self,
@@ -270,7 +268,7 @@ impl<'h> Decoder<'h> {
                 from: INITIAL,
             }));
         }
-        // Some systems answer a change with nothing.
+        // Some systems acknowledge an update with nil.
         if status == EventType::Ok && !result.is_nil() && result != invocation.value {
             return None;
         }
@@ -295,7 +293,7 @@ impl<'h> Decoder<'h> {
     }
 }
 
-/// An invocation, taken apart.
+/// An invocation split into key and argument.
 #[derive(Clone, Copy)]
 struct Request<'h> {
     call: usize,

@@ -1,4 +1,4 @@
-//! A refutation in the words of the history.
+//! Turns refutations into evidence that quotes the history.
 
 use super::explain::Refutation;
 use super::special::Contradiction;
@@ -7,7 +7,7 @@ use crate::history::{History, OpStatus};
 use crate::model::{Call, Model};
 use crate::value::Value;
 
-/// How many operations of a window are quoted; the last ones if there are more.
+/// Only the last this many operations of a window are quoted.
 const MAX_QUOTED: usize = 256;
 
 pub(super) fn report<M: Model>(
@@ -23,7 +23,7 @@ pub(super) fn report<M: Model>(
     let blocked = describe_call(history, key, refutation.blocked);
     let end = history
         .partner(refutation.blocked)
-        .map(|ret| format!(" to {}", history.origin(ret)))
+        .map(|ret| format!("-{}", history.origin(ret)))
         .unwrap_or_default();
     let of = key.map(|key| format!("key {key}: ")).unwrap_or_default();
     LinearizabilityEvidence {
@@ -46,7 +46,7 @@ pub(super) fn report<M: Model>(
     }
 }
 
-/// What a special checker found, in the words of the history.
+/// Turns a specialized checker's contradiction into a finding.
 pub(super) fn report_contradiction(history: &History, key: Option<&Value>, found: &Contradiction) -> Finding {
     let name = |call: u32| {
         let call = call as usize;
@@ -64,7 +64,7 @@ pub(super) fn report_contradiction(history: &History, key: Option<&Value>, found
     }
 }
 
-/// For each final state and each operation that could be next: why it does not help.
+/// Explains why each transition from a final state does not help.
 fn steps<M: Model>(
     model: &M,
     history: &History,
@@ -82,12 +82,15 @@ fn steps<M: Model>(
         let from = model.describe_state(&transition.from);
         let what = describe_call(history, key, transition.call);
         steps.push(if transition.to.is_empty() {
-            format!("from {from}: {what} is impossible as well")
+            format!("from {from}: {what} is also impossible")
         } else if transition.to.iter().all(|to| *to == transition.from) {
             format!("from {from}: {what} may come first, but changes nothing")
         } else {
             let to: Vec<String> = transition.to.iter().map(|to| model.describe_state(to)).collect();
-            format!("from {from}: {what} may come first, but leaves {}, which does not help", to.join(" or "))
+            format!(
+                "from {from}: {what} may come first, but results in {}, which does not help",
+                to.join(" or ")
+            )
         });
     }
     if steps.len() == 1 {
@@ -111,7 +114,7 @@ fn quote<M: Model>(
     quoted
 }
 
-/// `process 3's write 7`.
+/// Formats an operation as `process 3's write 7`.
 fn describe_call(history: &History, key: Option<&Value>, call: usize) -> String {
     let quoted = QuotedOperation::at(history, call, key.is_some());
     let value = match &quoted.output {

@@ -1,11 +1,9 @@
-//! Many objects on several threads, with a budget for all, and an answer that does not depend on
-//! which thread was faster.
+//! Checks many objects in parallel under one budget, with a deterministic result.
 //!
-//! Objects are independent (P-compositionality; Horn and Kroening 2015), and cost very different
-//! amounts. In each round every object that is still open gets the same allowance, in proportion
-//! to its size; in the next round sixteen times as much. So an easy violation is found before a
-//! hard object has eaten the budget, whichever comes first, and since a round is always finished,
-//! the answer is the same on every run.
+//! Objects are independent (P-compositionality; Horn and Kroening 2015) and vary widely in cost. Each
+//! round gives every undecided object a step allowance proportional to its size, sixteen times that of
+//! the previous round. An easy violation is therefore found before a hard object uses up the budget.
+//! Rounds always run to completion, so the result does not depend on thread timing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -18,25 +16,25 @@ use super::special::{Contradiction, SpecialResult, from_models};
 use crate::checker::Budget;
 use crate::model::{Calls, Model};
 
-/// Below this many calls a thread costs more than it gains.
+/// With fewer calls, starting threads costs more than it saves.
 const PARALLEL_THRESHOLD: usize = 2_000;
 
-/// What came of a search of many objects.
+/// The results of searching several objects.
 pub(super) struct Searched<M: Model> {
-    /// For each object.
+    /// One result per object.
     pub(super) answers: Vec<Answer<M>>,
     pub(super) steps: u64,
-    /// The algorithms that answered, in an order of their own.
+    /// The algorithms used, sorted by name.
     pub(super) by: Vec<&'static str>,
-    /// Objects that are refuted by a value that was never written, whatever their answers say.
+    /// Objects refuted by a value that was never written. This overrides `answers`.
     pub(super) unwritten: BTreeMap<usize, Contradiction>,
 }
 
-/// What happens to an object that the first round leaves open or unexplained.
+/// How to treat an object that the first round leaves undecided or unexplained.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum WhenHard {
     KeepSearching,
-    /// One more pass over its calls, which an easy history never pays for.
+    /// Make one extra pass to look for unwritten values. Easy histories skip this cost.
     LookForUnwritten,
 }
 
@@ -51,7 +49,6 @@ fn unwritten_in<M: Model>(
     }
 }
 
-/// Answers for each of `objects`.
 pub(super) fn solve_all<M: Model>(
     model: &M,
     objects: Vec<Calls<M>>,
@@ -71,13 +68,13 @@ pub(super) fn solve_all<M: Model>(
         Problem { explanation, ..Problem::new(model, calls) }
     });
 
-    // One object that is alone, or nearly, is searched in parts.
+    // Spare threads search the parts of one object in parallel.
     let for_parts = all_threads / threads;
     let bytes = budget.max_bytes / threads;
     let poller = StopPoller::new(budget.stop);
     let mut answers: Vec<Option<Answer<M>>> = problems.iter().map(|_| None).collect();
     let mut open: Vec<usize> = (0..problems.len()).collect();
-    // The largest first: nobody waits for it at the end.
+    // Start with the largest object so that it does not delay the end of the round.
     open.sort_by_key(|&at| std::cmp::Reverse(problems[at].events.len()));
     let mut by = BTreeSet::new();
     let mut unwritten = BTreeMap::new();
@@ -119,33 +116,37 @@ pub(super) fn solve_all<M: Model>(
             answers[at] = Some(solved.answer);
         }
         open = still_open;
-        // One violation decides; and with nothing left, another round would end like this one.
+        // One violation settles the verdict. Without more budget, another round would repeat this one.
         if refuted || stopped || capped || spent >= budget.max_steps {
             break;
         }
         factor = factor.saturating_mul(16);
     }
-    let never = || Answer::Unknown { reason: "not begun".to_owned(), longest_prefix: 0, out_of_steps: true };
+    let never = || Answer::Unknown {
+        reason: "the search did not start".to_owned(),
+        longest_prefix: 0,
+        out_of_steps: true,
+    };
     let answers = answers.into_iter().map(|answer| answer.unwrap_or_else(never)).collect();
     Searched { answers, steps: spent, by: by.into_iter().collect(), unwritten }
 }
 
-/// Asks between objects whether to stop, which none of them may be large enough to do.
+/// Polls for cancellation between objects, since each may be too small to poll by itself.
 pub(super) struct StopPoller<'b> {
     stop: Stop<'b>,
-    /// Operations since it was last asked.
+    /// Operations since the last poll.
     operations: AtomicUsize,
 }
 
 impl<'b> StopPoller<'b> {
-    /// How many operations pass between two questions.
+    /// The number of operations between polls.
     const EVERY: usize = 100_000;
 
     pub(super) fn new(stop: Stop<'b>) -> Self {
         StopPoller { stop, operations: AtomicUsize::new(0) }
     }
 
-    /// Why to stop, before an object with so many operations. Once there is a reason, every object is told.
+    /// Call this before each object. After cancellation, it returns the reason for every later object.
     pub(super) fn before(&self, operations: usize) -> Option<String> {
         if self.operations.fetch_add(operations, Ordering::Relaxed) < Self::EVERY {
             return None;
@@ -158,7 +159,7 @@ impl<'b> StopPoller<'b> {
     }
 }
 
-/// `work(0..count)`, on several threads, in the order of the numbers.
+/// Runs `work` on `0..count` in parallel and returns the results in order.
 pub(super) fn map<T: Send>(threads: usize, count: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
     if threads <= 1 || count <= 1 {
         return (0..count).map(work).collect();
@@ -177,7 +178,7 @@ pub(super) fn map<T: Send>(threads: usize, count: usize, work: impl Fn(usize) ->
     };
     std::thread::scope(|scope| {
         for _ in 1..threads {
-            // A thread that cannot be had is done without.
+            // If a thread cannot be spawned, the others do its share.
             let _ = std::thread::Builder::new().spawn_scoped(scope, worker);
         }
         worker();

@@ -1,20 +1,18 @@
-//! The search: depth first, just in time, with a cache of what has been visited.
+//! The depth-first search with a cache of visited configurations.
 //!
-//! Wing and Gong (1993) try orders; Lowe ("Testing for linearizability", 2017) adds a cache of
-//! visited configurations, and linearizes *just in time*: nothing is placed until the return of an
-//! operation demands that it has been. A configuration is therefore a place in the line of events
-//! with the operations *in flight* there that have been placed already, and the state: as small as
-//! the concurrency, not as the history.
+//! Wing and Gong (1993) enumerate orders. Lowe ("Testing for linearizability", 2017) adds the cache and
+//! linearizes *just in time*: no operation is *placed* (given its position in the order) until a return
+//! requires it. A configuration therefore holds only a position, a state and the in-flight operations
+//! already placed. Its size depends on the concurrency, not on the length of the history.
 //!
-//! Three things are done at once, because nothing is lost by it:
-//! - A read that the state allows is placed as soon as it is invoked or the state arises. In any
-//!   execution that goes on from here with the read later, it can be moved to here: it changes no
-//!   state, is possible in this one, and whatever had to precede it has returned, so is placed.
-//! - Of two configurations with the same place, state and placed operations, the one that has used
-//!   fewer of the operations that never return can do whatever the other can. Only it is kept.
-//! - Operations that never return and ask for the same are taken in the order of invocation.
+//! Three reductions lose no executions:
+//! - A read is placed as soon as the state allows. An execution that places it later can move it here:
+//!   it changes nothing, it is possible now, and all its predecessors have returned and are placed.
+//! - If two configurations differ only in the optional operations used, the one that used a subset
+//!   subsumes the other.
+//! - Identical optional operations are used in invocation order.
 //!
-//! A search may also look [ahead](super::lookahead). Then it decides, and one that does not explains.
+//! With [lookahead](super::lookahead), one search decides and a second, unpruned search explains.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -25,20 +23,20 @@ use super::problem::{Cursor, Problem, Role};
 use crate::hash::FastHash;
 use crate::model::{Model, StateDependence};
 
-/// Every so many events all configurations are cached, not only blocked ones, so that those at
-/// these places can be asked for afterwards.
+/// At every multiple of this many events, the search caches all configurations, not only blocked ones,
+/// so that an explanation can recover the frontier.
 pub(super) const CHECKPOINT: usize = 512;
 
-/// How many steps, or events, pass between two questions whether to stop.
+/// The number of steps or events between polls for cancellation.
 const POLL_INTERVAL: u64 = 4096;
 
-/// Among how many places in a row one with few calls in flight is looked for.
+/// The number of stack frames to scan for a point with few calls in flight.
 const QUIET_SCAN: usize = 64;
 
 /// See [`Budget::stop`](crate::checker::Budget::stop).
 pub(super) type Stop<'b> = Option<&'b (dyn Fn() -> Option<String> + Sync)>;
 
-/// What one search may use.
+/// The resource limits of one search.
 #[derive(Clone, Copy)]
 pub(super) struct Limits<'b> {
     pub(super) steps: u64,
@@ -47,34 +45,33 @@ pub(super) struct Limits<'b> {
 }
 
 impl Limits<'_> {
-    /// Whether it is time to stop.
     pub(super) fn stopped(&self) -> bool {
         self.stop.is_some_and(|stop| stop().is_some())
     }
 }
 
-/// Why a search ended before its end.
+/// The reason why a search stopped early.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum StopReason {
     Steps,
     Bytes,
-    /// See [`Search::pause_at`]; the search can go on.
+    /// The search reached [`Search::pause_at`] and can be resumed.
     Paused,
     Stopped(String),
 }
 
-/// A state with what has been placed on the way to it.
+/// A state and the calls that were placed to reach it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Configuration<B, S> {
     /// Slots in flight that have been placed.
     pub(super) placed: B,
-    /// Calls that never return which have been used.
+    /// Optional calls that have been placed.
     pub(super) used: B,
     pub(super) state: S,
 }
 
 impl<B: Bits, S> Frontier<B, S> {
-    /// Before the first event.
+    /// Returns the frontier before the first event.
     pub(super) fn first<M: Model<State = S>>(problem: &Problem<'_, M>) -> Self {
         let empty = B::empty(problem.bits_needed());
         let first = Configuration { placed: empty.clone(), used: empty, state: problem.model.initial() };
@@ -88,7 +85,6 @@ impl<B: Bits, S> Frontier<B, S> {
 
 /// How a search ended.
 pub(super) enum SearchOutcome {
-    /// Its end is reached.
     Linearizable,
     /// No configuration passes the event at `layer`.
     Stuck {
@@ -100,12 +96,12 @@ pub(super) enum SearchOutcome {
 struct Frame<B, S> {
     layer: usize,
     configuration: Configuration<B, S>,
-    /// Slots still to be tried; the blocked one first, whatever its number.
+    /// Slots that have not been tried yet.
     slots: B,
     blocked_first: Option<usize>,
-    /// Numbers still to be tried.
+    /// Optional calls that have not been tried yet.
     optional: B,
-    /// Found to lead to a state that suits the blocked operation; tried before all.
+    /// A choice that enables the blocked operation. It is tried first.
     enabler: Option<Choice>,
 }
 
@@ -115,10 +111,10 @@ enum Choice {
     Optional(usize),
 }
 
-/// The visited configurations: place, placed slots and state, with the smallest sets of used calls.
+/// Maps a position, placed slots and state to the minimal sets of optional calls used.
 type Visited<B, S> = HashMap<(u32, B, S), Antichain<B>, FastHash>;
 
-/// All that is possible at a place.
+/// The possible configurations at a cursor.
 #[derive(Clone)]
 pub(super) struct Frontier<B, S> {
     pub(super) cursor: Cursor<B>,
@@ -129,25 +125,25 @@ pub(super) struct Frontier<B, S> {
 pub(super) struct Search<'p, 'm, M: Model, B> {
     problem: &'p Problem<'m, M>,
     pub(super) lookahead: &'p Lookahead<M>,
-    /// Where it began.
+    /// The starting frontier.
     pub(super) base: Frontier<B, M::State>,
-    /// How many steps had been taken then.
+    /// The value of `steps` at the last restart.
     pub(super) steps_at_base: u64,
-    /// The event before which it is at its end.
+    /// The end of the event range, exclusive.
     pub(super) end: usize,
     cursor: Cursor<B>,
     visited: Visited<B, M::State>,
     stack: Vec<Frame<B, M::State>>,
-    /// Successors, beyond the first, of operations that leave the system a choice.
+    /// Untried successors of nondeterministic operations, with their stack depth.
     alternatives: Vec<(usize, Configuration<B, M::State>)>,
-    /// Bytes that cached sets hold outside of the table.
+    /// Heap memory owned by cache entries.
     heap_bytes: usize,
-    /// How many of those that it may begin at are left.
+    /// The number of untried configurations in `base`.
     roots: usize,
-    /// Where to go on after a stall.
+    /// The configuration from which to resume after a pause.
     next: Option<Configuration<B, M::State>>,
-    /// How many events behind the furthest, and with how many bytes, it stalls, to ask whether there is
-    /// a shorter way: see [`coalesce`](super::coalesce).
+    /// The backtracking distance and memory use at which the search pauses to try a shortcut. See
+    /// [`coalesce`](super::coalesce).
     pub(super) pause_at: PauseAt,
     /// Configurations visited.
     pub(super) steps: u64,
@@ -163,8 +159,8 @@ pub(super) struct PauseAt {
 }
 
 impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
-    /// A search from all that is possible at a place to the event at `end`. One that does not look ahead reaches all
-    /// that is possible, until it succeeds.
+    /// Creates a search from `begin` to the event at `end`. Without lookahead, a failing search visits
+    /// every reachable configuration.
     pub(super) fn from(
         problem: &'p Problem<'m, M>,
         lookahead: &'p Lookahead<M>,
@@ -192,7 +188,7 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
         search
     }
 
-    /// Searches from its beginning, or from where it stalled.
+    /// Starts or resumes the search.
     pub(super) fn run(&mut self, limits: &Limits<'_>) -> SearchOutcome {
         let mut last_poll = self.steps;
         let mut events = 0;
@@ -229,13 +225,13 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
         SearchOutcome::Stuck { layer: self.furthest }
     }
 
-    /// Whether it has gone back by more than so many events.
+    /// Returns whether the search has backtracked by more than `events`.
     pub(super) fn is_behind(&self, events: usize) -> bool {
         self.furthest.saturating_sub(self.cursor.layer) > events
     }
 
-    /// A configuration on the way to the current one, at least so many events behind the furthest, at a place where few
-    /// calls are in flight; with that place.
+    /// Returns a configuration on the current path that is at least `distance` events behind the
+    /// furthest and has few calls in flight.
     pub(super) fn behind(&self, distance: usize) -> Option<Frontier<B, M::State>> {
         let latest = self.furthest.saturating_sub(distance);
         let after = self.stack.partition_point(|frame| frame.layer <= latest);
@@ -254,7 +250,7 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
         })
     }
 
-    /// Forgets everything, and goes on from there.
+    /// Clears the cache and continues from `base`.
     pub(super) fn restart(&mut self, base: Frontier<B, M::State>) {
         self.visited = HashMap::default();
         self.stack = Vec::new();
@@ -267,7 +263,8 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
         self.next = self.choose();
     }
 
-    /// All that is possible at a checkpoint, if the search was complete, or nothing.
+    /// Returns the cached configurations at a checkpoint. After an exhaustive search, this is the exact
+    /// frontier.
     pub(super) fn at_checkpoint(&self, layer: usize) -> Frontier<B, M::State> {
         let here = self.visited.iter().filter(|((at, _, _), _)| *at as usize == layer);
         let all = here.flat_map(|((_, placed, state), antichain)| {
@@ -284,14 +281,14 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
 
     fn bytes(&self) -> usize {
         let entry = size_of::<((u32, B, M::State), Antichain<B>)>() + 1;
-        // A table keeps one slot in eight free, and doubles.
+        // The hash table keeps one slot in eight free.
         self.visited.capacity() * entry * 8 / 7
             + self.stack.capacity() * size_of::<Frame<B, M::State>>()
             + self.lookahead.last_needs.capacity() * (size_of::<(M::State, usize)>() + 1) * 8 / 7
             + self.heap_bytes
     }
 
-    /// Passes events as long as they ask for nothing that is not placed.
+    /// Advances until an operation returns that has not been placed.
     fn advance(&mut self, mut configuration: Configuration<B, M::State>) -> Advance<B, M::State> {
         let problem = self.problem;
         self.place_reads(&mut configuration);
@@ -327,7 +324,7 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
         }
     }
 
-    /// Caches a configuration at the current place; false if it, or a better one, was cached.
+    /// Caches a configuration at the cursor. Returns false if a cached one subsumes it.
     fn cache(&mut self, configuration: &Configuration<B, M::State>) -> bool {
         self.steps += 1;
         let key = (self.cursor.layer as u32, configuration.placed.clone(), configuration.state.clone());
@@ -348,14 +345,14 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
         }
     }
 
-    /// Puts a blocked configuration on the stack with all its ways on, unless it is known.
+    /// Pushes a blocked configuration and its choices, unless it was visited before.
     fn visit(&mut self, configuration: Configuration<B, M::State>) {
         self.furthest = self.furthest.max(self.cursor.layer);
         if !self.cache(&configuration) {
             return;
         }
         let problem = self.problem;
-        // All that could be placed here leaves the state.
+        // Every choice here leaves the state, which is fatal if a later call needs it.
         let here = problem.position(self.cursor.layer);
         if self.lookahead.last_needs.get(&configuration.state).is_some_and(|&last| last > here) {
             return;
@@ -394,8 +391,8 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
         self.stack.push(frame);
     }
 
-    /// Of the calls in flight those that can be tried in a state, or the one that must be next
-    /// because the state does not come back.
+    /// Filters the in-flight calls by `only_from`. A call that needs this state must be next, because
+    /// the state cannot recur.
     fn forced_choice(&self, slots: &B, state: &M::State) -> Forced<B> {
         let mut possible = slots.clone();
         let mut forced = None;
@@ -410,8 +407,7 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
         forced.map_or(Forced::Free(possible), Forced::Slot)
     }
 
-    /// An operation after which the blocked one is possible. Only the order of trials depends on
-    /// it, not what is tried.
+    /// Finds an operation that enables the blocked one. This affects only the order of the choices.
     fn find_enabler(&self, frame: &Frame<B, M::State>, blocked: u32) -> Option<Choice> {
         let problem = self.problem;
         let leads_there = |call: u32| {
@@ -433,14 +429,14 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
         None
     }
 
-    /// The next configuration to go on from, at its place; `None` when all is tried.
+    /// Returns the next configuration to explore and moves the cursor there, or `None` if none is left.
     fn choose(&mut self) -> Option<Configuration<B, M::State>> {
         let problem = self.problem;
         loop {
             let depth = self.stack.len();
             if self.alternatives.last().is_some_and(|(at, _)| *at >= depth) {
-                // A frame stays on the stack until its alternatives are used up, so they are the
-                // top frame's.
+                // A frame stays on the stack until its alternatives are used up, so these belong to the
+                // top frame.
                 let (_, configuration) = self.alternatives.pop()?;
                 self.cursor.go_to(problem, self.stack.last()?.layer);
                 return Some(configuration);
@@ -489,7 +485,7 @@ impl<'p, 'm, M: Model, B: Bits> Search<'p, 'm, M, B> {
                 self.alternatives.push((depth, Configuration { state, ..after.clone() }));
             }
             if matches!(choice, Choice::Optional(_)) && first == after.state {
-                // Nothing gained, and one operation less to go on with.
+                // This would use up an optional call without changing the state.
                 continue;
             }
             after.state = first;
@@ -521,20 +517,20 @@ impl<B: Bits, S> Frame<B, S> {
     }
 }
 
-/// Whose turn it is in a state that does not come back.
+/// The calls that may be next according to `only_from`.
 enum Forced<B> {
-    /// Nobody's in particular; these may be tried.
+    /// No call is forced. Any of these slots may be tried.
     Free(B),
-    /// Only this slot's.
+    /// This slot must be next.
     Slot(usize),
-    /// That of several, of which only one can have it.
+    /// Several calls must be next, which is impossible.
     Conflict,
 }
 
 enum Advance<B, S> {
-    /// All events are passed.
+    /// All events were passed.
     End,
-    /// The next event returns what is not placed.
+    /// The next event is the return of an unplaced call.
     Blocked(Configuration<B, S>),
     /// Visited before.
     Visited,

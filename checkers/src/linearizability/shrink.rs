@@ -1,12 +1,12 @@
-//! The smallest part of a history that is still a violation, for a person to follow.
+//! Shrinks an invalid history to a counterexample that is small enough to read.
 //!
-//! A part is a history of its own: a prefix of the operations on one object, in which most answers are forgotten. An
-//! operation whose answer is forgotten may have taken effect or not, as one with `info`, so that every order that
-//! explains the whole explains the part: if the part has none, neither has the whole. A write is left out only
-//! where no kept answer can depend on it: see `window.rs`.
+//! A counterexample is a prefix of one object's operations with most completions removed. An operation
+//! without a completion is indeterminate, so any valid order for the full history is also valid for the
+//! counterexample. If the counterexample is invalid, so is the full history. A write is removed only if
+//! no remaining result can depend on it; see `window.rs`.
 //!
-//! Which answers are needed is found by delta debugging (Zeller and Hildebrandt 2002, algorithm `ddmin`), beginning
-//! with those that the checker's evidence quotes. The order is fixed, so the answer is the same each time.
+//! Delta debugging (`ddmin`; Zeller and Hildebrandt 2002) finds the necessary completions, starting with
+//! those that the evidence quotes. The result is deterministic.
 
 mod window;
 
@@ -24,34 +24,34 @@ use window::{Span, Window, overwrites};
 
 pub(super) use window::operation_at;
 
-/// So many window starts are tried one by one; then the distance doubles.
+/// The number of window starts to try one by one before the distance doubles.
 const CLOSE_STARTS: usize = 8;
-/// How often the checker is asked.
+/// The maximum number of checker runs.
 const MAX_CHECKS: usize = 400;
 
-/// A small part of a history that no order explains.
+/// A small, non-linearizable sub-history.
 #[derive(Clone, Debug)]
 pub struct Counterexample {
-    /// The part. Its events know where they stand in the whole ([`History::origin`]).
+    /// The sub-history. [`History::origin`] maps its positions to the full history.
     pub history: History,
-    /// The operations whose answers are needed, by the positions of their invocations in the whole.
+    /// The operations whose results are needed, as invocation positions in the full history.
     pub needed: Vec<usize>,
-    /// Writes whose answers are not: they may have happened or not, and the needed answers cannot be explained either way.
+    /// Writes kept as indeterminate. The needed results are impossible whether or not these took effect.
     pub open: Vec<usize>,
-    /// Whether it is certain that no needed answer can be forgotten as well.
+    /// Whether each needed result was shown to be necessary.
     pub minimal: bool,
-    /// How often the checker was asked.
+    /// The number of checker runs.
     pub checks: usize,
 }
 
 impl Counterexample {
-    /// The operations that a person has to look at: those needed, and the open ones of which they speak.
+    /// Quotes the needed operations and the indeterminate writes whose values they observed.
     pub fn quoted(&self, whole: &History, keyed: bool) -> Vec<QuotedOperation> {
         let needed: Vec<QuotedOperation> =
             self.needed.iter().map(|call| QuotedOperation::at(whole, *call, keyed)).collect();
         let mut observed: HashSet<&Value> = HashSet::new();
         for operation in &needed {
-            // What a compare-and-set found is the first half of its argument.
+            // A cas observes the first element of its argument.
             let found = operation.input.as_pair().map(|(from, _)| from);
             observed.extend(operation.output.iter().chain(found).filter(|value| !value.is_nil()));
         }
@@ -67,10 +67,11 @@ impl Counterexample {
     }
 }
 
-/// The smallest part that is found of a history that `checker` has refuted with `evidence`. `None` if the checker does
-/// not refute the part that the evidence is about: it may have been interrupted.
+/// Shrinks a history that `checker` refuted with `evidence`. Returns `None` if the violation cannot be
+/// reproduced, for example after cancellation.
 ///
-/// The checker must be of linearizability: for other promises a part of a history may break what the whole keeps.
+/// `checker` must check linearizability. For other guarantees, a sub-history can be invalid even if the
+/// full history is valid.
 pub fn shrink(
     history: &History,
     checker: &dyn Checker,
@@ -103,7 +104,7 @@ pub fn shrink(
     {
         return Some(found);
     }
-    // Evidence normally quotes the answer at which the history breaks, so later operations are not needed.
+    // Evidence normally quotes the first impossible result, so later operations are not needed.
     let end = quoted.iter().filter_map(|call| history.partner(*call)).max().unwrap_or(0);
     let prefix = &spans[..spans.partition_point(|span| span.call < end)];
     shrinker.in_growing_windows(prefix, end, &quoted).or_else(|| {
@@ -116,7 +117,7 @@ pub(super) fn is_of_key(value: ValueRef<'_>, key: Option<&Value>) -> bool {
     key.is_none_or(|key| value.as_pair().is_some_and(|(of, _)| of == *key))
 }
 
-/// Operations are named by the positions of their invocations.
+/// Operations are identified by invocation position.
 struct Shrinker<'h, 'b> {
     history: &'h History,
     checker: &'h dyn Checker,
@@ -127,8 +128,8 @@ struct Shrinker<'h, 'b> {
 }
 
 impl Shrinker<'_, '_> {
-    /// Where values do not show which operations matter (locks, revisions), a special checker's argument
-    /// does. Its operations are the counterexample if the checker repeats the argument on them alone.
+    /// For locks and revisions, values do not show which operations matter, but a specialized checker's
+    /// proof does. Returns the quoted operations if they reproduce the proof on their own.
     fn quoted_alone(&mut self, quoted: &[usize]) -> Option<Counterexample> {
         let operation = |call: &usize| operation_at(self.history, *call);
         let applies = |call| {
@@ -155,7 +156,7 @@ impl Shrinker<'_, '_> {
         })
     }
 
-    /// Tries the answers up to the position `end` in windows that begin further and further back.
+    /// Tries the completions up to `end` in windows that start further and further back.
     fn in_growing_windows(&mut self, spans: &[Span], end: usize, quoted: &[usize]) -> Option<Counterexample> {
         let (history, checker) = (self.history, self.checker);
         let first = *quoted.iter().min()?;
@@ -196,12 +197,12 @@ impl Shrinker<'_, '_> {
         })
     }
 
-    /// Whether it is certain that the answers of these operations alone cannot be explained.
+    /// Returns whether the results of these operations alone are proved impossible.
     fn fails(&mut self, answered: &[usize]) -> bool {
         self.check(answered) == Verdict::Invalid
     }
 
-    /// `valid` if the answers of these operations can be explained, `invalid` if not.
+    /// Checks the sub-history that keeps only these operations' results.
     fn check(&mut self, answered: &[usize]) -> Verdict {
         if answered.is_empty() {
             return Verdict::Valid;
@@ -214,7 +215,7 @@ impl Shrinker<'_, '_> {
             return Verdict::Unknown;
         };
         let result = check_guarded(self.checker, &part, self.budget);
-        // Where nothing was seen, there is nothing to explain.
+        // A sub-history without observations is trivially linearizable.
         let explained = [UNANSWERED, UNOBSERVED].contains(&result.reason.as_str());
         if explained { Verdict::Valid } else { result.verdict }
     }
@@ -223,13 +224,13 @@ impl Shrinker<'_, '_> {
         self.checks >= MAX_CHECKS || self.budget.stop.is_some_and(|stop| stop().is_some())
     }
 
-    /// The shortest prefix of the answers, in the order in which they came, that fails.
+    /// Returns the shortest failing prefix, in completion order.
     fn cut(&mut self, mut answered: Vec<usize>) -> Option<Vec<usize>> {
         if !self.fails(&answered) {
             return None;
         }
         answered.sort_by_key(|at| self.history.partner(*at));
-        // What has no explanation has none when more is known.
+        // Adding results never makes an invalid history valid, so bisection applies.
         let (mut holds, mut fails) = (0, answered.len());
         while fails - holds > 1 && !self.is_over() {
             let middle = holds + (fails - holds) / 2;
@@ -239,7 +240,7 @@ impl Shrinker<'_, '_> {
         Some(answered)
     }
 
-    /// Forgets answers by the half, the quarter and so on, the oldest first.
+    /// Removes results in chunks of halving size, oldest first.
     fn halve(&mut self, mut answered: Vec<usize>) -> Vec<usize> {
         let mut size = answered.len() / 2;
         while size > 0 && !self.is_over() {
@@ -254,7 +255,7 @@ impl Shrinker<'_, '_> {
         answered
     }
 
-    /// Forgets single answers, those of reads first, and says whether each of those left was tried.
+    /// Removes single results, reads first. Also returns whether the remainder is proved minimal.
     fn one_by_one(&mut self, mut answered: Vec<usize>) -> (Vec<usize>, bool) {
         answered.sort_by_key(|at| (!self.checker.changes_nothing(&operation_at(self.history, *at)), *at));
         let mut at = 0;
@@ -263,7 +264,7 @@ impl Shrinker<'_, '_> {
             let mut rest = answered.clone();
             rest.remove(at);
             match self.check(&rest) {
-                // What was left in doubt may be possible now.
+                // Retry earlier removals that were undecided.
                 Verdict::Invalid => (answered, at, minimal) = (rest, if minimal { at } else { 0 }, true),
                 Verdict::Valid => at += 1,
                 Verdict::Unknown => (at, minimal) = (at + 1, false),
@@ -273,14 +274,15 @@ impl Shrinker<'_, '_> {
         (answered, minimal)
     }
 
-    /// The history of these operations, of which the `open` ones have no answers.
+    /// Builds a history of these operations, without completions for the `open` ones.
     fn build(&self, answered: &[usize], open: &[usize]) -> Option<History> {
         let mut events: Vec<(usize, usize)> =
             answered.iter().chain(open).map(|call| (*call, *call)).collect();
         events.extend(answered.iter().filter_map(|call| Some((self.history.partner(*call)?, *call))));
         events.sort_unstable();
         let mut builder = HistoryBuilder::new(Rules::LENIENT);
-        // Whoever has an open operation begins nothing else; others go on in its place.
+        // A process with an open operation cannot invoke again, so its later operations get new
+        // processes.
         let mut busy: HashSet<Process, FastHash> = HashSet::default();
         let mut substitutes: HashMap<usize, Process, FastHash> = HashMap::default();
         let mut next = self.last_process;
@@ -321,7 +323,7 @@ mod tests {
     use crate::linearizability::{Linearizability, register_symptoms};
     use crate::models::{CasRegister, PerKey};
 
-    /// A history of one register in which process 1 reads 3 after 4 was written, among much else.
+    /// Returns a long history of two registers with one stale read near the end.
     fn noisy(writes: usize) -> History {
         let mut lines = String::new();
         let mut line = |process: usize, kind: &str, f: &str, value: String| {
@@ -350,14 +352,14 @@ mod tests {
     }
 
     #[test]
-    fn of_a_thousand_operations_two_answers_are_needed_and_the_part_is_a_violation_by_itself() {
+    fn shrinks_long_history_to_invalid_counterexample() {
         let history = noisy(300);
         for general in [false, true] {
             let found = shrunk(&history, general);
             let quoted = found.quoted(&history, true);
             let texts: Vec<String> =
                 quoted.iter().map(|q| format!("{} {}", q.f, q.output.as_ref().unwrap_or(&q.input))).collect();
-            // That 297 was there early is known from its write, or from a read.
+            // Either its write or an earlier read shows that 297 came first.
             assert!(
                 [
                     &["write 297", "write 298", "read 297"][..],
@@ -375,11 +377,11 @@ mod tests {
     }
 
     #[test]
-    fn without_evidence_that_helps_it_is_found_all_the_same() {
+    fn shrinks_with_incomplete_evidence() {
         let history = noisy(40);
         let checker = Linearizability::new(PerKey::new(CasRegister::default()));
         let mut result = checker.check(&history, &Budget::default());
-        let Evidence::Finding(finding) = &mut result.evidence[0] else { panic!("zones find") };
+        let Evidence::Finding(finding) = &mut result.evidence[0] else { panic!("expected a finding") };
         finding.operations.truncate(1);
         let found = shrink(&history, &checker, &result.evidence[0], &Budget::default()).unwrap();
         assert!(found.minimal && found.needed.len() <= 3, "{:?}", found.needed);
@@ -392,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn one_who_is_told_to_stop_says_nothing_or_what_is_certain() {
+    fn returns_none_when_cancelled() {
         let history = noisy(40);
         let checker = Linearizability::new(PerKey::new(CasRegister::default()));
         let result = checker.check(&history, &Budget::default());

@@ -1,4 +1,5 @@
-//! One object: search, take the shorter way if there is one, fall back to the sweep when the cache is full, explain a violation.
+//! Checks one object: runs the search, tries shortcuts, falls back to the sweep if memory runs out, and
+//! explains violations.
 
 use super::bits::{Bits, Wide};
 use super::coalesce::coalesce;
@@ -11,56 +12,55 @@ use super::search::{CHECKPOINT, Frontier, Limits, PauseAt, Search, SearchOutcome
 use super::sweep::{Step, Sweep};
 use crate::model::Model;
 
-/// The general algorithms: [depth first](super::search)…
+/// The reported name of the [depth-first search](super::search).
 pub(crate) const SEARCH: &str = "Wing-Gong-Lowe";
-/// …and [breadth first](super::sweep).
+/// The reported name of the [breadth-first sweep](super::sweep).
 pub(crate) const SWEEP: &str = "just-in-time linearization";
-/// How many steps may be spent on finding where a history breaks that is known to be broken, beside
-/// two for each of its events: enough to go through a history that is not too concurrent, and a part
-/// of what the verdict may have cost.
+/// The step limit for locating a known violation, plus two steps per event. This is enough for moderate
+/// concurrency and small compared with the budget for the verdict.
 const EXPLAIN_STEPS: u64 = 250_000;
-/// The same for each part of the history that is looked at when that was not enough.
+/// The step limit for each bisection probe if that was not enough.
 const LOCATE_STEPS: u64 = 30_000;
 
-/// What is known of one object.
+/// The result for one object.
 pub(super) struct Solved<M: Model> {
     pub(super) answer: Answer<M>,
-    /// Steps taken, without those of an explanation.
+    /// Steps taken, excluding the explanation.
     pub(super) steps: u64,
-    /// Which algorithm answered.
+    /// The algorithm that produced the result.
     pub(super) by: &'static str,
 }
 
-/// Whether calls on one object are linearizable.
+/// The result of [`check_operations`](super::check_operations).
 #[derive(Clone, Debug)]
 pub enum Answer<M: Model> {
-    /// They are.
+    /// A valid order exists.
     Linearizable,
-    /// They are not.
+    /// No valid order exists.
     NotLinearizable(Box<Refutation<M>>),
-    /// The budget ended first.
+    /// The search ended without a verdict.
     Unknown {
-        /// What ended.
+        /// The cause, such as the limit that was reached.
         reason: String,
-        /// How many operations the longest linearizable prefix found so far has.
+        /// The number of operations in the longest linearizable prefix found.
         longest_prefix: usize,
         /// Whether more steps would help.
         out_of_steps: bool,
     },
 }
 
-/// How many events a search goes back before it asks whether the end of the history alone cannot be explained.
-/// The next time it goes back eight times as far.
+/// The number of events that the search backtracks before it tries to coalesce. It grows eightfold after
+/// each failed attempt.
 const BACKTRACK_LIMIT: usize = if cfg!(test) { 6 } else { 2048 };
-/// How much a search remembers before it asks what can be forgotten. If nothing can, twice as much.
+/// The cache size at which the search tries eviction. It doubles after each failed attempt.
 const EVICTION_BYTES: usize = if cfg!(test) { 4 << 10 } else { 16 << 20 };
 
-/// The answer of whoever was told to stop before beginning.
+/// Returns the result for a search that was cancelled before it started.
 pub(super) fn not_started<M: Model>(problem: &Problem<'_, M>, reason: String) -> Solved<M> {
     Solved { answer: unknown(problem, StopReason::Stopped(reason), 0), steps: 0, by: SEARCH }
 }
 
-/// Whether the calls of a problem are linearizable. Its parts are searched by so many threads.
+/// Checks one object, searching its parts on up to `threads` threads.
 pub(super) fn solve<M: Model>(problem: &Problem<'_, M>, limits: &Limits<'_>, threads: usize) -> Solved<M> {
     let mut solved = match problem.bits_needed() {
         0..=64 => solve_with::<M, u64>(problem, limits, threads),
@@ -90,9 +90,9 @@ fn solve_with<M: Model, B: Bits>(problem: &Problem<'_, M>, limits: &Limits<'_>, 
 
 /// A part of a history.
 pub(super) struct Part<'c, B, S> {
-    /// All that is possible at some places, the last of which is where the part begins.
+    /// Exact frontiers in order. The part starts at the last one.
     pub(super) known: &'c [Frontier<B, S>],
-    /// The event before which it ends.
+    /// The end of the event range, exclusive.
     pub(super) end: usize,
 }
 
@@ -101,7 +101,7 @@ impl<B: Bits, S: Clone> Part<'_, B, S> {
         &self.known[self.known.len() - 1]
     }
 
-    /// The last place known that is not after `layer`.
+    /// Returns the last known frontier at or before `layer`.
     fn before(&self, layer: usize) -> Frontier<B, S> {
         let last = self.known.iter().rev().find(|known| known.layer() <= layer);
         last.unwrap_or(&self.known[0]).clone()
@@ -116,7 +116,7 @@ impl<B: Bits, S: Clone> Part<'_, B, S> {
     }
 }
 
-/// Whether a part can be passed.
+/// Checks whether some execution reaches the end of `part`.
 pub(super) fn solve_part<M: Model, B: Bits>(
     problem: &Problem<'_, M>,
     lookahead: Option<&Lookahead<M>>,
@@ -137,11 +137,11 @@ pub(super) fn solve_part<M: Model, B: Bits>(
     match found {
         SearchOutcome::Linearizable => Solved { answer: Answer::Linearizable, steps, by: SEARCH },
         SearchOutcome::Stuck { .. } => {
-            // It is decided. The explanation has an allowance of its own, so that a violation is
-            // not less well explained for being found quickly.
+            // The verdict is known. The explanation has its own allowance, so that a quickly found
+            // violation is explained just as well.
             let most = EXPLAIN_STEPS + 2 * (part.end - part.begin().layer()) as u64;
             let most = most.min(problem.explanation);
-            // Where most of the work was saved by knowing what comes, it is not done after all.
+            // If hints saved most of the work, do not redo all of it for the explanation.
             let allowance =
                 if lookahead.restricts_calls() { most.min(steps.saturating_mul(8) + 2_000) } else { most };
             let limits = Limits { steps: allowance, ..*limits };
@@ -150,9 +150,11 @@ pub(super) fn solve_part<M: Model, B: Bits>(
                 Answer::Unknown { .. } => {
                     Answer::NotLinearizable(Box::new(locate(problem, furthest, &limits)))
                 }
-                // One of them is wrong, and no system is to be blamed for that.
+                // A hint or the search is wrong, which is not the fault of the system under test.
                 Answer::Linearizable => Answer::Unknown {
-                    reason: "the two searches disagree; this is a bug of ours, please report it".to_owned(),
+                    reason: "the searches with and without hints disagree; this is a bug in the model's \
+                         hints or in the checker, please report it"
+                        .to_owned(),
                     longest_prefix: 0,
                     out_of_steps: false,
                 },
@@ -166,8 +168,8 @@ pub(super) fn solve_part<M: Model, B: Bits>(
     }
 }
 
-/// Runs a search. When it has gone far back, or remembers much, what is possible late in the
-/// history may be found out in another way: then there is an answer, or the search goes on from there.
+/// Runs a search. When it backtracks far or its cache grows large, tries to compute a late frontier.
+/// That either gives the result, returned as `Err`, or a new starting point.
 fn run<M: Model, B: Bits>(
     search: &mut Search<'_, '_, M, B>,
     problem: &Problem<'_, M>,
@@ -213,14 +215,13 @@ fn run<M: Model, B: Bits>(
     }
 }
 
-/// Finds the first return that cannot be explained by halving: a prefix of a linearizable history
-/// is linearizable, and one with lookahead is judged fast. All that could be said of states is
-/// missing then.
+/// Bisects for the first impossible return. This works because linearizability is prefix-closed and
+/// lookahead checks a prefix quickly. The refutation has no states.
 fn locate<M: Model>(problem: &Problem<'_, M>, furthest: usize, limits: &Limits<'_>) -> Refutation<M> {
-    // What was reached is a linearizable prefix; the whole is not.
+    // The prefix that the search reached is linearizable, and the full history is not.
     let (mut holds, mut fails) = (furthest, problem.events.len());
     while fails - holds > 1 {
-        // To lay out a prefix takes time as well, not only to search it.
+        // Building a prefix also takes time, so poll here.
         if limits.stopped() {
             return unlocated(problem, furthest);
         }
@@ -237,7 +238,7 @@ fn locate<M: Model>(problem: &Problem<'_, M>, furthest: usize, limits: &Limits<'
     bare(problem, fails - 1)
 }
 
-/// Whether calls are linearizable, if that can be known within the limits.
+/// Returns whether the calls are linearizable, or `None` if a limit is reached.
 fn decide<M: Model>(problem: &Problem<'_, M>, limits: &Limits<'_>) -> Option<bool> {
     match problem.bits_needed() {
         0..=64 => decide_with::<M, u64>(problem, limits),
@@ -256,7 +257,7 @@ fn decide_with<M: Model, B: Bits>(problem: &Problem<'_, M>, limits: &Limits<'_>)
     }
 }
 
-/// Without lookahead.
+/// Searches without lookahead and explains any violation.
 fn search_and_explain<M: Model, B: Bits>(
     problem: &Problem<'_, M>,
     part: &Part<'_, B, M::State>,
@@ -292,7 +293,7 @@ fn search_and_explain<M: Model, B: Bits>(
     Solved { answer, steps, by: SEARCH }
 }
 
-/// The search's cache is full: the sweep needs room for one event only, if more time.
+/// The fallback when the cache is full. The sweep is slower but stores only one frontier.
 fn sweep_part<M: Model, B: Bits>(
     problem: &Problem<'_, M>,
     part: &Part<'_, B, M::State>,
@@ -302,7 +303,7 @@ fn sweep_part<M: Model, B: Bits>(
 ) -> Solved<M> {
     let mut sweep = Sweep::from(problem, part.begin().clone());
     sweep.end = part.end;
-    // The last two checkpoints, so that one is always some way behind.
+    // Keep two checkpoints so that one is always far enough back for an explanation.
     let mut behind: Vec<Frontier<B, M::State>> = Vec::new();
     let answer = loop {
         let layer = sweep.cursor.layer;
@@ -331,9 +332,9 @@ fn unknown<M: Model>(problem: &Problem<'_, M>, cause: StopReason, furthest: usiz
     let returned = problem.events[..furthest].iter().filter(|event| event.returns).count();
     let out_of_steps = cause == StopReason::Steps;
     let reason = match cause {
-        StopReason::Steps => "the budget of steps is spent".to_owned(),
-        StopReason::Bytes => "the budget of memory is spent".to_owned(),
-        StopReason::Paused => "the search went far back".to_owned(),
+        StopReason::Steps => "the step budget ran out".to_owned(),
+        StopReason::Bytes => "the memory budget ran out".to_owned(),
+        StopReason::Paused => "the search backtracked too far".to_owned(),
         StopReason::Stopped(reason) => reason,
     };
     Answer::Unknown { reason, longest_prefix: returned, out_of_steps }

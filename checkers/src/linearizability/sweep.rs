@@ -1,8 +1,8 @@
-//! The sweep: breadth first, all configurations of one event after another.
+//! The sweep: a breadth-first search that advances the whole frontier one event at a time.
 //!
-//! It holds no more than the configurations of one event, and knows *all* of them, which is what
-//! an explanation needs. Lowe 2017 calls it the just-in-time graph search. The depth-first
-//! [`search`](super::search) is faster where a history is linearizable.
+//! It stores only one frontier, but that frontier is complete, as explanations require. Lowe (2017)
+//! calls it the just-in-time graph search. The depth-first [`search`](super::search) is faster on
+//! linearizable histories.
 
 use std::collections::HashMap;
 
@@ -12,12 +12,12 @@ use super::search::{Configuration, Frontier, Limits, StopReason};
 use crate::hash::FastHash;
 use crate::model::{DeadStates, Model};
 
-/// How many sets can be compared in the time of a step.
+/// The number of set comparisons that count as one step.
 const COMPARISONS_PER_STEP: u64 = 16;
-/// How many steps pass between two questions whether to stop.
+/// The number of steps between polls for cancellation.
 const POLL_INTERVAL: u64 = 4096;
 
-/// A configuration and, if a trail is kept, how it came about.
+/// A configuration and, if a trail is kept, the path to it.
 #[derive(Clone, Debug)]
 pub(super) struct Reached<B, S> {
     pub(super) configuration: Configuration<B, S>,
@@ -25,33 +25,32 @@ pub(super) struct Reached<B, S> {
     pub(super) trail: u32,
 }
 
-/// A placement: `call`, after those of the trail up to `before`.
+/// A placed call, linked to the previous trail entry.
 #[derive(Clone, Copy, Debug)]
 struct TrailEntry {
     call: u32,
     before: u32,
 }
 
-/// What came of one event.
+/// The result of processing one event.
 pub(super) enum Step {
-    /// It is behind.
+    /// At least one configuration passed the event.
     Passed,
-    /// There was none before its end.
+    /// No events are left.
     End,
-    /// No configuration passes it; [`Sweep::reached`] holds all that came up to it.
+    /// No configuration passes the event. [`Sweep::reached`] holds all that were tried.
     Stuck,
     Interrupted(StopReason),
 }
 
-/// A sweep through one problem.
 pub(super) struct Sweep<'p, 'm, M: Model, B> {
     problem: &'p Problem<'m, M>,
     pub(super) cursor: Cursor<B>,
-    /// The event before which it ends.
+    /// The end of the event range, exclusive.
     pub(super) end: usize,
-    /// States that it does not enter; then it does not reach all that is possible, but all that matters.
+    /// States to skip. If set, the frontier omits configurations that cannot reach the end.
     pub(super) dead_states: Option<&'p DeadStates<M::State>>,
-    /// All configurations at the place, smallest first in what they used.
+    /// The configurations at the cursor, those with fewer optional calls used first.
     pub(super) reached: Vec<Reached<B, M::State>>,
     trail: Option<Vec<TrailEntry>>,
     pub(super) steps: u64,
@@ -59,7 +58,6 @@ pub(super) struct Sweep<'p, 'm, M: Model, B> {
 }
 
 impl<'p, 'm, M: Model, B: Bits> Sweep<'p, 'm, M, B> {
-    /// From all that is possible somewhere.
     pub(super) fn from(problem: &'p Problem<'m, M>, begin: Frontier<B, M::State>) -> Self {
         let reached = begin.all.into_iter().map(|configuration| Reached { configuration, trail: NONE });
         let (reached, end) = (reached.collect(), problem.events.len());
@@ -75,14 +73,14 @@ impl<'p, 'm, M: Model, B: Bits> Sweep<'p, 'm, M, B> {
         }
     }
 
-    /// The same, with a memory of the way.
+    /// Records the path to each configuration.
     #[must_use]
     pub(super) fn with_trail(mut self) -> Self {
         self.trail = Some(Vec::new());
         self
     }
 
-    /// From these states at the beginning.
+    /// Starts before the first event, from each of `states`.
     pub(super) fn from_states(problem: &'p Problem<'m, M>, states: &[M::State]) -> Self {
         let mut begin = Frontier::first(problem);
         let first = begin.all.swap_remove(0);
@@ -90,19 +88,17 @@ impl<'p, 'm, M: Model, B: Bits> Sweep<'p, 'm, M, B> {
         Sweep::from(problem, begin)
     }
 
-    /// The place, and all that is possible there.
     pub(super) fn frontier(&self) -> Frontier<B, M::State> {
         let all = self.reached.iter().map(|reached| reached.configuration.clone());
         Frontier { cursor: self.cursor.clone(), all: all.collect() }
     }
 
-    /// The same, without a copy.
     pub(super) fn into_frontier(self) -> Frontier<B, M::State> {
         let all = self.reached.into_iter().map(|reached| reached.configuration);
         Frontier { cursor: self.cursor, all: all.collect() }
     }
 
-    /// Passes events until something ends it.
+    /// Advances until the end, a dead end or a limit.
     pub(super) fn run(&mut self, limits: &Limits<'_>) -> Step {
         loop {
             match self.step(limits) {
@@ -112,7 +108,7 @@ impl<'p, 'm, M: Model, B: Bits> Sweep<'p, 'm, M, B> {
         }
     }
 
-    /// Passes one event.
+    /// Processes one event.
     pub(super) fn step(&mut self, limits: &Limits<'_>) -> Step {
         let problem = self.problem;
         if self.cursor.layer == self.end {
@@ -145,7 +141,7 @@ impl<'p, 'm, M: Model, B: Bits> Sweep<'p, 'm, M, B> {
         self.over(limits).map_or(Step::Passed, Step::Interrupted)
     }
 
-    /// The calls placed on the way to `trail`, in their order, since the sweep began.
+    /// Returns the calls placed on the path to `trail`, in order.
     pub(super) fn path(&self, mut trail: u32) -> Vec<u32> {
         let mut path = Vec::new();
         while let Some(step) = self.trail.as_ref().and_then(|steps| steps.get(trail as usize)) {
@@ -166,8 +162,8 @@ impl<'p, 'm, M: Model, B: Bits> Sweep<'p, 'm, M, B> {
         }
     }
 
-    /// Replaces the configurations by all that follow from them, or are them, and have `slot`
-    /// placed. If there are none: by all that were tried.
+    /// Expands the frontier to all reachable configurations that have `slot` placed. If there are none,
+    /// keeps all that were tried.
     fn place_returning(&mut self, slot: usize, limits: &Limits<'_>) -> Step {
         let problem = self.problem;
         let mut visited = Visited::default();
@@ -211,7 +207,7 @@ impl<'p, 'm, M: Model, B: Bits> Sweep<'p, 'm, M, B> {
                     }
                 }
             }
-            // What costs time is a step: one configuration may lead to a hundred others.
+            // Count each successor as a step, since one configuration can have hundreds.
             self.steps += choices.len() as u64;
             for (call, mut configuration) in choices {
                 let reads = self.reads_possible(&configuration);
@@ -266,11 +262,11 @@ impl<'p, 'm, M: Model, B: Bits> Sweep<'p, 'm, M, B> {
     }
 }
 
-/// The configurations of one event that have been seen, as in the search's cache.
+/// The configurations visited at one event.
 struct Visited<B, S> {
     seen: HashMap<(B, S), Antichain<B>, FastHash>,
     heap_bytes: usize,
-    /// How many sets were looked at since somebody asked.
+    /// The number of set comparisons not yet counted as steps.
     compared: u64,
 }
 
@@ -297,7 +293,7 @@ impl<B: Bits, S: Clone + Eq + std::hash::Hash> Visited<B, S> {
     }
 
     fn bytes(&self) -> usize {
-        // The configurations are held once more in the list of those tried.
+        // Each configuration is also stored in the `tried` list.
         2 * (self.seen.capacity() * size_of::<((B, S), Antichain<B>)>() + self.heap_bytes)
     }
 }

@@ -1,40 +1,39 @@
-//! Single signs of what went wrong with a register, in words.
+//! Describes individual register anomalies.
 
 use crate::encoding::ValueRef;
 use crate::evidence::{Finding, QuotedOperation, time_between};
 use crate::history::History;
 use crate::value::Value;
 
-/// One sign; operations are named by the positions of their invocations.
+/// One occurrence of an anomaly. Operations are identified by invocation position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Occurrence {
-    /// Position of the event by which it shows.
+    /// Position of the event that reveals the anomaly.
     pub(super) at: usize,
     pub(super) anomaly: Anomaly,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Anomaly {
-    /// Two updates of one value.
+    /// Two cas operations replaced the same value.
     LostUpdate { one: usize, other: usize },
-    /// A value that nobody wrote.
+    /// A read returned a value that had not been written.
     Unwritten { read: usize },
-    /// A value whose write had failed.
+    /// A read returned the value of a failed write.
     AbortedRead { write: usize, read: usize },
-    /// A value, then another one, then the first again.
+    /// A value reappeared after another one was observed.
     NonMonotonic { before: usize, other: usize, again: usize },
-    /// An old value; `older` is absent for what was there in the beginning.
+    /// A read returned an overwritten value. `older` is `None` for the initial value.
     Old { older: Option<usize>, newer: Newer, read: usize, is_lost: bool },
 }
 
-/// A value that was there for certain.
+/// A newer value that the register is known to have held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Newer {
-    /// Its write.
     pub(super) write: usize,
-    /// Position of the event since which it is certain.
+    /// Position of the event that confirmed the value.
     pub(super) since: usize,
-    /// Who has seen it, if that is why.
+    /// The operation that observed the value, if that is what confirmed it.
     pub(super) seen_by: Option<usize>,
 }
 
@@ -52,31 +51,33 @@ impl Anomaly {
 }
 
 impl Occurrence {
-    /// In words, about the register `key` if there are several.
+    /// Describes the anomaly. `key` identifies the register if there are several.
     pub(super) fn describe(self, history: &History, key: Option<ValueRef<'_>>) -> Finding {
         let describer = Describer { history, keyed: key.is_some() };
         let (sentence, steps, calls) = match self.anomaly {
             Anomaly::LostUpdate { one, other } => {
                 let (a, b, from) = (describer.actor(one), describer.actor(other), describer.found(one));
-                let sentence =
-                    format!("{a} and {b} both replaced {from}, so the update of one of them is lost");
+                let sentence = format!("{a} and {b} both replaced {from}, so one update is lost");
                 let steps = vec![
                     format!("{a} found {from} and wrote {}", describer.written(one)),
-                    format!("{b} found {from} as well and wrote {}", describer.written(other)),
-                    format!("{from} was written once, so it can be replaced once"),
+                    format!("{b} also found {from} and wrote {}", describer.written(other)),
+                    format!("{from} was written once, so it can be replaced only once"),
                 ];
                 (sentence, steps, vec![one, other])
             }
             Anomaly::Unwritten { read } => {
-                let sentence =
-                    format!("{} {}, which nobody had written", describer.actor(read), describer.action(read));
+                let sentence = format!(
+                    "{} {}, which had not been written",
+                    describer.actor(read),
+                    describer.action(read)
+                );
                 (sentence, Vec::new(), vec![read])
             }
             Anomaly::AbortedRead { write, read } => {
                 let sentence =
                     format!("{} {}, whose write had failed", describer.actor(read), describer.action(read));
                 let steps = vec![format!(
-                    "{}'s write of {} was answered with fail: it did not happen, and never will",
+                    "{}'s write of {} completed with fail, so it must never take effect",
                     describer.actor(write),
                     describer.written(write)
                 )];
@@ -84,7 +85,7 @@ impl Occurrence {
             }
             Anomaly::NonMonotonic { before, other, again } => {
                 let sentence = format!(
-                    "{} {} again, after {} had been there",
+                    "{} {} again, after the register had held {}",
                     describer.actor(again),
                     describer.action(again),
                     describer.found(other)
@@ -123,16 +124,16 @@ impl Describer<'_> {
         format!("process {}", self.quoted(call).process)
     }
 
-    /// `read 7`, `wrote 7`, `replaced 7 by 8`.
+    /// Formats an operation as `read 7`, `wrote 7` or `replaced 7 with 8`.
     fn action(&self, call: usize) -> String {
         match self.quoted(call).f.as_str() {
             "read" => format!("read {}", self.found(call)),
-            "cas" => format!("replaced {} by {}", self.found(call), self.written(call)),
+            "cas" => format!("replaced {} with {}", self.found(call), self.written(call)),
             _ => format!("wrote {}", self.written(call)),
         }
     }
 
-    /// What an operation found there.
+    /// Returns the value that the operation observed.
     fn found(&self, call: usize) -> Value {
         let quoted = self.quoted(call);
         match quoted.f.as_str() {
@@ -142,7 +143,7 @@ impl Describer<'_> {
         }
     }
 
-    /// What it left there.
+    /// Returns the value that the operation wrote.
     fn written(&self, call: usize) -> Value {
         let quoted = self.quoted(call);
         match quoted.input.as_pair() {
@@ -175,16 +176,18 @@ impl Describer<'_> {
         let old = self.found(read);
         let mut steps = vec![match older {
             Some(write) => format!(
-                "{} had written {old}, and was answered, before the write of {new} began",
+                "{}'s write of {old} was acknowledged before the write of {new} began",
                 self.actor(write)
             ),
-            None => format!("{old} was there in the beginning, and nobody wrote it"),
+            None => format!("{old} is the initial value and was never written"),
         }];
         steps.push(match newer.seen_by {
-            Some(observer) => format!("{} {}, so it was there", self.actor(observer), self.action(observer)),
+            Some(observer) => {
+                format!("{} {}, so that write had taken effect", self.actor(observer), self.action(observer))
+            }
             None => {
                 format!(
-                    "{} wrote {new}, and was answered: from then on it was there",
+                    "{}'s write of {new} was acknowledged, so it had taken effect",
                     self.actor(newer.write)
                 )
             }

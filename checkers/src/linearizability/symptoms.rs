@@ -1,17 +1,16 @@
-//! What a violation of registers looks like, by the names that people have for it.
+//! Classifies register violations by their common anomaly names.
 //!
-//! That no order explains a history is a proof; what went wrong in the system is an interpretation of it. These
-//! symptoms are looked for where a register was found not to be linearizable, and decide nothing. Each is a
-//! violation by itself, so that a healthy register has none.
+//! Symptoms help to interpret a history that is already known to be invalid. They do not affect the
+//! verdict. Each symptom is itself a violation, so a linearizable register has none.
 //!
 //! | symptom | meaning |
 //! |---|---|
-//! | `unwritten-value` | a read of a value that nobody has written yet |
+//! | `unwritten-value` | a read of a value that had not been written |
 //! | `aborted-read` | a read of a value whose write had failed |
-//! | `lost-update` | two compare-and-sets from one value, each of which succeeded |
-//! | `non-monotonic-read` | a value was there for certain, then another one was seen, then the first one again |
-//! | `lost-write` | a read of an old value after a newer one had been there for certain, which nobody ever sees again; others who read before the next write see nothing newer either |
-//! | `stale-read` | the same, but somebody does; or nobody else looked |
+//! | `lost-update` | two successful cas operations from the same value |
+//! | `non-monotonic-read` | a confirmed value reappears after another was observed |
+//! | `lost-write` | a read of an old value after a newer one was confirmed; the newer one is never seen again, and other processes see nothing newer before the next write |
+//! | `stale-read` | any other read of an old value after a newer one was confirmed |
 
 use std::collections::{HashMap, HashSet};
 
@@ -22,48 +21,50 @@ use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
 use crate::value::Value;
 
-/// What to name first: nothing else explains the first two, and of those that are equally frequent the last says least.
+/// The reporting order. The first two have no other explanation, so they always come first. Among the
+/// rest, it breaks ties in frequency, most informative first.
 const ORDER: [&str; 6] =
     ["unwritten-value", "aborted-read", "lost-update", "lost-write", "stale-read", "non-monotonic-read"];
-/// How many values are named that a read could have found.
+/// The maximum number of alternative results to suggest for a read.
 const MAX_CANDIDATES: usize = 8;
 
-/// A symptom of a history.
+/// One kind of anomaly in a register history.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Symptom {
-    /// Its name, of those in the table above.
+    /// The anomaly name, such as `stale-read` or `lost-write`.
     pub name: &'static str,
-    /// How often it was met.
+    /// The number of occurrences.
     pub count: usize,
-    /// Where it shows first, in words, with the operations that show it.
+    /// The first occurrence.
     pub example: Finding,
-    /// The read that the example is about, by the position of its invocation, if it is one.
+    /// The invocation position of the example's read, if it has one.
     pub read: Option<usize>,
-    /// What it may have found instead, for a checker to try; the newest first.
+    /// Values that the read might have returned instead, newest first. Verify them with
+    /// [`possible_answers`](super::possible_answers).
     pub candidates: Vec<Value>,
-    /// How many more there are.
+    /// The number of candidates omitted.
     pub more_candidates: usize,
-    /// The registers that have it, in no order; nil for the one that there is.
+    /// The keys of the affected registers, unordered. Nil if there is a single register.
     pub registers: Vec<Value>,
 }
 
-/// What is known of one value of a register.
+/// The write and the observations of one value.
 #[derive(Default)]
 struct Written {
-    /// Where its write began; absent for one that nobody wrote.
+    /// Invocation position of the write, or `None` if there is none.
     call: Option<usize>,
-    /// Where it was answered, if it was.
+    /// Position of the write's `ok`.
     ret: Option<usize>,
     failed: bool,
-    /// How many compare-and-sets from it succeeded, and the first two of them.
+    /// The number of successful cas operations from this value. `replacers` holds the first two.
     replaced: usize,
     replacers: [usize; 2],
-    /// Where the first look at it ended, and where the last began.
+    /// The earliest return of an observation. `last_seen` is the latest invocation of one.
     first_seen: Option<usize>,
     last_seen: Option<usize>,
 }
 
-/// A value that somebody found in a register.
+/// An observation of a value by a read or cas.
 struct Seen<'h> {
     value: &'h [u8],
     process: u32,
@@ -75,14 +76,16 @@ struct Seen<'h> {
 struct Register<'h> {
     values: HashMap<&'h [u8], Written, FastHash>,
     seen: Vec<Seen<'h>>,
-    /// A value was written twice, or what was there in the beginning was written: then nobody can tell which
-    /// write a read has seen.
+    /// Set if a value is written twice or the initial value is written, so that reads cannot be matched
+    /// to writes.
     ambiguous: bool,
 }
 
-/// The symptoms of a history of `read`, `write` and `cas`, those first that leave no doubt, then the most frequent.
-/// `keyed` says whether every value is `[key, value]`. Nothing for any other history, nor for registers where a value
-/// is written twice.
+/// Returns the anomalies in a history of `read`, `write` and `cas`: unambiguous ones first, then by
+/// frequency.
+///
+/// `keyed` means that every value is `[key, value]`. Registers with repeated values are skipped, and
+/// other kinds of history have no symptoms.
 pub fn register_symptoms(history: &History, keyed: bool) -> Vec<Symptom> {
     let Some(registers) = registers(history, keyed) else { return Vec::new() };
     let mut by_name: HashMap<&'static str, (usize, &[u8], Occurrence), FastHash> = HashMap::default();
@@ -107,7 +110,8 @@ pub fn register_symptoms(history: &History, keyed: bool) -> Vec<Symptom> {
                 | Anomaly::AbortedRead { read, .. } => Some(read),
                 Anomaly::LostUpdate { .. } | Anomaly::NonMonotonic { .. } => None,
             };
-            // What a compare-and-set has found decided on what it did.
+            // Suggest no alternatives for a cas, because the value that it observed determined its
+            // effect.
             let read = read.filter(|read| history.event(*read).f.as_str() == "read");
             let mut candidates = read.map_or(Vec::new(), |read| registers[key].candidates(read));
             let more_candidates = candidates.len().saturating_sub(MAX_CANDIDATES);
@@ -127,7 +131,7 @@ pub fn register_symptoms(history: &History, keyed: bool) -> Vec<Symptom> {
 
 type Registers<'h> = HashMap<&'h [u8], Register<'h>, FastHash>;
 
-/// What is known of each register; `None` for a history that is of something else.
+/// Groups the operations by register. Returns `None` if this is not a register history.
 fn registers(history: &History, keyed: bool) -> Option<Registers<'_>> {
     let mut registers = Registers::default();
     for operation in history.operations() {
@@ -178,21 +182,21 @@ fn registers(history: &History, keyed: bool) -> Option<Registers<'_>> {
     Some(registers)
 }
 
-/// From a moment on a value had certainly been there.
+/// A value that the register is known to have held.
 #[derive(Clone, Copy)]
 struct Confirmed<'h> {
     value: &'h [u8],
-    /// The moment.
+    /// The position from which this entry applies.
     at: usize,
-    /// Where its write had begun.
+    /// Invocation position of the write.
     call: usize,
-    /// Since when it is certain.
+    /// Position of the event that confirmed the value.
     since: usize,
-    /// Who has seen it, if that is why.
+    /// The operation that observed the value, if that is what confirmed it.
     seen_by: Option<usize>,
 }
 
-/// The newest of which somebody knew, and the newest of which anybody else did.
+/// The newest write observed by any process, and the newest observed by a different process.
 #[derive(Clone, Copy, Default)]
 struct Newest {
     first: Option<(usize, u32)>,
@@ -239,7 +243,7 @@ impl<'h> Register<'h> {
             }
             let before = newest.partition_point(|confirmed| confirmed.at < seen.call);
             let Some(confirmed) = before.checked_sub(1).map(|at| newest[at]) else { continue };
-            // What was there from the beginning was there before everything.
+            // The initial value precedes every write.
             let end = match (written.call, written.ret) {
                 (None, _) => 0,
                 (Some(_), Some(ret)) => ret,
@@ -259,13 +263,13 @@ impl<'h> Register<'h> {
         occurrences
     }
 
-    /// Whether what was found had been written, and not in vain.
+    /// Returns whether the observed value comes from a write that had begun and did not fail.
     fn is_sound(&self, seen: &Seen<'_>) -> bool {
         let written = &self.values[seen.value];
         written.call.is_some_and(|call| call < seen.ret) && !written.failed
     }
 
-    /// For each moment at which something was certain, the value whose write had begun last.
+    /// Returns, at each confirmation, the confirmed value whose write began last.
     fn newest(&self) -> Vec<Confirmed<'h>> {
         let written =
             self.values.iter().filter(|(_, written)| !written.failed).filter_map(|(value, written)| {
@@ -292,8 +296,9 @@ impl<'h> Register<'h> {
         newest
     }
 
-    /// For each look at the register, what others saw who looked after it and before anything new was written: where
-    /// the newest write had begun of which they saw something, 0 for the beginning; `None` if nobody else looked.
+    /// For each observation, returns the newest write that other processes observed afterwards and
+    /// before the next write. The entry is that write's invocation position, 0 for the initial value, or
+    /// `None` if no other process read.
     fn seen_later(&self) -> Vec<Option<usize>> {
         let mut changes: Vec<usize> = self.values.values().filter_map(|written| written.call).collect();
         changes.sort_unstable();
@@ -310,9 +315,9 @@ impl<'h> Register<'h> {
         later
     }
 
-    /// A value that was seen again after another one, if there is one; the first of them.
+    /// Finds the first value that reappears after another one was observed.
     fn non_monotonic_read(&self) -> Option<Occurrence> {
-        // Who had seen a value first, and who began to see it last, by the ends and beginnings of their looks.
+        // For each value, the first observation to return and the last to be invoked.
         let mut times: HashMap<&'h [u8], (&Seen<'h>, &Seen<'h>), FastHash> = HashMap::default();
         for seen in self.seen.iter().filter(|seen| self.is_sound(seen)) {
             let (first, last) = times.entry(seen.value).or_insert((seen, seen));
@@ -321,14 +326,14 @@ impl<'h> Register<'h> {
         }
         let back = times.iter().filter_map(|(value, (first, last))| {
             let written = &self.values[value];
-            // It was there when its write was over, also if nobody had seen it.
+            // A completed write confirms its value even if no read has observed it.
             let by_write = written.ret.filter(|ret| *ret < first.ret);
             let confirmed = by_write.unwrap_or(first.ret);
             let before = if by_write.is_some() { written.call? } else { first.call };
             let after = self.seen.partition_point(|seen| seen.call < confirmed);
             let between = self.seen[after..].iter().take_while(|seen| seen.call < last.call);
             let other = between.into_iter().filter(|seen| self.is_sound(seen)).find(|seen| {
-                // Then what was seen instead must not be something older.
+                // If only the write confirms it, the value in between must be newer.
                 let is_newer = self.values[seen.value].call > written.call;
                 seen.value != *value && seen.ret < last.call && (seen.call >= first.ret || is_newer)
             })?;
@@ -338,8 +343,8 @@ impl<'h> Register<'h> {
         back.min_by_key(|occurrence| occurrence.at)
     }
 
-    /// The values that may have been there during a look, the newest first; for somebody to try. What an answered write
-    /// had replaced before is not among them.
+    /// Returns the values that the register may have held during `read`, newest first. Values already
+    /// replaced by a completed write are excluded.
     fn candidates(&self, read: usize) -> Vec<Value> {
         let Some(observation) = self.seen.iter().find(|seen| seen.call == read) else { return Vec::new() };
         let settled =
@@ -354,7 +359,7 @@ impl<'h> Register<'h> {
         let mut written: Vec<_> = written.map(|(value, written)| (written.call, *value)).collect();
         written.sort_unstable_by_key(|(call, _)| std::cmp::Reverse(*call));
         let written = written.into_iter().map(|(_, value)| ValueRef::new(value).to_value());
-        // What was there in the beginning is so until something else is.
+        // The initial value remains possible until a write completes.
         let untouched = latest.is_none().then_some(Value::Nil);
         written
             .chain(untouched.filter(|value| *value != ValueRef::new(observation.value).to_value()))
@@ -368,7 +373,7 @@ mod tests {
     use crate::jsonl::{self, TornTail};
     use crate::linearizability::possible_answers;
 
-    /// A history of `(process, type, f, value)`, the values of one register.
+    /// Returns the symptom names for one register's `(process, type, f, value)` events.
     fn symptoms(events: &[(u32, &str, &str, &str)]) -> Vec<&'static str> {
         let line = |(at, (process, kind, f, value)): (usize, &(u32, &str, &str, &str))| {
             format!(
@@ -392,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_value_is_stale_if_the_new_one_is_seen_later_and_a_loss_if_not() {
+    fn distinguishes_stale_read_from_lost_write() {
         assert_eq!(symptoms(&[&ONE_THEN_TWO[..], &read("2")].concat()), Vec::<&str>::new());
         assert_eq!(symptoms(&[&ONE_THEN_TWO[..], &read("1")].concat()), ["stale-read"]);
         assert_eq!(symptoms(&[&ONE_THEN_TWO[..], &read("1"), &read("2")].concat()), ["stale-read"]);
@@ -401,14 +406,14 @@ mod tests {
         assert_eq!(symptoms(&never_seen)[0], "lost-write");
         let back = [&ONE_THEN_TWO[..], &read("1"), &read("2"), &read("1")].concat();
         assert!(symptoms(&back).contains(&"non-monotonic-read"));
-        // The first write was over before the second value was seen, though nobody had seen the first one.
+        // The first write completed, unobserved, before the second value was read.
         let second = [(2, "invoke", "write", "2")];
         let open = [&ONE_THEN_TWO[..1], &second, &ONE_THEN_TWO[1..2], &read("2"), &read("1")].concat();
         assert_eq!(symptoms(&open), ["non-monotonic-read"]);
     }
 
     #[test]
-    fn what_failed_must_not_be_read_and_a_value_be_replaced_once() {
+    fn detects_aborted_read_and_lost_update() {
         let failed = [(0, "invoke", "write", "1"), (0, "fail", "write", "1")];
         assert_eq!(symptoms(&[&failed[..], &read("1")].concat()), ["aborted-read"]);
         let cas = |to: &'static str| [(0, "invoke", "cas", to), (0, "ok", "cas", to)];
@@ -419,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_is_seen_again_was_not_lost_whoever_else_looked() {
+    fn value_seen_again_is_not_lost() {
         let again = [
             &ONE_THEN_TWO[..],
             &read("1"),
@@ -431,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_wrote_and_what_failed_explain_the_rest() {
+    fn unwritten_and_aborted_reads_cause_no_other_symptoms() {
         assert_eq!(symptoms(&[&ONE_THEN_TWO[..], &read("9")].concat()), ["unwritten-value"]);
         let failed = [
             &ONE_THEN_TWO[..2],
@@ -442,14 +447,14 @@ mod tests {
             &read("1"),
         ];
         assert_eq!(symptoms(&failed.concat()), ["aborted-read"]);
-        // Whoever writes what was there in the beginning makes it ambiguous.
+        // Writing the initial value makes the register ambiguous.
         let emptied = [(0, "invoke", "write", "null"), (0, "ok", "write", "null")];
         let cas = |to: &'static str| [(0, "invoke", "cas", to), (0, "ok", "cas", to)];
         assert!(symptoms(&[&cas("[null,1]")[..], &emptied, &cas("[null,2]")].concat()).is_empty());
     }
 
     #[test]
-    fn what_could_have_been_read_was_not_replaced_either() {
+    fn possible_answers_exclude_replaced_values() {
         let lines: String = [
             (0, "invoke", "write", "1"),
             (0, "ok", "write", "1"),
@@ -479,7 +484,7 @@ mod tests {
     }
 
     #[test]
-    fn what_failed_was_never_there_and_the_beginning_may_last() {
+    fn possible_answers_exclude_failed_writes_and_include_initial_value() {
         let lines = r#"{"time":0,"process":0,"type":"invoke","f":"write","value":1}
 {"time":1,"process":2,"type":"invoke","f":"write","value":9}
 {"time":2,"process":3,"type":"invoke","f":"cas","value":[9,5]}
@@ -499,12 +504,12 @@ mod tests {
     }
 
     #[test]
-    fn what_was_found_before_it_was_written_is_what_is_wrong() {
+    fn read_before_write_is_unwritten_value() {
         let early = [&ONE_THEN_TWO[..2], &read("2"), &read("1"), &ONE_THEN_TWO[2..]].concat();
         assert_eq!(symptoms(&early), ["unwritten-value"]);
     }
 
-    /// A register that mostly behaves, with up to three clients at once: `(process, type, f, value)` per line.
+    /// Generates JSON lines for a mostly correct register with up to three clients.
     fn random(draw: &mut impl FnMut(usize) -> usize) -> String {
         let (mut open, mut lines, mut next) = ([None, None, None], String::new(), 1);
         let mut written: Vec<Option<usize>> = vec![None];
@@ -516,7 +521,7 @@ mod tests {
                     "{{\"time\":{time},\"process\":{process},\"type\":\"{kind}\",\"f\":\"{f}\",\"value\":{value}}}\n"
                 );
             };
-            // Mostly the newest value, so that many histories are in order.
+            // Prefer the newest value so that many histories are valid.
             let found = written[written.len() - 1 - draw(4).saturating_sub(2).min(written.len() - 1)];
             match open[process].take() {
                 None => {
@@ -540,13 +545,13 @@ mod tests {
     }
 
     #[test]
-    fn a_healthy_register_has_no_symptoms() {
+    fn linearizable_register_has_no_symptoms() {
         use crate::linearizability::Linearizability;
         use crate::models::CasRegister;
         use crate::{Budget, Checker, Verdict};
         let mut state = 7u64;
         let mut draw = |below: usize| {
-            // Knuth's constants; the upper bits are the good ones.
+            // Knuth's linear congruential generator. Only the high bits are random enough.
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             (state >> 33) as usize % below
         };

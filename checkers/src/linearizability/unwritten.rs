@@ -1,11 +1,12 @@
-//! Whether a blamed operation found a value that the history never writes.
+//! Detects observations of values that the history never writes.
 
 use super::shrink::{is_of_key, operation_at};
 use crate::checker::Checker;
 use crate::history::History;
 use crate::value::Value;
 
-/// A value that the operation invoked at `call` found and that no operation on the object `key` can have written.
+/// Returns a value that the operation invoked at `call` observed but no operation on the object `key`
+/// can have written.
 pub fn never_written(
     history: &History,
     checker: &dyn Checker,

@@ -1,4 +1,4 @@
-//! Which values an operation finds and writes, for models whose values come from writes.
+//! The values that an operation observes and writes.
 
 use std::collections::HashMap;
 
@@ -7,28 +7,28 @@ use crate::hash::FastHash;
 use crate::history::Operation;
 use crate::value::Value;
 
-/// A place within an object (nil if the object has one) and a value there. A nil value means absent.
+/// A location within an object (nil if there is only one) and a value there. A nil value means absent.
 pub type Item = (Value, Value);
 
 /// How an operation relates to others through values. See [`Model::footprint`].
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Footprint {
-    /// What was certainly present when the operation took effect.
+    /// Items that were definitely present when the operation took effect.
     pub found: Vec<Item>,
-    /// What the operation may write.
+    /// Items that the operation may write.
     pub written: Vec<Item>,
-    /// The elements of a collection that it adds, removes or asks for.
+    /// Collection elements that the operation adds, removes or looks up.
     pub touched: Vec<Item>,
-    /// It needs `found` to take effect even if its answer is unknown, as a compare-and-set does.
+    /// Whether the operation needs `found` even if its result is unknown, like a compare-and-set.
     pub conditional: bool,
-    /// It is possible in every state and replaces the whole state.
+    /// Whether the operation is always possible and replaces the whole state.
     pub overwrites: bool,
-    /// Its answer also depends on operations that share no item with it, as an offset does.
+    /// Whether the result also depends on operations with no item in common, like a log offset.
     pub depends_on_all: bool,
 }
 
-/// The footprint of a recorded operation; empty if the operation says nothing about the object.
+/// Returns the footprint of a recorded operation. It is empty if the model ignores the operation.
 pub(crate) fn of_operation<M: Model>(model: &M, operation: &Operation<'_>) -> Option<Footprint> {
     match model.decode(&Recorded::new(operation)).ok()? {
         Some(call) => model.footprint(&call.input, call.output.as_ref()),
@@ -36,7 +36,7 @@ pub(crate) fn of_operation<M: Model>(model: &M, operation: &Operation<'_>) -> Op
     }
 }
 
-/// The index of the first answered call that found a value which no call had begun to write.
+/// Returns the index of the first completed call that observed a value before any write of it began.
 pub(crate) fn first_unwritten<M: Model + ?Sized>(
     model: &M,
     calls: &[Call<M::Input, M::Output>],

@@ -1,8 +1,8 @@
-//! A model that is chosen while the program runs.
+//! Type erasure for models that are chosen at run time.
 //!
-//! A search is compiled for each model that it is used with, which makes it fast and the library
-//! large. Behind this one, all models that are known by their names share one compiled search: a
-//! state, what is asked and what is answered are pointers, compared and hashed by what they hold.
+//! The search is monomorphized for each model, which is fast but produces a lot of code. Models wrapped
+//! in [`AnyModel`] share one copy. Their states, inputs and outputs are boxed, and are compared and
+//! hashed by content.
 
 use std::any::Any;
 use std::fmt::{self, Debug};
@@ -17,23 +17,22 @@ use crate::model::{
     SearchHints,
 };
 
-/// Any model.
+/// A type-erased [`Model`].
 #[derive(Clone)]
 pub struct AnyModel(Arc<dyn Erased>);
 
-/// A state, an input or an output of some model.
+/// A type-erased state, input or output of an [`AnyModel`].
 #[derive(Clone)]
 pub struct AnyValue(Arc<dyn ErasedValue>);
 
-/// The calls of an [`AnyModel`].
 type AnyCall = Call<AnyValue, AnyValue>;
 
-/// The states after a step.
+/// An iterator over the successor states of an [`AnyModel`].
 #[derive(Debug)]
 pub enum AnyNext {
-    /// At most one, as most models have it.
+    /// Zero or one state, the common case.
     One(Option<AnyValue>),
-    /// Whatever a non-deterministic model allows.
+    /// Several states, from a nondeterministic model.
     Many(std::vec::IntoIter<AnyValue>),
 }
 
@@ -75,14 +74,12 @@ impl AnyValue {
         AnyValue(Arc::new(value))
     }
 
-    /// What it holds, if that is a `T`. The things of one model are; those of another are none of
-    /// its states.
+    /// Downcasts to `T`. This fails for values of another model.
     fn get<T: 'static>(&self) -> Option<&T> {
         (*self.0).as_any().downcast_ref()
     }
 
-    /// The same, behind however many pointers: a model with keys may stand before another one that
-    /// was chosen by name.
+    /// Downcasts through nested wrappers, which arise when `PerKey` wraps an [`AnyModel`].
     pub(crate) fn inmost<T: 'static>(&self) -> Option<&T> {
         self.get().or_else(|| self.get::<AnyValue>()?.inmost())
     }
@@ -161,7 +158,7 @@ impl<M: Model + 'static> Adapter<M> {
     }
 }
 
-/// The typed forms of what a call asks and was answered.
+/// Downcasts an input and output, or returns `$otherwise`.
 macro_rules! with_types {
     ($input:ident, $output:ident, $otherwise:expr) => {
         let Some($input) = $input.get::<M::Input>() else { return $otherwise };
@@ -254,7 +251,7 @@ impl<M: Model + 'static> Erased for Adapter<M> {
 
     fn heap_bytes(&self, state: &AnyValue) -> usize {
         let outside = state.get().map_or(0, |state| self.0.heap_bytes(state));
-        // Behind the pointer stand its two counts as well.
+        // Include the two reference counts of the `Arc`.
         outside + size_of::<M::State>() + 2 * size_of::<usize>()
     }
 
@@ -307,7 +304,7 @@ impl<M: Model + 'static> Erased for Adapter<M> {
 }
 
 impl AnyModel {
-    /// This model, behind a pointer.
+    /// Erases the type of `model`.
     pub fn new(model: impl Model + 'static) -> Self {
         AnyModel(Arc::new(Adapter(model)))
     }
@@ -408,7 +405,7 @@ mod tests {
     use crate::models::RegisterOutput as Output;
 
     #[test]
-    fn a_model_behind_a_pointer_is_the_same_model() {
+    fn erased_model_behaves_like_the_original() {
         let any = AnyModel::new(Register);
         let (write, done) =
             (AnyValue::new(Input::Write(Value::Int(7))), AnyValue::new(Output::<Value>::Done));
@@ -420,6 +417,6 @@ mod tests {
             assert_eq!(any.accepts(&after[0], &read, Some(&output)), possible);
         }
         assert_eq!(any.describe(&write, Some(&done)), "write 7");
-        assert_ne!(AnyValue::new(7_i64), AnyValue::new(7_i32), "things of two models are not the same");
+        assert_ne!(AnyValue::new(7_i64), AnyValue::new(7_i32), "values of different types must differ");
     }
 }

@@ -7,22 +7,24 @@ use crate::models::register::{self, RegisterInput, RegisterOutput};
 use crate::models::register_hints;
 use crate::value::Value;
 
-/// A register with `read`, `write v` and `cas [from, to]`. It holds [`Value::Nil`] until it is
-/// written. An `ok` cas found `from` and left `to`.
+/// A register with `read`, `write v` and `cas [from, to]`, initially [`Value::Nil`].
+///
+/// An `ok` cas observed `from` and wrote `to`. Record a cas whose comparison failed as `fail`, not as
+/// `ok` with `false`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CasRegister {
-    /// What a `fail` of a cas says.
+    /// How to interpret a cas that completed with `fail`.
     pub failed_cas: FailedCas,
 }
 
-/// What a `fail` of a cas says of the register.
+/// The meaning of a cas that completed with `fail`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FailedCas {
-    /// Nothing: it did not happen, for whatever reason. Jepsen's meaning.
+    /// The cas did not take effect, for any reason. This is Jepsen's interpretation.
     #[default]
     SaysNothing,
-    /// It took place and found another value than `from`. Porcupine's meaning; only for clients
-    /// that report every other failure otherwise.
+    /// The cas observed a value other than `from`. This is Porcupine's interpretation. Use it only if
+    /// clients report no other errors as `fail`.
     SawOtherValue,
 }
 
@@ -71,7 +73,7 @@ impl Model for CasRegister {
                         operation.argument
                     )));
                 };
-                // What looks like one of several keys had better not be judged as one register.
+                // This looks like a keyed history, which must not be checked as a single register.
                 if operation.key.is_none() && (from.as_list().is_some() || to.as_list().is_some()) {
                     return Err(operation.bad_call(format!(
                         "a `cas` of one register has the value [from, to] without lists in it, not {}; \
@@ -90,7 +92,8 @@ impl Model for CasRegister {
                 Ok(Some(Decoded { key: None, input, output }))
             }
             (f, _) => Err(operation.bad_call(format!(
-                "the model `cas-register` knows `read`, `write` and `cas`, not `{f}`; choose a model that does"
+                "the model `cas-register` supports `read`, `write` and `cas`, not `{f}`; choose another \
+                 model"
             ))),
         }
     }

@@ -1,4 +1,4 @@
-//! A counter: blind additions, and reads of the sum.
+//! The counter model.
 
 use crate::history::{History, OpStatus};
 use crate::linearizability::special::{SpecialResult, from_models};
@@ -6,40 +6,40 @@ use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::models::register::repeats_argument;
 use crate::models::shape::{self, decoded};
 
-/// A counter that begins at 0.
+/// A counter that starts at 0.
 ///
-/// | function | value | answer |
+/// | function | argument | result |
 /// |---|---|---|
 /// | `add`, `increment`, `inc` | `n`; null: 1 | null or the value |
 /// | `decrement`, `dec` | `n`; null: 1 | null or the value |
-/// | `fetch-and-add` | `n`; null: 1 | what it was before |
-/// | `add-and-fetch` | `n`; null: 1 | what it is after |
-/// | `read` | null | what it is |
+/// | `fetch-and-add` | `n`; null: 1 | the previous value |
+/// | `add-and-fetch` | `n`; null: 1 | the new value |
+/// | `read` | null | the current value |
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter;
 
-/// What a client asks of a counter.
+/// An operation on a [`Counter`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CounterInput {
-    /// What is it?
+    /// Reads the current value.
     Read,
-    /// Be more by this.
+    /// Adds an amount, which may be negative.
     Add(i64),
 }
 
-/// What a counter answers.
+/// The result of a [`CounterInput`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CounterOutput {
-    /// To an addition: done.
+    /// An addition was acknowledged without a value.
     Done,
-    /// To a read: it is this. To an addition: it was this before.
+    /// The value read, or the value before an addition.
     Was(i64),
-    /// To an addition: it is this now.
+    /// The value after an addition.
     Became(i64),
 }
 
 impl Model for Counter {
-    /// Wider than what is added, so that it cannot overflow.
+    /// Wider than the increments, so that it cannot overflow.
     type State = i128;
     type Input = CounterInput;
     type Output = CounterOutput;

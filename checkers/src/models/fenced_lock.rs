@@ -1,46 +1,46 @@
-//! A fenced lock: every acquisition answers a token larger than all before.
+//! The model of a lock with fencing tokens.
 
 use crate::history::{History, OpStatus};
 use crate::linearizability::special::{SpecialResult, from_models};
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::models::shape::{self, decoded};
 
-/// A lock whose `acquire` answers a token, an integer; tokens grow. `release` may name the token
-/// (as its value) that it gives back.
+/// A lock whose `acquire` returns strictly increasing integer tokens. `release` may pass its token as
+/// its value.
 ///
-/// A token that nobody saw is taken to be the smallest it can have been: whatever could follow a
-/// larger one can follow it too.
+/// An unobserved token is assumed to be as small as possible, which allows every continuation that a
+/// larger one would.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FencedLock;
 
-/// What a client asks of a fenced lock.
+/// An operation on a [`FencedLock`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FencedLockInput {
-    /// Be mine.
+    /// Acquires the lock, which must be free.
     Acquire,
-    /// Be free; whoever gives back names the token, or not.
+    /// Releases the lock, optionally naming its token.
     Release(Option<i64>),
 }
 
-/// What a fenced lock answers.
+/// The result of a [`FencedLockInput`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FencedLockOutput {
-    /// To an acquire: yours, under this token.
+    /// The token that an acquire returned.
     Token(i64),
-    /// To a release: done.
+    /// A release was acknowledged.
     Done,
 }
 
-/// What is known of a fenced lock.
+/// The state of a [`FencedLock`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FencedLockState {
-    /// Nobody has had it.
+    /// Never acquired.
     Fresh,
-    /// Free; the last token was this, or larger if nobody saw it.
+    /// Free, with the last token (a lower bound if it was not observed).
     Free(i64),
-    /// Held under this token.
+    /// Held with this token.
     Held(i64),
-    /// Held under a token that nobody saw: this, or a larger one.
+    /// Held with an unobserved token of at least this value.
     HeldUnseen(i64),
 }
 
@@ -109,7 +109,8 @@ impl Model for FencedLock {
                     nothing if nothing.is_nil() => None,
                     token => Some(token.as_int().ok_or_else(|| {
                         operation.bad_call(format!(
-                            "a `release` has its token for a value, or null, not {token}; correct the history"
+                            "the value of a `release` must be its token or null, not {token}; correct \
+                             the history"
                         ))
                     })?),
                 };
@@ -135,7 +136,7 @@ impl Model for FencedLock {
     fn describe(&self, input: &FencedLockInput, output: Option<&FencedLockOutput>) -> String {
         match (input, output) {
             (FencedLockInput::Acquire, Some(FencedLockOutput::Token(token))) => {
-                format!("acquire under token {token}")
+                format!("acquire with token {token}")
             }
             (FencedLockInput::Acquire, _) => "acquire".to_owned(),
             (FencedLockInput::Release(Some(token)), _) => format!("release token {token}"),
@@ -146,17 +147,17 @@ impl Model for FencedLock {
     fn describe_state(&self, state: &FencedLockState) -> String {
         let some = |least: i64| {
             if least == i64::MIN {
-                "an unseen token".to_owned()
+                "an unknown token".to_owned()
             } else {
                 format!("a token of at least {least}")
             }
         };
         match *state {
             FencedLockState::Fresh => "free, never held".to_owned(),
-            FencedLockState::Free(i64::MIN) => "free after an unseen token".to_owned(),
+            FencedLockState::Free(i64::MIN) => "free after an unknown token".to_owned(),
             FencedLockState::Free(last) => format!("free after token {last}"),
-            FencedLockState::Held(token) => format!("held under token {token}"),
-            FencedLockState::HeldUnseen(least) => format!("held under {}", some(least)),
+            FencedLockState::Held(token) => format!("held with token {token}"),
+            FencedLockState::HeldUnseen(least) => format!("held with {}", some(least)),
         }
     }
 
@@ -168,12 +169,13 @@ impl Model for FencedLock {
         Some(match (input, output) {
             (FencedLockInput::Acquire, Some(FencedLockOutput::Token(token))) => {
                 format!(
-                    "acquiring under token {token} needs the lock to be free and all tokens before to be smaller"
+                    "acquiring with token {token} needs the lock to be free and all earlier tokens to \
+                     be smaller"
                 )
             }
             (FencedLockInput::Acquire, _) => "acquiring needs the lock to be free".to_owned(),
             (FencedLockInput::Release(Some(token)), _) => {
-                format!("releasing token {token} needs the lock to be held under it")
+                format!("releasing token {token} needs the lock to be held with that token")
             }
             (FencedLockInput::Release(None), _) => "releasing needs the lock to be held".to_owned(),
         })

@@ -1,4 +1,4 @@
-//! A queue: first in, first out.
+//! The FIFO queue model.
 
 use std::hash::{BuildHasher, Hash, Hasher};
 
@@ -12,28 +12,26 @@ use crate::models::queue::{self, QueueInput, QueueOutput};
 use crate::models::shape;
 use crate::value::Value;
 
-/// A queue, empty at first: `enqueue v`, and `dequeue`, which answers the oldest, or null or
-/// "empty" if there is none.
+/// An initially empty queue with `enqueue v` and `dequeue`. A dequeue returns the oldest element, or
+/// null or "empty" if there is none.
 ///
-/// A dequeue without an answer that took effect took the oldest: in a given state there is no
-/// choice.
+/// An indeterminate dequeue that takes effect removes the oldest element, so the model is deterministic.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FifoQueue;
 
-/// The elements, oldest first. Two are equal if they have the same elements, whatever went through
-/// them before.
+/// The contents of a [`FifoQueue`], oldest first. Equality depends only on the current elements.
 #[derive(Clone, Debug, Default)]
 pub struct FifoState {
-    /// By the number of the enqueue.
+    /// Keyed by enqueue sequence number.
     items: PersistentMap<u64, Value>,
     /// The number of the next enqueue.
     next: u64,
-    /// Of all elements, as a polynomial modulo 2^64 (Karp and Rabin 1987), so that it can follow both
-    /// ends; queues that differ in the middle alone must not look alike to a search.
+    /// A rolling polynomial hash modulo 2^64 (Karp and Rabin 1987). It can be updated at both ends and
+    /// distinguishes queues that differ only in the middle.
     digest: u64,
 }
 
-/// Any odd number that is not small.
+/// An arbitrary large odd number.
 const BASE: u64 = 0x9b1d_c0de_5eed_f00d;
 
 impl FifoState {
@@ -46,7 +44,7 @@ impl FifoState {
         FifoState { items: self.items.with(self.next, value.clone()), next: self.next + 1, digest }
     }
 
-    /// Without the oldest element, which is this one, enqueued under this number.
+    /// Removes the oldest element, given its sequence number and value.
     fn without(&self, number: &u64, value: &Value) -> Self {
         let weight = BASE.wrapping_pow(self.items.len() as u32 - 1);
         let digest = self.digest.wrapping_sub(digest_of(value).wrapping_mul(weight));
@@ -64,7 +62,7 @@ impl PartialEq for FifoState {
 }
 impl Eq for FifoState {}
 
-/// The same for equal states, and cheap.
+/// Hashes in constant time.
 impl Hash for FifoState {
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write_usize(self.items.len());
@@ -158,18 +156,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn queues_that_differ_anywhere_have_different_hashes_and_equal_ones_the_same() {
+    fn hash_depends_on_exactly_the_current_elements() {
         let of = |values: &[i64]| {
             values.iter().fold(FifoState::default(), |queue, value| queue.and(&Value::Int(*value)))
         };
         let hash = |queue: &FifoState| FastHash::default().hash_one(queue);
-        // All queues of eight elements out of three: 6,561.
+        // All 6,561 queues of length eight over three values.
         let mut seen = std::collections::HashSet::new();
         for number in 0..3_i64.pow(8) {
             let values: Vec<i64> = (0..8).map(|place| number / 3_i64.pow(place) % 3).collect();
             let queue = of(&values);
             assert!(seen.insert(hash(&queue)), "{values:?}");
-            // The same after another element went through.
+            // An element that has already been dequeued makes no difference.
             let (longer, first) = (of(&[&[7], &values[..]].concat()), Value::Int(7));
             let same = longer.without(&0, &first);
             assert!(same == queue && hash(&same) == hash(&queue), "{values:?}");

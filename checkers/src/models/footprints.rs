@@ -64,7 +64,7 @@ pub(super) fn multi_register(input: &[Access], output: Option<&ValuesRead>) -> F
     footprint
 }
 
-/// `None` for appends and increments, which compute the value that they leave.
+/// Returns `None` for appends and increments, whose written value depends on the state.
 pub(super) fn kv(input: &KvInput, output: Option<&KvOutput>) -> Option<Footprint> {
     let plain = |value: &KvValue| match value {
         KvValue::Text(text) if !text.is_empty() => Value::from(text.to_string()),

@@ -1,4 +1,4 @@
-//! A key-value store, one key at a time.
+//! The key-value store model.
 
 mod order;
 mod pieces;
@@ -14,40 +14,40 @@ use crate::models::shape::{self, decoded};
 use crate::models::text::Text;
 use crate::value::Value;
 
-/// A key-value store; every value is `[key, value]`. No operation touches two keys, so each key is
-/// judged alone (see [`PerKey`]).
+/// A key-value store whose operations have values `[key, value]`. Each key is checked independently; see
+/// [`KvEntry`] for the operations.
 pub type Kv = PerKey<KvEntry>;
 
 impl Kv {
-    /// The model `kv`.
+    /// Creates the model under its registry name, `kv`.
     pub fn kv() -> Self {
         PerKey::named(KvEntry, "kv")
     }
 }
 
-/// One key of a store; absent at first.
+/// One key of a store, initially absent.
 ///
-/// | function | value | answer |
+/// | function | argument | result |
 /// |---|---|---|
-/// | `get`, `read` | null | the value; null, or as Porcupine has it `""`, if it is absent |
-/// | `put`, `write` | `v` | null or `v`; putting null is deleting |
-/// | `append` | text | null or the text; to an absent key as to `""` |
-/// | `delete` | null | null, or whether it was there |
-/// | `cas` | `[from, to]` | null or the value; a `fail` says nothing |
+/// | `get`, `read` | null | the value; if absent, null or (as in Porcupine) `""` |
+/// | `put`, `write` | `v` | null or `v`; putting null deletes the key |
+/// | `append` | text | null or the text; an absent key counts as `""` |
+/// | `delete` | null | null, or whether the key existed |
+/// | `cas` | `[from, to]` | null or the value; a `fail` is ignored |
 /// | `increment` | `n`; null: 1 | null or the value; an absent key is 0 |
-/// | `increment-and-get` | `n`; null: 1 | what it is after |
+/// | `increment-and-get` | `n`; null: 1 | the new value |
 #[derive(Clone, Copy, Debug, Default)]
 pub struct KvEntry;
 
-/// What a key holds. Text that is appended to shares what it has in common with the text before.
+/// The value of a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub enum KvValue {
-    /// Nothing.
+    /// The key does not exist.
     #[default]
     Absent,
-    /// Text.
+    /// A string. Appending shares the existing prefix.
     Text(Text),
-    /// Anything else.
+    /// A value of any other type.
     Other(Value),
 }
 
@@ -71,42 +71,42 @@ impl std::fmt::Display for KvValue {
     }
 }
 
-/// What a client asks of a key.
+/// An operation on a [`KvEntry`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum KvInput {
-    /// What does it hold?
+    /// Reads the value.
     Get,
-    /// Hold this.
+    /// Replaces the value.
     Put(KvValue),
-    /// Hold this behind what you hold.
+    /// Appends to a string.
     Append(Text),
-    /// Hold nothing.
+    /// Removes the key.
     Delete,
-    /// Hold `to` if you hold `from`.
+    /// Writes `to` if the current value is `from`.
     Cas {
-        /// What it must hold.
+        /// The expected value.
         from: KvValue,
-        /// What it shall hold.
+        /// The new value.
         to: KvValue,
     },
-    /// Hold so much more.
+    /// Adds an amount to an integer.
     Increment(i64),
 }
 
-/// What a key answers.
+/// The result of a [`KvInput`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum KvOutput {
-    /// Done.
+    /// The operation was acknowledged without a value.
     Done,
-    /// To a get: it holds this.
+    /// The value that a get returned.
     Holds(KvValue),
-    /// To a delete: whether it was there.
+    /// Whether the key existed before a delete.
     Existed(bool),
-    /// To an increment: it holds this now.
+    /// The value after an increment.
     Became(i64),
 }
 
-/// What a value is to those operations that are not possible on every value.
+/// The type of a value, which determines whether append and increment are possible.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Text,
@@ -115,7 +115,7 @@ enum Kind {
 }
 
 impl KvInput {
-    /// What the key may hold after it; `None` for nothing, or no other thing than before.
+    /// Returns the type of the value that the operation writes, if any.
     fn written_kind(&self) -> Option<Kind> {
         match self {
             KvInput::Get | KvInput::Delete => None,
@@ -130,7 +130,7 @@ impl KvInput {
         }
     }
 
-    /// By how much it can bring the key nearer to the largest number.
+    /// Returns the most that the operation can contribute to an integer overflow.
     fn size(&self) -> i128 {
         match self {
             KvInput::Increment(n) => i128::from(*n).abs(),
@@ -142,7 +142,7 @@ impl KvInput {
 }
 
 impl KvEntry {
-    /// What the key holds after an increment, if it holds a number or nothing.
+    /// Returns the value after an increment, or `None` on a type mismatch or overflow.
     fn sum(state: &KvValue, n: i64) -> Option<i64> {
         match state {
             KvValue::Absent => Some(n),
@@ -204,7 +204,7 @@ impl Model for KvEntry {
             KvInput::Get => true,
             KvInput::Delete => matches!(output, Some(KvOutput::Existed(false))),
             KvInput::Cas { from, to } => from == to,
-            // An increment by 0 makes 0 of nothing, and an append of "" makes "" of it.
+            // Even incrementing by 0 or appending "" creates an absent key.
             KvInput::Put(_) | KvInput::Append(_) | KvInput::Increment(_) => false,
         }
     }
@@ -281,12 +281,11 @@ impl Model for KvEntry {
         Ok(if operation.fate == OpStatus::Fail { None } else { decoded(input, output) })
     }
 
-    /// Leaves out puts and deletes without an answer whose effect nobody can have noticed.
+    /// Drops indeterminate puts and deletes whose effect is never observed.
     ///
-    /// Proof, for a key on which everything else that is in the history is a get, a put, or a
-    /// delete that was not told what it deleted: such a call depends on nothing, so an execution in
-    /// which the unanswered put of `v` took effect, and `v` was not read until the next put or
-    /// delete, is an execution without it as well. If no get answers `v`, that is every execution.
+    /// This applies if the key has only gets, puts, and deletes without a result. Those updates do not
+    /// depend on the state. If no get returns `v`, removing an indeterminate put of `v` from any
+    /// execution therefore leaves a valid execution.
     fn settle(&self, calls: &mut Vec<Call<KvInput, KvOutput>>) {
         let plain = |call: &Call<KvInput, KvOutput>| match &call.input {
             KvInput::Get | KvInput::Put(_) => true,
@@ -317,7 +316,7 @@ impl Model for KvEntry {
         });
     }
 
-    /// Of a value that nobody wrote there is no need to try all orders.
+    /// A read of an unwritten value can be refuted without a search.
     fn special(
         &self,
         calls: &[Call<KvInput, KvOutput>],
@@ -354,12 +353,12 @@ impl Model for KvEntry {
     }
 
     fn any_other(&self) -> Option<KvValue> {
-        // Text is never held in this way.
+        // Real strings are always `KvValue::Text`, so this cannot collide with one.
         Some(KvValue::Other(Value::from("any other")))
     }
 
-    /// That an append was possible says that the key held text or nothing, which is news only where it
-    /// can have held something else; so with an increment.
+    /// A successful append or increment is an observation only if the key could have held a value that
+    /// makes it fail.
     fn observes(&self, calls: &[Call<KvInput, KvOutput>]) -> bool {
         let writes = |kinds: [Kind; 2]| {
             calls.iter().any(|call| call.input.written_kind().is_some_and(|kind| kinds.contains(&kind)))
@@ -385,8 +384,8 @@ impl Model for KvEntry {
             (KvInput::Get, _) => "get".to_owned(),
             (KvInput::Put(value), _) => format!("put {value}"),
             (KvInput::Append(text), _) => format!("append {}", Value::from(text.to_string())),
-            (KvInput::Delete, Some(KvOutput::Existed(true))) => "delete what was there".to_owned(),
-            (KvInput::Delete, Some(KvOutput::Existed(false))) => "delete nothing".to_owned(),
+            (KvInput::Delete, Some(KvOutput::Existed(true))) => "delete (key existed)".to_owned(),
+            (KvInput::Delete, Some(KvOutput::Existed(false))) => "delete (key was absent)".to_owned(),
             (KvInput::Delete, _) => "delete".to_owned(),
             (KvInput::Cas { from, to }, _) => format!("cas from {from} to {to}"),
             (KvInput::Increment(n), Some(KvOutput::Became(new))) => format!("increment by {n} to {new}"),
@@ -419,18 +418,21 @@ impl Model for KvEntry {
                 format!("a cas from {from} to {to} needs the key to hold {from}")
             }
             (KvInput::Delete, Some(KvOutput::Existed(existed))) => {
-                let holds = if *existed { "hold something" } else { "hold nothing" };
-                format!("a delete with the answer {existed} needs the key to {holds}")
+                let holds = if *existed { "exist" } else { "be absent" };
+                format!("a delete that returns {existed} needs the key to {holds}")
             }
             (KvInput::Increment(n), Some(KvOutput::Became(new))) => {
                 let was = i128::from(*new) - i128::from(*n);
-                let nothing = if was == 0 { " or nothing" } else { "" };
+                let nothing = if was == 0 { " or be absent" } else { "" };
                 format!("incrementing by {n} to {new} needs the key to hold {was}{nothing}")
             }
             (KvInput::Increment(n), _) => {
-                format!("incrementing by {n} needs the key to hold a number that can grow so, or nothing")
+                format!(
+                    "incrementing by {n} needs the key to be absent or hold a number that does not \
+                     overflow"
+                )
             }
-            (KvInput::Append(_), _) => "appending needs the key to hold text or nothing".to_owned(),
+            (KvInput::Append(_), _) => "appending needs the key to be absent or hold text".to_owned(),
             _ => return None,
         })
     }

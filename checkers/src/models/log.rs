@@ -1,4 +1,4 @@
-//! A log: entries get offsets, from 0 on without gaps, and stay.
+//! The append-only log model.
 
 use crate::encoding::ValueRef;
 use crate::history::OpStatus;
@@ -8,39 +8,39 @@ use crate::models::persistent_map::PersistentMap;
 use crate::models::shape::{self, brackets, decoded};
 use crate::value::Value;
 
-/// A log, empty at first. Offsets are counted from 0 and have no gaps.
+/// An initially empty log with consecutive offsets from 0.
 ///
-/// | function | value | answer |
+/// | function | argument | result |
 /// |---|---|---|
 /// | `append`, `send` | `v` | `[v, offset]`; null or `v` if the offset is not known |
 /// | `read` | offset | `[offset, v]`, or `[offset, null]` past the end |
-/// | `range` | `[from, to]` | the entries from `from` to before `to`, as far as there are |
-/// | `poll` | offset | `[[offset, v], …]`: some entries from there on without gaps, or none |
-/// | `size` | null | how many entries there are |
+/// | `range` | `[from, to]` | the existing entries in `from..to` |
+/// | `poll` | offset | `[[offset, v], …]`: zero or more consecutive entries from that offset |
+/// | `size` | null | the number of entries |
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Log;
 
-/// What a client asks of a log.
+/// An operation on a [`Log`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum LogInput {
-    /// Have this as the next entry.
+    /// Appends an entry.
     Append(Value),
-    /// What have you from here to before there? A read is a range of one.
+    /// Reads a half-open range of offsets. A `read` is a range of length one.
     Range(u64, u64),
-    /// What have you from here on? Some of it suffices.
+    /// Reads any number of entries from an offset.
     Poll(u64),
-    /// How many entries have you?
+    /// Reads the number of entries.
     Size,
 }
 
-/// What a log answers.
+/// The result of a [`LogInput`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum LogOutput {
-    /// To an append: done.
+    /// An append was acknowledged without an offset.
     Done,
-    /// To an append: it has this offset. To a size: so many.
+    /// The offset of an appended entry, or the size of the log.
     Offset(u64),
-    /// To a range or a poll: these, one after the other.
+    /// The entries that a range or poll returned.
     Entries(Vec<Value>),
 }
 
@@ -87,9 +87,10 @@ impl Model for Log {
         Ok(match operation.f {
             "append" | "send" => {
                 if operation.argument.is_nil() {
-                    return Err(
-                        operation.bad_call("an entry of null reads like the end; give entries other values")
-                    );
+                    return Err(operation.bad_call(
+                        "a null entry cannot be distinguished from the end of the log; use \
+                             another value",
+                    ));
                 }
                 let output = match shape::answer_or_nothing(operation, true)? {
                     None => shape::is_ok(operation).then_some(LogOutput::Done),
@@ -138,7 +139,12 @@ impl Model for Log {
                     )));
                 };
                 let Some(answer) = shape::answer(operation)? else { return Ok(None) };
-                let bad = || shape::bad_answer(operation, "[[offset, value], …] from there on without gaps");
+                let bad = || {
+                    shape::bad_answer(
+                        operation,
+                        "[[offset, value], …] with consecutive offsets from the requested one",
+                    )
+                };
                 let mut entries = Vec::new();
                 for (entry, expected) in answer.as_list().ok_or_else(bad)?.zip(from..) {
                     let (offset, value) = entry.as_pair().ok_or_else(bad)?;
@@ -206,7 +212,7 @@ impl Model for Log {
             (LogInput::Size, Some(LogOutput::Offset(size))) => {
                 Some(format!("a size of {size} needs the log to have {size} entries"))
             }
-            // Nothing was asked for, or nothing need be told.
+            // An empty range or an empty poll is possible in every state.
             (LogInput::Range(from, to), Some(LogOutput::Entries(entries)))
                 if from >= to && entries.is_empty() =>
             {
@@ -218,18 +224,20 @@ impl Model for Log {
                 let found = brackets(entries.iter().map(Value::to_string));
                 Some(match entries.len() as u64 {
                     0 => format!("finding nothing at {from} needs the log to end before it"),
-                    n if n == asked => format!("finding {found} needs the log to have them from {from} on"),
+                    n if n == asked => {
+                        format!("finding {found} needs the log to contain those entries at offset {from}")
+                    }
                     n if n < asked => {
                         format!(
-                            "finding {found} and no more needs the log to have them from {from} on, and to end there"
+                            "finding only {found} needs the log to end with those entries at offset {from}"
                         )
                     }
-                    n => format!("finding {n} entries where {asked} were asked for is impossible"),
+                    n => format!("finding {n} entries in a range of {asked} is impossible"),
                 })
             }
             (LogInput::Poll(from), Some(LogOutput::Entries(entries))) => {
                 let found = brackets(entries.iter().map(Value::to_string));
-                Some(format!("finding {found} needs the log to have them from {from} on"))
+                Some(format!("finding {found} needs the log to contain those entries at offset {from}"))
             }
             _ => None,
         }
@@ -240,7 +248,7 @@ fn natural(value: ValueRef<'_>) -> Option<u64> {
     u64::try_from(value.as_int()?).ok()
 }
 
-/// Whether these entries stand from `from` on.
+/// Returns whether the log contains `entries` at offset `from`.
 fn has(state: &PersistentMap<u64, Value>, from: u64, entries: &[Value]) -> bool {
     entries.iter().zip(from..).all(|(entry, at)| state.get(&at) == Some(entry))
 }

@@ -1,4 +1,4 @@
-//! The models, one per file.
+//! The built-in models.
 //!
 //! | name | functions and values | file |
 //! |---|---|---|
@@ -20,8 +20,8 @@
 //! | `counter` | `add n`, `decrement n`, `read`, `fetch-and-add n`, `add-and-fetch n` | `counter.rs` |
 //! | `per-key-…` | any of them, one object per key, with `[key, value]` for a value | `per_key.rs` |
 //!
-//! What each function's values and answers are, the model's own documentation says. A `fail` did not
-//! happen; an `info` may have, at any time since.
+//! Each model documents its arguments and results. A `fail` has no effect, and an `info` may take effect
+//! at any time after its invocation.
 
 mod any_model;
 mod cas_register;

@@ -8,23 +8,23 @@ use crate::models::persistent_map::PersistentMap;
 use crate::models::shape::{self, decoded};
 use crate::value::Value;
 
-/// Registers by name, each null until it is written; an operation reads and writes several of them
-/// at once. Not local: the registers cannot be judged one by one.
+/// Named registers, initially null. One operation accesses several atomically, so they cannot be checked
+/// independently.
 ///
-/// | function | value | answer |
+/// | function | argument | result |
 /// |---|---|---|
-/// | `txn` | `[["r", k, null], ["w", k, v], …]`, one after the other | the same, with the values read |
+/// | `txn` | `[["r", k, null], ["w", k, v], …]`, applied in order | the same list, with the values read |
 /// | `read` | a list of names, or a map with names for keys | a map from names to values |
 /// | `write` | a map from names to values | null or the map |
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MultiRegister;
 
-/// One of the things that an operation does.
+/// One step of a [`MultiRegister`] operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Access {
-    /// What does this register hold?
+    /// Reads the named register.
     Read(Value),
-    /// Hold this.
+    /// Sets the named register (first field) to a value (second field).
     Write(Value, Value),
 }
 
@@ -32,7 +32,7 @@ pub enum Access {
 pub type ValuesRead = Vec<Value>;
 
 impl Model for MultiRegister {
-    /// What the registers hold that hold something.
+    /// The registers that are not null.
     type State = PersistentMap<Value, Value>;
     type Input = Vec<Access>;
     type Output = ValuesRead;
@@ -150,12 +150,12 @@ impl Model for MultiRegister {
                 }
             }
         }
-        // What it wrote itself says nothing of what was there.
+        // Reading its own write reveals nothing about the earlier state.
         (!needs.is_empty()).then(|| format!("this needs the registers to have {}", needs.join(", ")))
     }
 }
 
-/// What a transaction asked and, if it was answered, read.
+/// A transaction's accesses and, if it completed, the values read.
 type Transaction = (Vec<Access>, Option<ValuesRead>);
 
 fn txn(operation: &Recorded<'_>) -> Result<Transaction, DecodeError> {
@@ -191,7 +191,8 @@ fn txn(operation: &Recorded<'_>) -> Result<Transaction, DecodeError> {
                     && (returned.0 || returned.2 == requested.2)
             })
     });
-    let returned = returned.ok_or_else(|| shape::bad_answer(operation, "the same, with the values read"))?;
+    let returned =
+        returned.ok_or_else(|| shape::bad_answer(operation, "the same list with the values read"))?;
     let values = returned.into_iter().filter(|(reads, ..)| *reads).map(|(_, _, value)| value).collect();
     Ok((input, Some(values)))
 }
@@ -214,7 +215,7 @@ fn values_of(
     names: &[Value],
     answer: ValueRef<'_>,
 ) -> Result<ValuesRead, DecodeError> {
-    let bad = || shape::bad_answer(operation, "a map with the value of each register asked for");
+    let bad = || shape::bad_answer(operation, "a map with the value of each requested register");
     let returned: Vec<(Value, Value)> =
         answer.as_map().ok_or_else(bad)?.map(|(name, value)| (name.to_value(), value.to_value())).collect();
     if returned.len() != names.iter().collect::<std::collections::BTreeSet<_>>().len() {

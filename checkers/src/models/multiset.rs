@@ -1,4 +1,4 @@
-//! A multiset: elements are there any number of times.
+//! The multiset model.
 
 use std::hash::Hash;
 
@@ -10,43 +10,43 @@ use crate::models::set::boolean_result;
 use crate::models::shape::{self, decoded};
 use crate::value::Value;
 
-/// A multiset, empty at first.
+/// An initially empty collection that allows duplicates.
 ///
-/// | function | value | answer |
+/// | function | argument | result |
 /// |---|---|---|
 /// | `add` | `v` | null or `v` |
-/// | `remove` | `v` | null or `v`: nothing, or one of them is taken out; or whether there was one |
+/// | `remove` | `v` | null, `v`, or whether it was present; removes at most one copy |
 /// | `contains` | `v` | `true`, `false` or `[v, true]` |
-/// | `count` | `v` | how many there are, as `[v, n]` |
-/// | `read` | null | a list of all, in any order |
+/// | `count` | `v` | `[v, n]`, where `n` is the number of copies |
+/// | `read` | null | all elements, in any order |
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Multiset;
 
-/// What a client asks of a multiset.
+/// An operation on a [`Multiset`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum MultisetInput {
-    /// Have one more of this.
+    /// Adds one copy of an element.
     Add(Value),
-    /// Have one less of this, if there is one.
+    /// Removes one copy of an element, if present.
     Remove(Value),
-    /// Have you this?
+    /// Tests whether an element is present.
     Contains(Value),
-    /// How often have you this?
+    /// Counts the copies of an element.
     Count(Value),
-    /// What have you?
+    /// Reads all elements.
     Read,
 }
 
-/// What a multiset answers.
+/// The result of a [`MultisetInput`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum MultisetOutput {
-    /// To an add or a remove: done.
+    /// An add or remove was acknowledged without a value.
     Done,
-    /// To a remove or contains: whether it was there.
+    /// Whether a remove or contains found the element.
     Is(bool),
-    /// To a count: so often.
+    /// The number of copies that a count returned.
     Times(u64),
-    /// To a read: these, so often.
+    /// The elements that a read returned, with their counts.
     Elements(PersistentMap<Value, u64>),
 }
 
@@ -185,12 +185,12 @@ impl Model for Multiset {
     fn requirement(&self, input: &MultisetInput, output: Option<&MultisetOutput>) -> Option<String> {
         match (input, output) {
             (MultisetInput::Remove(e) | MultisetInput::Contains(e), Some(MultisetOutput::Is(present))) => {
-                let what = if matches!(input, MultisetInput::Remove(_)) { "removing" } else { "asking for" };
-                let has = if *present { "to have it" } else { "not to have it" };
-                Some(format!("{what} {e} with the answer {present} needs the multiset {has}"))
+                let what = if matches!(input, MultisetInput::Remove(_)) { "removing" } else { "looking up" };
+                let has = if *present { "to contain it" } else { "not to contain it" };
+                Some(format!("{what} {e} with the result {present} needs the multiset {has}"))
             }
             (MultisetInput::Count(e), Some(MultisetOutput::Times(n))) => {
-                Some(format!("counting {e} {n} times needs the multiset to have it {n} times"))
+                Some(format!("a count of {n} needs the multiset to contain {e} exactly {n} times"))
             }
             (MultisetInput::Read, Some(MultisetOutput::Elements(bag))) => {
                 Some(format!("reading {0} needs the multiset to be {0}", listed(bag)))
@@ -200,7 +200,7 @@ impl Model for Multiset {
     }
 }
 
-/// The bag with one more of an element.
+/// Returns `bag` with one more copy of `element`.
 pub(super) fn add_one<K: Clone + Ord + Hash>(
     bag: &PersistentMap<K, u64>,
     element: K,
@@ -209,7 +209,7 @@ pub(super) fn add_one<K: Clone + Ord + Hash>(
     bag.with(element, times + 1)
 }
 
-/// The bag with one less of an element, if there is one.
+/// Returns `bag` with one copy of `element` removed, if present.
 pub(super) fn remove_one<K: Clone + Ord + Hash>(
     bag: &PersistentMap<K, u64>,
     element: &K,
@@ -220,7 +220,7 @@ pub(super) fn remove_one<K: Clone + Ord + Hash>(
     }
 }
 
-/// `{1 2×3}`: the element 2 is there three times.
+/// Formats a bag as `{1 2×3}`, where 2 occurs three times.
 pub(super) fn listed(bag: &PersistentMap<Value, u64>) -> String {
     shape::braces(bag.iter().map(|(element, times)| match times {
         1 => element.to_string(),

@@ -5,41 +5,40 @@ use crate::linearizability::special::{SpecialResult, from_models};
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::models::shape;
 
-/// A lock that one holds at a time; free at first.
+/// A mutual-exclusion lock, initially free.
 ///
-/// `acquire` takes it if it is free, `release` frees it if it is held; values say nothing. As in
-/// Knossos' `mutex` whoever releases need not be who acquired, unless it is `owned`: then a release
-/// by another process than the holder is a violation.
+/// `acquire` requires it to be free and `release` requires it to be held. Values are ignored. As in
+/// Knossos's `mutex`, any process may release it, unless `owned` is set.
 ///
-/// Choose `owned` only if a client that lost an answer cannot release under its next number what it
-/// acquired under its last: in a history, a process ends with an `info`.
+/// A client gets a new process number after an `info`. Set `owned` only if a client never releases a
+/// lock that it acquired under a previous number.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Mutex {
     /// Only the process that acquired may release.
     pub owned: bool,
 }
 
-/// What a client asks of a mutex. `by` is the process, or 0 where nobody asks who it was.
+/// An operation on a [`Mutex`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MutexInput {
-    /// Be mine.
+    /// Acquires the mutex, which must be free.
     Acquire {
-        /// Who asks.
+        /// The acquiring process, or 0 if ownership is not checked.
         by: u32,
     },
-    /// Be free.
+    /// Releases the mutex, which must be held.
     Release {
-        /// Who asks.
+        /// The releasing process, or 0 if ownership is not checked.
         by: u32,
     },
 }
 
-/// What a mutex answers.
+/// The acknowledgement of a [`MutexInput`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct MutexDone;
 
 impl Model for Mutex {
-    /// Who holds it.
+    /// The current holder.
     type State = Option<u32>;
     type Input = MutexInput;
     type Output = MutexDone;
@@ -103,7 +102,7 @@ impl Model for Mutex {
         Some(match input {
             MutexInput::Acquire { .. } => "acquiring needs the mutex to be free".to_owned(),
             MutexInput::Release { by } if self.owned => {
-                format!("a release by process {by} needs the mutex to be held by it")
+                format!("a release by process {by} needs the mutex to be held by that process")
             }
             MutexInput::Release { .. } => "releasing needs the mutex to be held".to_owned(),
         })

@@ -1,4 +1,4 @@
-//! Several independent objects of one model, told apart by a key.
+//! Lifts a model to independent objects identified by keys.
 
 use crate::checker::Budget;
 use crate::encoding::ValueRef;
@@ -21,13 +21,13 @@ pub struct PerKey<M> {
 }
 
 impl<M: Model> PerKey<M> {
-    /// Objects of this model, one per key.
+    /// Creates a model with one `inner` object per key.
     pub fn new(inner: M) -> Self {
         let name = format!("per-key-{}", inner.name());
         PerKey { inner, name }
     }
 
-    /// The same under a name of its own, for a model that is never used with one object.
+    /// Like [`new`](Self::new), but uses `name` instead of `per-key-…`.
     pub fn named(inner: M, name: &str) -> Self {
         PerKey { inner, name: name.to_owned() }
     }
@@ -80,7 +80,7 @@ impl<M: Model> Model for PerKey<M> {
                 self.name, operation.argument
             )));
         };
-        // An `ok` may answer nothing (a write), but it may not answer for another key.
+        // An `ok` may be null, as for a write, but must not name another key.
         let result = match operation.result {
             None => None,
             Some(result) if result.is_nil() => None,
@@ -88,7 +88,7 @@ impl<M: Model> Model for PerKey<M> {
                 Some((same, inner)) if same == key => Some(inner),
                 _ => {
                     return Err(operation.bad_completion(format!(
-                        "`{}` of key {key} must answer [{key}, value], not {result}; correct the history",
+                        "`{}` of key {key} must return [{key}, value], not {result}; correct the history",
                         operation.f
                     )));
                 }
@@ -96,13 +96,13 @@ impl<M: Model> Model for PerKey<M> {
         };
         if operation.f == "read" && operation.result.is_some_and(ValueRef::is_nil) {
             return Err(operation.bad_completion(format!(
-                "`read` of key {key} must answer [{key}, value], not null; correct the history"
+                "`read` of key {key} must return [{key}, value], not null; correct the history"
             )));
         }
         let decoded = self.inner.decode(&Recorded { argument, result, key: Some(key), ..*operation })?;
         Ok(decoded.map(|Decoded { key: inner, input, output }| {
             let key = key.to_value();
-            // Where the inner model has keys as well, both together name the object.
+            // If the inner model also has keys, the pair identifies the object.
             let key = match inner {
                 Some(inner) => Value::pair(key, inner),
                 None => key,

@@ -1,10 +1,8 @@
-//! A sorted map whose copies share what they have in common: what a model's state needs that is
-//! cloned, changed a little, hashed and compared at every step of a search.
+//! A persistent map for model states, which the search clones, updates, hashes and compares at every
+//! step.
 //!
-//! A treap whose priorities are hashes of the keys (Seidel and Aragon 1996, §7: "randomized" by the
-//! keys themselves). Its shape depends only on what is in it, so two maps with the same entries are
-//! the same tree, and comparison skips every part that they share. A change costs O(log n); the
-//! hash is kept up to date.
+//! It is a treap whose priorities are hashes of the keys (Seidel and Aragon 1996, §7). Its shape depends
+//! only on its contents, so equal maps are identical trees and comparison can skip shared subtrees.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -13,7 +11,7 @@ use std::sync::Arc;
 
 use crate::hash::FastHash;
 
-/// See the module.
+/// An immutable sorted map with structural sharing. Cloning and hashing take O(1), and updates O(log n).
 #[derive(Clone)]
 pub struct PersistentMap<K, V>(Link<K, V>);
 
@@ -23,9 +21,9 @@ struct Node<K, V> {
     key: K,
     value: V,
     priority: u64,
-    /// Of the entry alone.
+    /// The hash of this entry.
     entry_hash: u64,
-    /// Sum over the entries of this subtree.
+    /// The sum of the entry hashes in this subtree.
     hash: u64,
     len: usize,
     left: Link<K, V>,
@@ -64,23 +62,23 @@ fn node<K, V>(
 }
 
 impl<K: Clone + Ord + Hash, V: Clone + Eq + Hash> PersistentMap<K, V> {
-    /// How many entries there are.
+    /// Returns the number of entries.
     pub fn len(&self) -> usize {
         len(&self.0)
     }
 
-    /// Whether there are none.
+    /// Returns whether the map has no entries.
     pub fn is_empty(&self) -> bool {
         self.0.is_none()
     }
 
-    /// About how many bytes the last change took.
+    /// Estimates the bytes that one update allocates.
     pub fn heap_bytes(&self) -> usize {
         let depth = self.len().checked_ilog2().map_or(0, |log| log as usize * 3 / 2 + 1);
         depth * (size_of::<Node<K, V>>() + 2 * size_of::<usize>())
     }
 
-    /// The value of `key`.
+    /// Returns the value for `key`.
     pub fn get(&self, key: &K) -> Option<&V> {
         let mut link = &self.0;
         while let Some(node) = link {
@@ -93,17 +91,17 @@ impl<K: Clone + Ord + Hash, V: Clone + Eq + Hash> PersistentMap<K, V> {
         None
     }
 
-    /// The same with `value` for `key`.
+    /// Returns a copy with `key` set to `value`.
     #[must_use]
     pub fn with(&self, key: K, value: V) -> Self {
-        // Mixed once more: the priority must not follow the order of small numbers.
+        // Mix again so that priorities do not correlate with the order of small integers.
         let priority =
             (hash_of(&key) ^ 0x9e37_79b9_7f4a_7c15).wrapping_mul(0xbf58_476d_1ce4_e5b9).rotate_left(32);
         let entry_hash = hash_of(&(priority, hash_of(&value)));
         PersistentMap(insert(&self.0, key, value, priority, entry_hash))
     }
 
-    /// The same without `key`.
+    /// Returns a copy without `key`.
     #[must_use]
     pub fn without(&self, key: &K) -> Self {
         if self.get(key).is_none() {
@@ -112,7 +110,7 @@ impl<K: Clone + Ord + Hash, V: Clone + Eq + Hash> PersistentMap<K, V> {
         PersistentMap(remove(&self.0, key))
     }
 
-    /// The entry with the smallest key.
+    /// Returns the entry with the smallest key.
     pub fn first(&self) -> Option<(&K, &V)> {
         let mut node = self.0.as_ref()?;
         while let Some(left) = &node.left {
@@ -121,7 +119,7 @@ impl<K: Clone + Ord + Hash, V: Clone + Eq + Hash> PersistentMap<K, V> {
         Some((&node.key, &node.value))
     }
 
-    /// The entry with the largest key.
+    /// Returns the entry with the largest key.
     pub fn last(&self) -> Option<(&K, &V)> {
         let mut node = self.0.as_ref()?;
         while let Some(right) = &node.right {
@@ -130,7 +128,7 @@ impl<K: Clone + Ord + Hash, V: Clone + Eq + Hash> PersistentMap<K, V> {
         Some((&node.key, &node.value))
     }
 
-    /// The entries, sorted by key.
+    /// Iterates over the entries in key order.
     pub fn iter(&self) -> Iter<'_, K, V> {
         let mut iter = Iter { path: Vec::new() };
         iter.descend(&self.0);
@@ -147,7 +145,7 @@ fn insert<K: Clone + Ord, V: Clone>(
 ) -> Link<K, V> {
     let Some(top) = link else { return node(key, value, priority, entry_hash, None, None) };
     if (priority, &top.key) > (top.priority, &key) {
-        // The key is not below: it would have had its own priority there.
+        // The key cannot be in this subtree, where all priorities are lower.
         let (left, right) = split(link, &key);
         return node(key, value, priority, entry_hash, left, right);
     }
@@ -234,7 +232,7 @@ where
 
 /// The entries of a [`PersistentMap`], sorted by key.
 pub struct Iter<'s, K, V> {
-    /// Nodes still to come, each with its right subtree.
+    /// Nodes that have yet to be visited, along with their right subtrees.
     path: Vec<&'s Node<K, V>>,
 }
 
@@ -264,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_a_map_and_equal_whatever_the_way_to_it() {
+    fn matches_btree_map_and_ignores_insertion_order() {
         let mut random = 7_u64;
         let mut below = |n: u64| {
             random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);

@@ -1,4 +1,4 @@
-//! A priority queue: the smallest comes out first, or the largest.
+//! The priority queue model.
 
 use crate::model::{DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::footprints;
@@ -7,16 +7,16 @@ use crate::models::persistent_map::PersistentMap;
 use crate::models::queue::{self, QueueInput, QueueOutput};
 use crate::value::Value;
 
-/// A priority queue, empty at first.
+/// An initially empty double-ended priority queue.
 ///
-/// | function | value | answer |
+/// | function | argument | result |
 /// |---|---|---|
 /// | `insert`, `enqueue` | `v`, or `[priority, v]` | null or the value |
 /// | `dequeue`, `dequeue-min` | null | an element of the smallest priority; null or "empty" if there is none |
-/// | `dequeue-max` | null | an element of the largest; the same |
+/// | `dequeue-max` | null | likewise, for the largest priority |
 ///
-/// The priority of `[priority, v]` is the first half, of any other value the value. Of several
-/// elements with the same priority any may come out.
+/// A value that is not a `[priority, v]` pair is its own priority. Elements of equal priority may be
+/// dequeued in any order.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PriorityQueue;
 
@@ -24,7 +24,7 @@ fn priority(value: &Value) -> &Value {
     value.as_pair().map_or(value, |(priority, _)| priority)
 }
 
-/// By priority first: the key under which an element is kept, so that the smallest stands first.
+/// A priority and its element, so that elements sort by priority.
 type Ranked = (Value, Value);
 
 fn ranked(value: &Value) -> Ranked {
@@ -32,7 +32,7 @@ fn ranked(value: &Value) -> Ranked {
 }
 
 impl PriorityQueue {
-    /// The elements that may come out next.
+    /// Returns the elements that may be dequeued next.
     fn candidates<'s>(state: &'s PersistentMap<Ranked, u64>, input: &QueueInput) -> Vec<&'s Ranked> {
         let best = if matches!(input, QueueInput::DequeueMax) { state.last() } else { state.first() };
         let Some(((best, _), _)) = best else { return Vec::new() };
@@ -41,7 +41,7 @@ impl PriorityQueue {
 }
 
 impl Model for PriorityQueue {
-    /// The elements by priority, each with how often it is there.
+    /// The elements in priority order, with their counts.
     type State = PersistentMap<Ranked, u64>;
     type Input = QueueInput;
     type Output = QueueOutput;

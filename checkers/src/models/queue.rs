@@ -1,4 +1,4 @@
-//! What the queues, and the stack, have in common: one goes in, one comes out.
+//! Types and decoding shared by the queue and stack models.
 
 use crate::encoding::ValueRef;
 use crate::history::OpStatus;
@@ -7,29 +7,29 @@ use crate::models::register::repeats_argument;
 use crate::models::shape::{self, decoded};
 use crate::value::Value;
 
-/// What a client asks of a queue or a stack.
+/// An operation on a queue or stack.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum QueueInput {
-    /// Take this in.
+    /// Inserts an element.
     Enqueue(Value),
-    /// Give one out.
+    /// Removes the next element.
     Dequeue,
-    /// Give out the largest. Only a [`PriorityQueue`](super::PriorityQueue) takes it.
+    /// Removes the largest element of a [`PriorityQueue`](super::PriorityQueue).
     DequeueMax,
 }
 
-/// What a queue or a stack answers.
+/// The result of a [`QueueInput`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum QueueOutput {
-    /// To an enqueue: done.
+    /// An enqueue was acknowledged.
     Done,
-    /// To a dequeue: this.
+    /// The element that a dequeue returned.
     Value(Value),
-    /// To a dequeue: there is none.
+    /// A dequeue found no element.
     Empty,
 }
 
-/// The functions' names, those of a stack with the others'.
+/// Decodes an operation. `supported` lists the model's function names in backticks.
 pub(super) fn decode<M>(
     operation: &Recorded<'_>,
     model: &M,
@@ -42,9 +42,8 @@ where
     let f = operation.f;
     if insert_verb.contains(&f) {
         if operation.argument.is_nil() || is_empty(operation.argument) {
-            // A queue that answers with it could mean that it is empty.
             return Err(operation.bad_call(format!(
-                "`{f}` of {}, which also says that there is nothing; give elements other values",
+                "`{f}` of {} is ambiguous, because that value also means empty; use another value",
                 operation.argument
             )));
         }
@@ -65,12 +64,11 @@ where
     Ok(if operation.fate == OpStatus::Fail { None } else { decoded(input, output) })
 }
 
-/// Null, or "empty": there was nothing.
 fn is_empty(answer: ValueRef<'_>) -> bool {
     answer.is_nil() || answer.as_str() == Some("empty")
 }
 
-/// Finding nothing changes nothing; and without an answer, it might as well not have happened.
+/// Only a dequeue that found no element is read-only.
 pub(super) fn is_read_only(output: Option<&QueueOutput>) -> bool {
     matches!(output, Some(QueueOutput::Empty))
 }
@@ -80,15 +78,15 @@ pub(super) fn describe(input: &QueueInput, output: Option<&QueueOutput>, verbs: 
     match (input, output) {
         (QueueInput::Enqueue(value), _) => format!("{insert_verb} {value}"),
         (QueueInput::DequeueMax, Some(QueueOutput::Value(value))) => format!("{remove_verb}-max {value}"),
-        (QueueInput::DequeueMax, Some(_)) => format!("{remove_verb}-max of nothing"),
+        (QueueInput::DequeueMax, Some(_)) => format!("{remove_verb}-max (empty)"),
         (QueueInput::DequeueMax, None) => format!("{remove_verb}-max"),
         (QueueInput::Dequeue, Some(QueueOutput::Value(value))) => format!("{remove_verb} {value}"),
-        (QueueInput::Dequeue, Some(_)) => format!("{remove_verb} of nothing"),
+        (QueueInput::Dequeue, Some(_)) => format!("{remove_verb} (empty)"),
         (QueueInput::Dequeue, None) => remove_verb.to_owned(),
     }
 }
 
-/// `position` is where a value must be to come out: `at the head of the queue`.
+/// `position` describes where the next element must be, such as `at the head of the queue`.
 pub(super) fn requirement(
     input: &QueueInput,
     output: Option<&QueueOutput>,
@@ -99,7 +97,7 @@ pub(super) fn requirement(
         if matches!(input, QueueInput::DequeueMax) { "the largest in the queue" } else { position };
     match (input, output) {
         (QueueInput::Enqueue(_), _) => None,
-        (_, Some(QueueOutput::Value(value))) => Some(format!("taking out {value} needs it to be {position}")),
+        (_, Some(QueueOutput::Value(value))) => Some(format!("removing {value} needs it to be {position}")),
         (_, Some(_)) => Some(format!("finding nothing needs {object} to be empty")),
         (_, None) => Some(format!("to take effect, {object} must not be empty")),
     }

@@ -1,4 +1,4 @@
-//! A register: `read` answers what the last `write` wrote.
+//! The register model: `read` returns the value of the last `write`.
 
 use crate::encoding::ValueRef;
 use crate::history::OpStatus;
@@ -11,30 +11,30 @@ use crate::value::Value;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Register;
 
-/// What a client asks of a register of values of the type `V`.
+/// An operation on a register with values of type `V`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum RegisterInput<V = Value> {
-    /// What does it hold?
+    /// Reads the value.
     Read,
-    /// Hold this.
+    /// Replaces the value.
     Write(V),
-    /// Hold `to` if you hold `from`. Only a [`CasRegister`](super::CasRegister) takes it.
+    /// Writes `to` if the current value is `from`. Requires a [`CasRegister`](super::CasRegister).
     Cas {
-        /// What it must hold.
+        /// The expected value.
         from: V,
-        /// What it shall hold.
+        /// The new value.
         to: V,
     },
 }
 
-/// What a register of values of the type `V` answers.
+/// The result of a [`RegisterInput`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum RegisterOutput<V = Value> {
-    /// To a read: it holds this.
+    /// The value that a read returned.
     Holds(V),
-    /// To a write or a cas: done.
+    /// A write or cas succeeded.
     Done,
-    /// To a cas: it holds something else.
+    /// A cas observed a value other than the expected one.
     Mismatch,
 }
 
@@ -70,7 +70,7 @@ impl Model for Register {
             ("write", OpStatus::Fail) => Ok(None),
             ("write", _) => write(operation).map(Some),
             (f, _) => Err(operation.bad_call(format!(
-                "the model `register` knows `read` and `write`, not `{f}`; choose a model that does"
+                "the model `register` supports `read` and `write`, not `{f}`; choose another model"
             ))),
         }
     }
@@ -112,15 +112,15 @@ impl Model for Register {
     }
 }
 
-/// A read, `None` unless it was answered. One with an argument is refused: it names a key, and
-/// reads of several keys taken for reads of one register would look like a violation.
+/// Decodes a read, or returns `None` unless it is `ok`. A read with an argument is rejected: the
+/// argument is probably a key, and treating several keys as one register would cause false violations.
 pub(super) fn read<M>(operation: &Recorded<'_>, per_key: &str) -> Result<Option<Decoded<M>>, DecodeError>
 where
     M: Model<Input = RegisterInput, Output = RegisterOutput>,
 {
     match (operation.argument, operation.key) {
         (argument, _) if argument.is_nil() => {}
-        // Knossos' histories may be completed: there the invocation has the answer, too.
+        // Knossos's "completed" histories copy the result into the invocation.
         (argument, _) if operation.result == Some(argument) && argument.as_list().is_none() => {}
         (argument, None) => {
             return Err(operation.bad_call(format!(
@@ -141,7 +141,7 @@ where
     Ok(Some(Decoded { key: None, input: RegisterInput::Read, output }))
 }
 
-/// A write, answered or not.
+/// Decodes a completed or indeterminate write.
 pub(super) fn write<M>(operation: &Recorded<'_>) -> Result<Decoded<M>, DecodeError>
 where
     M: Model<Input = RegisterInput, Output = RegisterOutput>,
@@ -151,8 +151,8 @@ where
     Ok(Decoded { key: None, input: RegisterInput::Write(operation.argument.to_value()), output })
 }
 
-/// Refuses an `ok` which answers something else than was asked: nobody knows then what was
-/// written. Some systems answer with nothing, which is as good.
+/// Rejects an `ok` that differs from its request, because the written value would be ambiguous. Null is
+/// accepted as an acknowledgement.
 pub(super) fn repeats_argument(operation: &Recorded<'_>) -> Result<(), DecodeError> {
     let (f, argument) = (operation.f, operation.argument);
     match operation.result {
@@ -188,7 +188,7 @@ pub(crate) fn accepts<V: Eq>(
     match (input, output) {
         (RegisterInput::Read, Some(RegisterOutput::Holds(value))) => value == state,
         (RegisterInput::Cas { from, .. }, Some(RegisterOutput::Mismatch)) => from != state,
-        // Without an answer: to take effect it must have found what it looked for.
+        // An indeterminate cas also takes effect only if the comparison holds.
         (RegisterInput::Cas { from, .. }, _) => from == state,
         (RegisterInput::Read | RegisterInput::Write(_), _) => true,
     }

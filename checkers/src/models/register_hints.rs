@@ -1,24 +1,20 @@
-//! What can be known beforehand of a register's writes and cas without an answer.
+//! Search hints for registers, mainly for indeterminate writes and cas operations.
 //!
-//! Both rules are exact: they change no verdict. They matter because an operation that may act at
-//! any time is a candidate at every later step of a search.
+//! An indeterminate operation is a candidate at every later search step, so it is expensive. Two rules
+//! reduce their number without changing the verdict.
 //!
-//! **Nobody looks.** Let X be an unanswered write or cas that leaves `v`, where no answered read
-//! returned `v`, and no other cas, answered or not, expects `v`. Take any execution in which X
-//! takes effect. Until the next write or successful cas, the register holds `v`, and there is no
-//! read in between, since it would have returned `v`; nor is the next change a cas, since that
-//! would have expected `v`. So X can be left out of the execution. Left-out cas expect nothing
-//! any more, which may set free others. The rule breaks down when a failed cas is taken for an
-//! observation of *another* value than the one it expected: `v` may be that value. Then nothing
-//! is left out.
+//! **Unobserved values.** Let X be an indeterminate write or cas of `v`, where no completed read returns
+//! `v` and no other cas expects `v`. In any execution that includes X, the next operation cannot be a
+//! read or a cas, since it would observe `v`. So X can be dropped. Dropping a cas removes its
+//! expectation, which may allow dropping more. The rule is disabled if a failed cas counts as an
+//! observation, because it may have observed `v`.
 //!
-//! **Somebody looked.** Let `v` not be the first value, and X the only operation that can leave
-//! `v`. If an answered read returned `v`, or a cas that certainly took effect expected it, X took
-//! effect before that operation returned. A cas X known to have taken effect expected a value
-//! itself, and so on.
+//! **Observed values.** Let X be the only writer of `v`, which is not the initial value. If a completed
+//! read returned `v` or an effective cas expected it, X took effect before that operation returned. If X
+//! is a cas, the rule then applies to the value that X expected.
 //!
-//! (Gibbons and Korach 1997 decide whole histories of unique values along such lines; with
-//! repeated values the first rule holds as it stands, the second does not apply.)
+//! Gibbons and Korach (1997) decide histories with unique values along these lines. For repeated values,
+//! only the first rule applies.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
@@ -29,10 +25,9 @@ use crate::models::register::{RegisterInput, RegisterOutput, is_read_only};
 
 type RegisterCall<V> = Call<RegisterInput<V>, RegisterOutput<V>>;
 
-/// Leaves out unanswered operations that nobody can have noticed, and gives a `ret` to those that
-/// somebody did.
+/// Drops unobserved indeterminate operations and infers a `ret` for observed ones.
 pub(crate) fn settle<V: Clone + Eq + Hash>(initial: &V, calls: &mut Vec<RegisterCall<V>>) {
-    // Reads without an answer say nothing; a cas from v to v without an answer does nothing.
+    // An indeterminate read, or cas from v to v, adds no constraint.
     calls.retain(|call| call.ret.is_some() || !is_read_only(&call.input, call.output.as_ref()));
     if calls.iter().all(|call| call.ret.is_some()) {
         return;
@@ -41,8 +36,8 @@ pub(crate) fn settle<V: Clone + Eq + Hash>(initial: &V, calls: &mut Vec<Register
     infer_returns(initial, calls);
 }
 
-/// Values that at most one operation leaves, or for the first value none: once the register holds
-/// another value, it never holds them again. With each the last invocation of a call that finds it.
+/// Returns the values that cannot recur, each with the last invocation that observes it. A value cannot
+/// recur if it is written only once, counting the initial value as a write.
 pub(crate) fn last_needs<V: Clone + Eq + Hash>(initial: &V, calls: &[RegisterCall<V>]) -> Vec<(V, usize)> {
     let mut needs: HashMap<&V, usize, FastHash> = HashMap::default();
     for call in calls.iter().filter(|call| call.ret.is_some()) {
@@ -60,9 +55,9 @@ pub(crate) fn last_needs<V: Clone + Eq + Hash>(initial: &V, calls: &[RegisterCal
     once.map(|(value, last)| (value.clone(), last)).collect()
 }
 
-/// Writes are blind, and idle if nobody can find their value.
+/// Classifies writes as blind, or as idle if their value is never observed.
 pub(crate) fn blind_and_idle<V: Clone + Eq + Hash>(calls: &[RegisterCall<V>]) -> Vec<StateDependence> {
-    // A failed cas that counts finds any value but one.
+    // A failed cas may have observed any value except the expected one.
     let all_observed = calls.iter().any(|call| call.output == Some(RegisterOutput::Mismatch));
     let found: HashSet<&V, FastHash> = calls.iter().filter_map(finds).collect();
     let blindness = |call: &RegisterCall<V>| match &call.input {
@@ -98,7 +93,7 @@ pub(crate) fn tells_of<V: Clone>(
     }
 }
 
-/// The value that the operation leaves if it takes effect; `None` if it changes nothing.
+/// Returns the value that the operation writes if it takes effect.
 fn written_value<V: Eq>(call: &RegisterCall<V>) -> Option<&V> {
     if is_read_only(&call.input, call.output.as_ref()) {
         return None;
@@ -110,7 +105,7 @@ fn written_value<V: Eq>(call: &RegisterCall<V>) -> Option<&V> {
     }
 }
 
-/// The value that the operation finds if it takes effect.
+/// Returns the value that the operation observes if it takes effect.
 fn finds<V: Eq>(call: &RegisterCall<V>) -> Option<&V> {
     match (&call.input, &call.output) {
         (RegisterInput::Read, Some(RegisterOutput::Holds(value))) => Some(value),
@@ -155,7 +150,7 @@ fn drop_unobserved<V: Clone + Eq + Hash>(calls: &mut Vec<RegisterCall<V>>) {
 }
 
 fn infer_returns<V: Clone + Eq + Hash>(initial: &V, calls: &mut [RegisterCall<V>]) {
-    // For each value the only operation that leaves it, or None if there are several.
+    // The only writer of each value, or `None` if there are several.
     let mut writers: HashMap<V, Option<usize>, FastHash> = HashMap::default();
     for (at, call) in calls.iter().enumerate() {
         if let Some(value) = written_value(call) {
@@ -165,13 +160,13 @@ fn infer_returns<V: Clone + Eq + Hash>(initial: &V, calls: &mut [RegisterCall<V>
     let certain = calls.iter().filter(|call| call.ret.is_some());
     let mut seen: Vec<(V, usize)> =
         certain.filter_map(|call| Some((finds(call)?.clone(), call.ret?))).collect();
-    // The earliest first, so that few dates are corrected.
+    // Process the earliest observation first, so that few bounds need to be revised.
     seen.sort_by_key(|(_, by)| std::cmp::Reverse(*by));
     while let Some((value, by)) = seen.pop() {
         let Some(&Some(writer)) = writers.get(&value) else { continue };
         let call = &mut calls[writer];
-        // One that was answered has its own date. One invoked after it was seen is a violation,
-        // which the search will find and explain.
+        // A completed call keeps its own return. A write invoked after its value was observed is a
+        // violation that the search will explain.
         if value == *initial
             || call.output.is_some()
             || call.call > by

@@ -1,12 +1,12 @@
-//! A semaphore: a number of permits that are taken and given back.
+//! The counting semaphore model.
 
 use crate::history::OpStatus;
 use crate::model::{DecodeError, Decoded, Model, Recorded};
 use crate::models::register::repeats_argument;
 use crate::models::shape::{self, decoded};
 
-/// A semaphore with so many permits, all free at first. `acquire n` takes `n` (null: 1) if so many
-/// are free, `release n` gives back `n` that were taken, by whomever.
+/// A semaphore whose permits are initially free. `acquire n` takes `n` free permits (1 if null), and
+/// `release n` returns permits that any process took.
 #[derive(Clone, Debug)]
 pub struct Semaphore {
     permits: u32,
@@ -14,27 +14,27 @@ pub struct Semaphore {
 }
 
 impl Semaphore {
-    /// A semaphore with so many permits.
+    /// Creates a semaphore with the given capacity.
     pub fn new(permits: u32) -> Self {
         Semaphore { permits, name: format!("semaphore-{permits}") }
     }
 }
 
-/// What a client asks of a semaphore.
+/// An operation on a [`Semaphore`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SemaphoreInput {
-    /// Give me so many permits.
+    /// Takes this many permits.
     Acquire(u32),
-    /// Take back so many.
+    /// Returns this many permits.
     Release(u32),
 }
 
-/// What a semaphore answers.
+/// The acknowledgement of a [`SemaphoreInput`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SemaphoreDone;
 
 impl Model for Semaphore {
-    /// How many permits are taken.
+    /// The number of permits taken.
     type State = u32;
     type Input = SemaphoreInput;
     type Output = SemaphoreDone;
@@ -58,7 +58,7 @@ impl Model for Semaphore {
     fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<Self>>, DecodeError> {
         let n = || {
             let n = shape::integer(operation, Some(1), 1)?;
-            u32::try_from(n).map_err(|_| operation.bad_call(format!("{n} permits; no semaphore has so many")))
+            u32::try_from(n).map_err(|_| operation.bad_call(format!("the permit count {n} is too large")))
         };
         let input = match operation.f {
             "acquire" => SemaphoreInput::Acquire(n()?),

@@ -1,4 +1,4 @@
-//! A set: elements are there or not.
+//! The set model.
 
 use crate::history::{History, OpStatus};
 use crate::linearizability::special::{SpecialResult, from_models};
@@ -8,38 +8,38 @@ use crate::models::persistent_map::PersistentMap;
 use crate::models::shape::{self, decoded};
 use crate::value::Value;
 
-/// A set, empty at first.
+/// An initially empty set.
 ///
-/// | function | value | answer |
+/// | function | argument | result |
 /// |---|---|---|
 /// | `add` | `v` | null or `v`; or whether it was new, as `true`, `false` or `[v, true]` |
-/// | `remove` | `v` | the same: whether it was there |
+/// | `remove` | `v` | like `add`, with whether it was present |
 /// | `contains` | `v` | `true`, `false` or `[v, true]` |
 /// | `read` | null | a list of all elements, in any order |
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Set;
 
-/// What a client asks of a set.
+/// An operation on a [`Set`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum SetInput {
-    /// Have this.
+    /// Adds an element.
     Add(Value),
-    /// Have it no more.
+    /// Removes an element, if present.
     Remove(Value),
-    /// Have you this?
+    /// Tests whether an element is present.
     Contains(Value),
-    /// What have you?
+    /// Reads all elements.
     Read,
 }
 
-/// What a set answers.
+/// The result of a [`SetInput`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum SetOutput {
-    /// To an add or a remove: done.
+    /// An add or remove was acknowledged without a value.
     Done,
-    /// To an add: whether it was new. To a remove or contains: whether it was there.
+    /// For an add, whether the element was new. Otherwise, whether it was present.
     Is(bool),
-    /// To a read: these.
+    /// The elements that a read returned.
     Elements(PersistentMap<Value, ()>),
 }
 
@@ -79,7 +79,7 @@ impl Model for Set {
     fn is_read_only(&self, input: &SetInput, output: Option<&SetOutput>) -> bool {
         match input {
             SetInput::Read | SetInput::Contains(_) => true,
-            // One that was not new, or not there.
+            // Adding a present element or removing an absent one changes nothing.
             SetInput::Add(_) | SetInput::Remove(_) => matches!(output, Some(SetOutput::Is(false))),
         }
     }
@@ -99,8 +99,8 @@ impl Model for Set {
                     let element = element.to_value();
                     if set.get(&element).is_some() {
                         return Err(operation.bad_completion(format!(
-                            "a set was read with {element} twice in it; for elements that may be there more \
-                             than once, choose `multiset`"
+                            "a read of a set contains {element} twice; if duplicates are allowed, \
+                             choose `multiset`"
                         )));
                     }
                     set = set.with(element, ());
@@ -168,17 +168,17 @@ impl Model for Set {
             }
             (SetInput::Add(element), Some(SetOutput::Is(new))) => ("adding", element, !new),
             (SetInput::Remove(element), Some(SetOutput::Is(present))) => ("removing", element, *present),
-            (SetInput::Contains(element), Some(SetOutput::Is(present))) => ("asking for", element, *present),
+            (SetInput::Contains(element), Some(SetOutput::Is(present))) => ("looking up", element, *present),
             _ => return None,
         };
         let result = matches!(output, Some(SetOutput::Is(true)));
-        let has = if present { "to have it" } else { "not to have it" };
-        Some(format!("{what} {element} with the answer {result} needs the set {has}"))
+        let has = if present { "to contain it" } else { "not to contain it" };
+        Some(format!("{what} {element} with the result {result} needs the set {has}"))
     }
 }
 
-/// An answer that is a truth value, alone or beside the argument. Null, and where `may_repeat` the
-/// argument itself, are none.
+/// Decodes a result of the form `bool` or `[argument, bool]`. If `may_repeat` is set, null and the
+/// argument itself decode to `None`.
 pub(super) fn boolean_result(
     operation: &Recorded<'_>,
     may_repeat: bool,
@@ -187,7 +187,7 @@ pub(super) fn boolean_result(
     let beside = answer.as_pair().filter(|(element, _)| *element == operation.argument);
     let result = beside.and_then(|(_, result)| result.as_bool()).or_else(|| answer.as_bool());
     match result {
-        // Of an element that is itself a truth value, nobody can tell.
+        // A bare boolean is ambiguous if the element is also a boolean.
         Some(result) if beside.is_some() || operation.argument.as_bool().is_none() => Ok(Some(result)),
         Some(_) if may_repeat && answer == operation.argument => Ok(None),
         Some(_) => Err(shape::bad_answer(operation, "[element, true] or [element, false]")),
@@ -196,7 +196,6 @@ pub(super) fn boolean_result(
     }
 }
 
-/// `{1 2 3}`, and how many more.
 fn listed(set: &PersistentMap<Value, ()>) -> String {
     shape::braces(set.iter().map(|(element, ())| element.to_string()))
 }

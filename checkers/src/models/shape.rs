@@ -1,22 +1,22 @@
-//! What the decoders of the models have in common.
+//! Decoding and formatting helpers for the models.
 
 use crate::encoding::ValueRef;
 use crate::history::OpStatus;
 use crate::model::{DecodeError, Decoded, Model, Recorded};
 
-/// An operation on the one object of a model.
+/// Wraps an operation on an object without a key.
 pub(super) fn decoded<M: Model>(input: M::Input, output: Option<M::Output>) -> Option<Decoded<M>> {
     Some(Decoded { key: None, input, output })
 }
 
-/// What an operation whose answer says something was answered; `None` if it was not. With a key
-/// taken off, an `ok` must still answer for that key.
+/// Returns the required result of an `ok`, or `None` for another status. A keyed `ok` must include its
+/// key.
 pub(super) fn answer<'h>(operation: &Recorded<'h>) -> Result<Option<ValueRef<'h>>, DecodeError> {
     match (operation.fate, operation.result) {
         (OpStatus::Ok, None) => {
             let key = operation.key.unwrap_or(ValueRef::NIL);
             Err(operation.bad_completion(format!(
-                "`{}` of key {key} must answer [{key}, value], not null; correct the history",
+                "`{}` of key {key} must return [{key}, value], not null; correct the history",
                 operation.f
             )))
         }
@@ -25,12 +25,11 @@ pub(super) fn answer<'h>(operation: &Recorded<'h>) -> Result<Option<ValueRef<'h>
     }
 }
 
-/// Whether it was answered that it happened.
 pub(super) fn is_ok(operation: &Recorded<'_>) -> bool {
     operation.fate == OpStatus::Ok
 }
 
-/// An integer argument of at least `least`, with a `default` for null.
+/// Decodes an integer argument of at least `least`, using `default` for null.
 pub(super) fn integer(
     operation: &Recorded<'_>,
     default: Option<i64>,
@@ -48,7 +47,7 @@ pub(super) fn integer(
     })
 }
 
-/// An argument that must be absent: with one, the history means several objects.
+/// Requires a null argument. Any other argument suggests a keyed history.
 pub(super) fn no_argument(operation: &Recorded<'_>, model: &str) -> Result<(), DecodeError> {
     if operation.argument.is_nil() {
         return Ok(());
@@ -65,25 +64,23 @@ pub(super) fn no_argument(operation: &Recorded<'_>, model: &str) -> Result<(), D
     )))
 }
 
-/// A function that the model does not know.
 pub(super) fn unknown_function(operation: &Recorded<'_>, model: &str, supported: &str) -> DecodeError {
     operation.bad_call(format!(
-        "the model `{model}` knows {supported}, not `{}`; choose a model that does",
+        "the model `{model}` supports {supported}, not `{}`; choose another model",
         operation.f
     ))
 }
 
-/// An answer of another shape than the function has.
+/// Reports a result of the wrong shape.
 pub(super) fn bad_answer(operation: &Recorded<'_>, needs: &str) -> DecodeError {
     let answered = operation.result.unwrap_or(ValueRef::NIL);
     operation.bad_completion(format!(
-        "`{}` with {} must answer {needs}, not {answered}; correct the history",
+        "`{}` with {} must return {needs}, not {answered}; correct the history",
         operation.f, operation.argument
     ))
 }
 
-/// What an operation was answered that may be answered with nothing, too: with null, or, where it
-/// `may_repeat`, with its own argument.
+/// Like [`answer`], but if `may_repeat` is set, treats null and the repeated argument as no result.
 pub(super) fn answer_or_nothing<'h>(
     operation: &Recorded<'h>,
     may_repeat: bool,
@@ -95,15 +92,15 @@ pub(super) fn answer_or_nothing<'h>(
     Ok(result.filter(|_| is_ok(operation)))
 }
 
-/// How many elements of a state are written out.
+/// The maximum number of elements shown for a state.
 const LISTED: usize = 16;
 
-/// `{1 2 3}`; of many elements the first.
+/// Formats elements as `{1 2 3}`, truncating long lists.
 pub(super) fn braces(elements: impl Iterator<Item = String>) -> String {
     enclosed("{", elements, "}")
 }
 
-/// `[1 2 3]`; of many elements the first.
+/// Formats elements as `[1 2 3]`, truncating long lists.
 pub(super) fn brackets(elements: impl Iterator<Item = String>) -> String {
     enclosed("[", elements, "]")
 }

@@ -1,4 +1,4 @@
-//! A stack: last in, first out.
+//! The stack model.
 
 use std::collections::HashMap;
 
@@ -10,21 +10,21 @@ use crate::models::queue::{self, QueueInput, QueueOutput};
 use crate::models::shape;
 use crate::value::Value;
 
-/// A stack, empty at first: `push v`, and `pop`, which answers the newest, or null or "empty" if
-/// there is none.
+/// An initially empty stack with `push v` and `pop`. A pop returns the newest element, or null or
+/// "empty" if there is none.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stack;
 
-/// How many elements below the top are looked at.
+/// The number of elements below the top that pruning examines.
 const PRUNE_DEPTH: u64 = 64;
 
-/// When elements are popped.
+/// Bounds on when each element is popped.
 struct Elements {
-    /// For each element the first position at which somebody asks for what turns out to be one like it.
+    /// The first invocation of a pop that returns each value.
     first_pop: HashMap<Value, usize, FastHash>,
-    /// The position by which it was popped, of those that are pushed once and certainly popped.
+    /// The return of the pop, for values that are pushed once and definitely popped.
     popped: HashMap<Value, usize, FastHash>,
-    /// The first position at which somebody asks who is never answered.
+    /// The first invocation of an indeterminate pop.
     first_indeterminate_pop: usize,
 }
 
@@ -53,7 +53,7 @@ impl Elements {
         Elements { first_pop, popped, first_indeterminate_pop }
     }
 
-    /// Whether what is on top cannot be popped before something below it must be.
+    /// Returns whether a lower element must be popped before the top one can be.
     fn cannot_be_popped(&self, state: &PersistentMap<u64, Value>) -> bool {
         let Some((&top, value)) = state.last() else { return false };
         let first_pop =
@@ -106,8 +106,8 @@ impl Model for Stack {
         queue::decode(operation, self, "`push` and `pop`")
     }
 
-    /// Of two elements on the stack the upper is popped first. So if the lower one was certainly popped before
-    /// anybody asked for what can be the upper one, nothing goes on from there.
+    /// Upper elements are popped first. A state is dead if a lower element's pop returns before any pop
+    /// that could remove the top is invoked.
     fn foresight(&self, calls: &[Call<QueueInput, QueueOutput>]) -> SearchHints<Self::State> {
         let elements = Elements::of(calls);
         let hopeless = DeadStates::new(move |state: &Self::State| elements.cannot_be_popped(state));
@@ -127,7 +127,7 @@ impl Model for Stack {
         queue::describe(input, output, ["push", "pop"])
     }
 
-    /// From the bottom to the top.
+    /// Lists the elements from bottom to top.
     fn describe_state(&self, state: &Self::State) -> String {
         shape::brackets(state.iter().map(|(_, value)| value.to_string()))
     }

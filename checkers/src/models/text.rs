@@ -1,18 +1,18 @@
-//! Text that is appended to, as a state: an append shares all that was there before, and neither it
-//! nor a comparison of different texts costs more for a longer one.
+//! A persistent string for model states.
 //!
-//! A chain of pieces from the end to the beginning, with the polynomial hash of the whole modulo 2^64
-//! (Karp and Rabin 1987), which does not depend on where the pieces end. Equal hashes are not taken
-//! for equal texts: the bytes are compared, as far as the chains differ.
+//! It is a linked list of pieces from last to first, with a polynomial hash modulo 2^64 (Karp and
+//! Rabin 1987) that is independent of the piece boundaries. If hashes match, the unshared bytes are
+//! still compared.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// Any odd number that is not small.
+/// An arbitrary large odd number.
 const BASE: u64 = 0x9b1d_c0de_5eed_f00d;
 
-/// See the module.
+/// An immutable string with a shared prefix. The cost of appending, or of comparing unequal strings,
+/// does not grow with its length.
 #[derive(Clone)]
 pub struct Text {
     hash: u64,
@@ -28,7 +28,7 @@ struct Piece {
     before: Option<Arc<Piece>>,
 }
 
-/// A chain may be long, so it is taken down link by link and not by recursion.
+/// Drops iteratively, because recursion could overflow the stack on a long chain.
 impl Drop for Piece {
     fn drop(&mut self) {
         let mut before = self.before.take();
@@ -39,7 +39,7 @@ impl Drop for Piece {
 }
 
 impl Text {
-    /// This text.
+    /// Creates a string with a single piece.
     pub fn new(text: Arc<str>) -> Self {
         let next = |hash: u64, byte| hash.wrapping_mul(BASE).wrapping_add(u64::from(byte) + 1);
         let hash = text.bytes().fold(0, next);
@@ -48,17 +48,17 @@ impl Text {
         Text { hash, power, len, last: (len > 0).then(|| Arc::new(Piece { text, before: None })) }
     }
 
-    /// How many bytes it has.
+    /// Returns the length in bytes.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether it has none.
+    /// Returns whether the length is zero.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// The text, if it was never put together.
+    /// Returns the contents if they are stored in one piece.
     pub fn as_str(&self) -> Option<&str> {
         match &self.last {
             None => Some(""),
@@ -66,7 +66,7 @@ impl Text {
         }
     }
 
-    /// This text with another behind it.
+    /// Returns the concatenation of `self` and `other`.
     #[must_use]
     pub fn and(&self, other: &Text) -> Self {
         if self.is_empty() {
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_equal_when_their_bytes_are_however_they_came_about() {
+    fn equality_ignores_piece_boundaries() {
         let ways = [
             text("abcdef"),
             text("abc").and(&text("def")),
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_chain_is_taken_down_without_recursion() {
+    fn dropping_long_chain_does_not_overflow_stack() {
         let word = text("word ");
         let long = (0..300_000).fold(text(""), |long, _| long.and(&word));
         assert_eq!(long.len(), 1_500_000);

@@ -1,4 +1,4 @@
-//! A queue that gives out its elements in any order.
+//! The unordered queue model.
 
 use crate::history::History;
 use crate::linearizability::special::{SpecialResult, from_models};
@@ -9,15 +9,15 @@ use crate::models::persistent_map::PersistentMap;
 use crate::models::queue::{self, QueueInput, QueueOutput};
 use crate::value::Value;
 
-/// A queue in any order, empty at first, as Knossos' `unordered-queue`: `enqueue v`, and `dequeue`,
-/// which answers one of the elements, or null or "empty" if there is none.
+/// An initially empty queue with `enqueue v` and `dequeue`, like Knossos's `unordered-queue`. A dequeue
+/// returns any element, or null or "empty" if there is none.
 ///
-/// A dequeue without an answer may have taken any of them.
+/// An indeterminate dequeue may have removed any element.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UnorderedQueue;
 
 impl Model for UnorderedQueue {
-    /// The elements, each with how often it is there.
+    /// The elements with their counts.
     type State = PersistentMap<Value, u64>;
     type Input = QueueInput;
     type Output = QueueOutput;

@@ -1,5 +1,4 @@
-//! A key-value store with revisions, as etcd's: every change of the store has a number, and keys
-//! remember theirs.
+//! The model of an etcd-style key-value store in which every change has a revision.
 
 mod claims;
 mod decode;
@@ -16,50 +15,45 @@ use crate::models::shape;
 use crate::value::Value;
 use revision::Base;
 
-/// A store whose keys have a value, a revision of creation, one of modification, and a version; all
-/// absent at first. Not local: the revision belongs to the whole store.
+/// An initially empty store whose keys have a value, a creation revision, a modification revision and a
+/// version. Revisions are global, so keys cannot be checked independently.
 ///
-/// | function | value | answer |
+/// | function | argument | result |
 /// |---|---|---|
-/// | `get` | `k` or `[k, null]` | `[k, v]`, `[k, null]` or `[k, {value, mod-revision, create-revision, version}]`, as much as is known; or a map as of `txn` |
+/// | `get` | `k` or `[k, null]` | `[k, v]`, `[k, null]` or `[k, {value, mod-revision, create-revision, version, revision}]`; the numbers are optional |
 /// | `put` | `[k, v]` | null, the value, or `{revision}` |
 /// | `delete` | `k` or `[k, null]` | null, the value, or `{revision, deleted}` |
-/// | `cas` | `[k, [from, to]]` | null, the value, or `{revision, succeeded}`; from null: if it is absent |
+/// | `cas` | `[k, [from, to]]` | null, the value, or `{revision, succeeded}`; a null `from` means absent |
 /// | `txn` | `{compare: [[target, k, op, x], …], then: [["get" or "put" or "delete", k, v], …], else: […]}` | null or `{succeeded, revision, results: […]}` |
 ///
-/// A target is `value`, `version`, `mod-revision` or `create-revision`; an op `=`, `!=`, `<` or `>`.
-/// Of a key that is absent the three numbers are 0, and no comparison of its value holds. A
-/// transaction that changes something makes one revision, however much it changes. (etcd API
-/// reference, `KV` and `Compare`.)
+/// `target` is `value`, `version`, `mod-revision` or `create-revision`, and `op` is `=`, `!=`, `<` or
+/// `>`. For an absent key, the three numbers are 0 and every value comparison is false. A transaction
+/// that changes anything creates exactly one revision. (See `KV` and `Compare` in the etcd API
+/// reference.)
 ///
-/// Which revision the store had at first is not assumed: what is seen determines it. Leases and the
-/// changes that they make are not modelled.
+/// The initial revision is inferred from the results. Leases and the changes that they cause are not
+/// modelled.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct VersionedKv;
 
-/// What a key is compared by.
+/// The field of a key that a comparison tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Target {
-    /// Its value.
     Value,
-    /// How often it was put since it was created.
+    /// The number of puts since the key was created.
     Version,
-    /// When it was put last.
+    /// The revision of the last put.
     Modified,
-    /// When it was created.
+    /// The revision at which the key was created.
     Created,
 }
 
-/// How it must compare.
+/// A comparison operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Relation {
-    /// Equal.
     Is,
-    /// Not equal.
     IsNot,
-    /// Less.
     Below,
-    /// Greater.
     Above,
 }
 
@@ -83,18 +77,15 @@ pub struct Compare {
     with: Value,
 }
 
-/// What a transaction does.
+/// One step of a transaction. The first field is the key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// What does this key hold?
     Get(Value),
-    /// Hold this.
     Put(Value, Value),
-    /// Hold nothing.
     Delete(Value),
 }
 
-/// What a client asks: if all comparisons hold, do one thing, and else another.
+/// A request that runs `then` if all comparisons hold, and `otherwise` if not.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Transaction {
     compare: Vec<Compare>,
@@ -110,14 +101,14 @@ impl Transaction {
         output?.succeeded.or(self.compare.is_empty().then_some(true))
     }
 
-    /// The acts that may have run.
+    /// Returns the actions that may have run.
     fn possible_actions(&self, output: Option<&Response>) -> impl Iterator<Item = &Action> + use<'_> {
         let held = self.held(output);
         let then = self.then.iter().filter(move |_| held != Some(false));
         then.chain(self.otherwise.iter().filter(move |_| held != Some(true)))
     }
 
-    /// The acts that certainly ran, with their results.
+    /// Returns the actions that definitely ran, with their results.
     fn results<'c>(
         &'c self,
         output: Option<&'c Response>,
@@ -130,31 +121,30 @@ impl Transaction {
     }
 }
 
-/// What is answered; what nobody saw is `None`.
+/// The response to a transaction. Fields that were not recorded are `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Response {
     /// Whether the comparisons held.
     succeeded: Option<bool>,
-    /// The store's revision after it.
+    /// The store's revision after the transaction.
     revision: Option<i64>,
-    /// What each act answered.
+    /// The result of each action.
     results: Vec<ActionResult>,
 }
 
-/// What an act answers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ActionResult {
-    /// Nothing that anybody saw.
+    /// No result was recorded.
     Nothing,
-    /// To a get: the key is absent.
+    /// A get found no key.
     Absent,
-    /// To a get: it holds this, as far as it was told.
+    /// A get returned these fields.
     Holds(Box<Seen>),
-    /// To a delete: so many keys were there.
+    /// A delete removed this many keys.
     Deleted(i64),
 }
 
-/// What was seen of a key.
+/// The fields that a get returned.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Seen {
     value: Option<Value>,
@@ -163,7 +153,7 @@ pub struct Seen {
     version: Option<i64>,
 }
 
-/// What a key holds. Revisions count the changes since the history began.
+/// The state of one key. Revisions are relative to the start of the history.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Entry {
     value: Value,
@@ -172,24 +162,23 @@ pub struct Entry {
     version: i64,
 }
 
-/// What the store holds.
+/// The state of a [`VersionedKv`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct StoreState {
-    /// Which revision the store can have had when the history began.
+    /// The possible revisions at the start of the history.
     base: Base,
-    /// How many changes there have been since.
+    /// The number of revisions since then.
     changes: i64,
     keys: PersistentMap<Value, Entry>,
 }
 
 impl StoreState {
-    /// The store's revision, once answers have determined it.
+    /// Returns the current revision, once results have determined it.
     fn revision(&self) -> Option<i64> {
         Some(self.base.exact()? + self.changes)
     }
 
-    /// The ways in which a transaction's conditions can hold, or not hold, with what each says of
-    /// the base.
+    /// Returns each possible outcome of the comparisons, with the base revisions that allow it.
     fn branches(&self, compare: &[Compare]) -> Vec<(bool, Base)> {
         let mut branches = Vec::new();
         let mut base = self.base.clone();
@@ -205,7 +194,7 @@ impl StoreState {
         branches
     }
 
-    /// The base if the condition holds, and if it does not.
+    /// Splits `base` into the revisions for which the condition is true and false.
     fn compare(&self, base: &Base, condition: &Compare) -> (Option<Base>, Option<Base>) {
         let entry = self.keys.get(&condition.key);
         let known = |holds: bool| if holds { (Some(base.clone()), None) } else { (None, Some(base.clone())) };
@@ -228,7 +217,7 @@ impl StoreState {
         }
     }
 
-    /// The state after `actions` that were told `results`.
+    /// Applies `actions`, or returns `None` if `results` are impossible.
     fn after(&self, base: Base, actions: &[Action], results: &[ActionResult]) -> Option<StoreState> {
         let mut state = StoreState { base, changes: self.changes, keys: self.keys.clone() };
         let now = self.changes + 1;
@@ -261,7 +250,7 @@ impl StoreState {
     }
 }
 
-/// What having seen this of a key says of the base, if it is possible.
+/// Narrows `base` by the result of a get, or returns `None` if the result is impossible.
 fn seen(base: &Base, entry: Option<&Entry>, reported: &ActionResult) -> Option<Base> {
     let mut base = base.clone();
     match (reported, entry) {
@@ -319,7 +308,7 @@ impl Model for VersionedKv {
         after
     }
 
-    /// What narrows the base is a change, too.
+    /// Narrowing the base revision also changes the state.
     fn is_read_only(&self, input: &Transaction, output: Option<&Response>) -> bool {
         let reads = |actions: &[Action]| actions.iter().all(|action| matches!(action, Action::Get(_)));
         let branches = match output.and_then(|output| output.succeeded) {
@@ -368,8 +357,8 @@ impl Model for VersionedKv {
         let conditions: Vec<String> = input.compare.iter().map(Compare::describe).collect();
         let conditions = conditions.join(" and ");
         match output.and_then(|output| output.succeeded) {
-            Some(true) => format!("as {conditions}: {}{at}", actions(&input.then, results)),
-            Some(false) => format!("as not {conditions}: {}{at}", actions(&input.otherwise, results)),
+            Some(true) => format!("{conditions} held: {}{at}", actions(&input.then, results)),
+            Some(false) => format!("{conditions} did not hold: {}{at}", actions(&input.otherwise, results)),
             None => {
                 let (then, otherwise) = (actions(&input.then, results), actions(&input.otherwise, results));
                 format!("if {conditions}: {then}; else: {otherwise}{at}")
@@ -421,8 +410,9 @@ impl Model for VersionedKv {
         let observes = output.revision.is_some()
             || output.results.iter().any(|reported| *reported != ActionResult::Nothing)
             || output.succeeded.is_some() && !input.compare.is_empty();
-        observes
-            .then(|| format!("`{}` needs a store in which that is so", self.describe(input, Some(output))))
+        observes.then(|| {
+            format!("`{}` needs the store to be in a matching state", self.describe(input, Some(output)))
+        })
     }
 }
 

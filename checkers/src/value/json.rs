@@ -4,7 +4,7 @@ use std::fmt::{self, Write};
 
 use super::Value;
 
-/// Writes `value` without spaces; what JSON has no word for (infinity, not a number) is `null`.
+/// Writes `value` without spaces. Infinity and NaN become `null`.
 pub(super) fn write(out: &mut impl Write, value: &Value) -> fmt::Result {
     match value {
         Value::Nil => out.write_str("null"),
@@ -31,7 +31,7 @@ pub(super) fn write(out: &mut impl Write, value: &Value) -> fmt::Result {
                 }
                 match key {
                     Value::Str(text) => write_text(out, text)?,
-                    // JSON has no other keys; EDN does, and a key must not be lost.
+                    // EDN allows non-string keys and JSON does not, so convert them to strings.
                     other => write_text(out, &other.to_string())?,
                 }
                 out.write_char(':')?;
@@ -75,7 +75,7 @@ mod tests {
     use super::super::{Float, Value};
 
     #[test]
-    fn text_is_written_as_json_demands() {
+    fn output_matches_serde_json() {
         let text = "a \"b\" \\ \n\r\t\u{8}\u{c}\u{1}\u{1f} ü 𝄞";
         let value =
             Value::list([Value::from(text), Value::Float(Float(1e300)), Value::Float(Float(f64::NAN))]);

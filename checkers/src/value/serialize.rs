@@ -1,4 +1,4 @@
-//! Anything that serde can serialize, as a [`Value`].
+//! Converts serializable types to [`Value`].
 
 use std::fmt;
 
@@ -6,8 +6,8 @@ use serde::ser::{self, Serialize, Serializer};
 
 use super::{Float, Value};
 
-/// The value that `data` serializes to; what cannot be one (an integer beyond 64 bits, bytes) becomes
-/// text. Fields that serialize to nothing are nil.
+/// Converts `data` to a [`Value`]. `None` and `()` become nil, tuples become lists, and a `u64` above
+/// `i64::MAX` becomes a string. If serialization fails, the result is the error message.
 ///
 /// ```
 /// use checkers::value::{Value, to_value};
@@ -17,7 +17,7 @@ pub fn to_value<T: Serialize + ?Sized>(data: &T) -> Value {
     data.serialize(ToValue).unwrap_or_else(|error| Value::from(error.0))
 }
 
-/// A map, written as an object of JSON would be, whose values are anything that serde can serialize.
+/// Builds a [`Value::Map`] from JSON-like syntax. The values can be of any serializable type.
 #[macro_export]
 macro_rules! object {
     ({$($key:literal : $value:expr),* $(,)?}) => {{
@@ -29,7 +29,7 @@ macro_rules! object {
     }};
 }
 
-/// What an implementation of `Serialize` complains of.
+/// An error from a `Serialize` implementation.
 #[derive(Debug)]
 struct Unserializable(String);
 
@@ -47,13 +47,13 @@ impl ser::Error for Unserializable {
 
 struct ToValue;
 
-/// A list in the making, perhaps the content of a variant.
+/// A list under construction, optionally inside an enum variant.
 struct List {
     variant: Option<&'static str>,
     items: Vec<Value>,
 }
 
-/// A map in the making, perhaps the content of a variant.
+/// A map under construction, optionally inside an enum variant.
 struct Map {
     variant: Option<&'static str>,
     key: Value,
@@ -218,7 +218,7 @@ impl Map {
     }
 }
 
-/// The four kinds of list, and the three of map, differ for serde in the name of a method.
+/// Implements serde's four sequence traits, which differ only in a method name.
 macro_rules! lists {
     ($($kind:ident :: $method:ident),*) => {$(
         impl ser::$kind for List {
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_what_json_would_be() {
+    fn conversion_matches_serde_json() {
         for kind in [Kind::Plain, Kind::Tall { by: 3 }] {
             let line = Line { name: "n1", at: Some(7), kind, pair: (-1, 0.5) };
             assert_eq!(to_value(&line).to_string(), serde_json::to_value(&line).unwrap().to_string());

@@ -1,4 +1,4 @@
-//! Small histories with the verdicts that a person would give.
+//! Small register histories with known verdicts.
 
 use checkers::models::{CasRegister, PerKey, Register};
 use checkers::{Budget, CheckResult, Checker, Evidence, Linearizability, Verdict};
@@ -14,9 +14,9 @@ fn search(text: &str) -> CheckResult {
 }
 
 #[test]
-fn verdicts_are_a_persons() {
+fn register_histories_have_expected_verdicts() {
     let cases: &[(&str, Verdict, &str)] = &[
-        ("nothing at all", Verdict::Unknown, ""),
+        ("an empty history", Verdict::Unknown, ""),
         (
             "only an unanswered write",
             Verdict::Unknown,
@@ -30,7 +30,7 @@ fn verdicts_are_a_persons() {
              0 :fail :write 1",
         ),
         (
-            "only writes, which nobody read",
+            "only unobserved writes",
             Verdict::Unknown,
             "0 :invoke :write 1
              0 :ok :write 1
@@ -40,7 +40,7 @@ fn verdicts_are_a_persons() {
              1 :fail :cas [2 3]",
         ),
         (
-            "a cas is a look",
+            "a cas is an observation",
             Verdict::Valid,
             "0 :invoke :write 1
              0 :ok :write 1
@@ -66,7 +66,7 @@ fn verdicts_are_a_persons() {
              0 :ok :write 1",
         ),
         (
-            "the same by two overlapping readers is no contradiction",
+            "overlapping reads may see new and old",
             Verdict::Valid,
             "0 :invoke :write 1
              1 :invoke :read nil
@@ -96,7 +96,7 @@ fn verdicts_are_a_persons() {
              2 :ok :read 1",
         ),
         (
-            "but only once",
+            "an unanswered write takes effect only once",
             Verdict::Invalid,
             "0 :invoke :write 1
              0 :info :write 1
@@ -116,7 +116,7 @@ fn verdicts_are_a_persons() {
              0 :info :write 1",
         ),
         (
-            "a write that never was answered, not even with info",
+            "a write without any completion",
             Verdict::Valid,
             "0 :invoke :write 1
              1 :invoke :read nil
@@ -157,7 +157,7 @@ fn verdicts_are_a_persons() {
              2 :ok :read 2",
         ),
         (
-            "the first cas of a chain had nothing to find",
+            "a chain of cas starts from an unwritten value",
             Verdict::Invalid,
             "0 :invoke :cas [1 2]
              0 :info :cas [1 2]
@@ -177,7 +177,7 @@ fn verdicts_are_a_persons() {
              1 :ok :cas [1 3]",
         ),
         (
-            "a failed cas says nothing",
+            "a failed cas is ignored",
             Verdict::Valid,
             "0 :invoke :write 1
              0 :ok :write 1
@@ -187,7 +187,7 @@ fn verdicts_are_a_persons() {
              1 :ok :read 1",
         ),
         (
-            "writing what is there already, so that it can be read again later",
+            "rewriting the current value is not read-only",
             Verdict::Valid,
             "0 :invoke :write 1
              0 :ok :write 1
@@ -219,7 +219,7 @@ fn verdicts_are_a_persons() {
              2 :ok :read 1",
         ),
         (
-            "an unanswered write of nothing",
+            "an unanswered write of nil",
             Verdict::Valid,
             "0 :invoke :write 1
              0 :ok :write 1
@@ -239,7 +239,7 @@ fn verdicts_are_a_persons() {
 }
 
 #[test]
-fn evidence_reads_as_an_argument() {
+fn evidence_has_states_steps_and_window() {
     let result = search(
         "0 :invoke :write 5
          0 :ok :write 5
@@ -253,14 +253,14 @@ fn evidence_reads_as_an_argument() {
     let Evidence::Linearizability(evidence) = &result.evidence[0] else { panic!("{result:?}") };
     assert_eq!(
         evidence.sentence,
-        "process 0's read 3 (events 5 to 6) cannot be explained: \
-         reading 3 needs the register to be 3, but it can only be 5 or 7 there"
+        "process 0's read 3 (events 5-6) cannot be explained: reading 3 needs the register to be 3, but \
+         it can only be 5 or 7 at that point"
     );
     assert_eq!((evidence.blocked, evidence.prefix_length), (5, 3));
     assert_eq!(evidence.final_states, ["5", "7"]);
     assert_eq!(
         evidence.steps[1],
-        "from 5: process 1's write 7 may come first, but leaves 7, which does not help"
+        "from 5: process 1's write 7 may come first, but results in 7, which does not help"
     );
     let window: Vec<&str> = evidence.window.iter().map(|quoted| quoted.text.as_str()).collect();
     assert_eq!(window, ["process 1: write 7", "process 0: read 3"]);
@@ -269,7 +269,7 @@ fn evidence_reads_as_an_argument() {
 }
 
 #[test]
-fn a_key_that_fails_is_named() {
+fn evidence_names_the_invalid_key() {
     let text = "0 :invoke :write [1 5]
          0 :ok :write [1 5]
          0 :invoke :write [2 6]
@@ -278,7 +278,7 @@ fn a_key_that_fails_is_named() {
          0 :ok :read [1 6]";
     let checker = Linearizability::new(PerKey::new(Register));
     for (checker, algorithm, begins) in [
-        (checker.clone().general_only(), "Wing-Gong-Lowe", "key 1: process 0's read 6 (events 4 to 5)"),
+        (checker.clone().general_only(), "Wing-Gong-Lowe", "key 1: process 0's read 6 (events 4-5)"),
         (checker, "zones", "key 1: process 0's read 6 (events 4-5) found a value that nothing had written"),
     ] {
         let result = checker.check(&history(text), &Budget::default());
@@ -289,21 +289,23 @@ fn a_key_that_fails_is_named() {
 }
 
 #[test]
-fn a_history_in_which_nothing_was_observed_says_so() {
+fn reports_when_nothing_was_observed() {
     let result = check("0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :read nil\n1 :info :read nil");
     assert!(
-        result.reason.starts_with("nothing was observed: no read and no cas succeeded"),
+        result
+            .reason
+            .starts_with("nothing was observed: no read, cas or other state-dependent operation succeeded"),
         "{}",
         result.reason
     );
-    // One object that nobody looked at does not spoil the others.
+    // One unobserved object does not make the verdict unknown.
     let keyed = "0 :invoke :write [1 5]\n0 :ok :write [1 5]\n0 :invoke :read [2 nil]\n0 :ok :read [2 nil]";
     let result = Linearizability::new(PerKey::new(Register)).check(&history(keyed), &Budget::default());
     assert_eq!(result.verdict, Verdict::Valid, "{}", result.reason);
 }
 
 #[test]
-fn several_keys_are_not_taken_for_one_register() {
+fn single_register_model_rejects_keyed_history() {
     let keyed = "0 :invoke :write [\"a\" 1]\n0 :ok :write [\"a\" 1]\n0 :invoke :write [\"b\" 2]\n\
                  0 :ok :write [\"b\" 2]\n0 :invoke :read [\"a\" nil]\n0 :ok :read [\"a\" 1]";
     let error = Linearizability::new(Register).objects(&history(keyed)).unwrap_err().to_string();
@@ -326,12 +328,12 @@ fn several_keys_are_not_taken_for_one_register() {
     );
     let keyed = Linearizability::new(PerKey::new(CasRegister::default()));
     assert_eq!(keyed.objects(&history(cas)).unwrap().len(), 1);
-    // What a register holds may be a list, where its key is known.
+    // A keyed register may hold lists.
     assert!(keyed.objects(&history("0 :invoke :cas [1 [[2 3] [4 5]]]")).is_ok());
 }
 
 #[test]
-fn a_change_that_answers_something_else_is_not_judged() {
+fn rejects_update_with_mismatched_result() {
     for (f, asked, answered) in [("write", "1", "2"), ("cas", "[1 2]", "[1 3]")] {
         for (text, model_is_keyed) in [
             (format!("0 :invoke :{f} {asked}\n0 :ok :{f} {answered}"), false),
@@ -356,12 +358,12 @@ fn a_change_that_answers_something_else_is_not_judged() {
 }
 
 #[test]
-fn what_a_model_does_not_know_is_not_judged() {
+fn rejects_unsupported_operations() {
     let keyed = PerKey::new(CasRegister::default());
     let cases = [
         (
             "0 :invoke :append 1\n0 :ok :append 1",
-            "event 0: the model `cas-register` knows `read`, `write` and `cas`",
+            "event 0: the model `cas-register` supports `read`, `write` and `cas`",
         ),
         (
             "0 :invoke :read nil\n0 :ok :read nil\n0 :invoke :cas 3\n0 :ok :cas 3",
@@ -380,9 +382,9 @@ fn what_a_model_does_not_know_is_not_judged() {
         ),
         (
             "0 :invoke :read [1 nil]\n0 :ok :read [2 7]",
-            "event 1: `read` of key 1 must answer [1, value], not [2,7]",
+            "event 1: `read` of key 1 must return [1, value], not [2,7]",
         ),
-        ("0 :invoke :read [1 nil]\n0 :ok :read 7", "event 1: `read` of key 1 must answer [1, value], not 7"),
+        ("0 :invoke :read [1 nil]\n0 :ok :read 7", "event 1: `read` of key 1 must return [1, value], not 7"),
     ];
     for (text, expected) in cases {
         let error = Linearizability::new(keyed.clone()).objects(&history(text)).unwrap_err();
@@ -391,7 +393,7 @@ fn what_a_model_does_not_know_is_not_judged() {
 }
 
 #[test]
-fn a_violation_behind_many_unanswered_operations_is_explained_within_a_budget() {
+fn finds_violation_after_many_indeterminate_operations() {
     let mut text = String::new();
     for (process, value) in [0, 2, 0, 0, 2, 1, 3, 3].into_iter().enumerate() {
         text += &format!("{process} :invoke :enqueue {value}\n");

@@ -10,9 +10,9 @@ pub struct Traffic {
     pub operations: usize,
     pub clients: u64,
     pub keys: u64,
-    /// Percent of the operations that get no answer.
+    /// The percentage of operations that are indeterminate.
     pub unanswered: u64,
-    /// Percent of those that take effect.
+    /// The percentage of indeterminate operations that take effect.
     pub applied: u64,
     /// Happens once, in the last quarter of the history.
     pub bug: Option<Bug>,

@@ -1,5 +1,5 @@
-//! Histories of a simulated key-value store whose values are text, of the shape of Porcupine's: gets,
-//! puts and appends of unique words by clients that are nearly always waiting for an answer.
+//! Simulates a string key-value store as in Porcupine's tests: gets, puts and appends of unique words,
+//! from clients that almost always have a call in flight.
 
 use std::collections::BinaryHeap;
 
@@ -20,8 +20,8 @@ struct Pending {
     answer: Value,
 }
 
-/// So many operations by so many clients on so many keys. If `corrupted`, the last get that found
-/// much answers without its last words, which certainly were there.
+/// If `corrupted` is set, the last get with a long result loses its final words, which makes the history
+/// invalid.
 pub fn simulate_kv(operations: usize, clients: u64, keys: u64, corrupted: bool) -> History {
     let mut random = Random(11);
     let mut store = vec![String::new(); keys as usize];
@@ -95,7 +95,7 @@ pub fn simulate_kv(operations: usize, clients: u64, keys: u64, corrupted: bool) 
                 && event.f == "get"
                 && text.is_some_and(|text| text.matches('x').count() > 22)
         });
-        let event = found.expect("somebody found something");
+        let event = found.expect("no get returned a long value");
         let (key, text) = event.value.as_pair().unwrap();
         let text = text.as_str().unwrap();
         let shorter = &text[..text.rmatch_indices('x').nth(15).unwrap().0];

@@ -1,4 +1,4 @@
-//! The one integration test binary of `checkers`.
+//! The integration tests of `checkers`, in a single binary.
 
 mod answers;
 mod cases;

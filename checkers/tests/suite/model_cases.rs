@@ -1,4 +1,4 @@
-//! Small histories of the models, with the verdicts that their definitions give.
+//! Small histories with known verdicts for each model.
 
 use checkers::models::{CasRegister, FailedCas};
 use checkers::registry::linearizable_by_name;
@@ -10,7 +10,7 @@ fn check(model: &str, text: &str) -> CheckResult {
     linearizable_by_name(model).unwrap().check(&history(text), &Budget::default())
 }
 
-/// Operations one after the other by one process, each a function, what is asked and what is answered.
+/// Checks sequential histories given as `[f, argument, result]` triples.
 fn verdicts(model: &str, cases: &[(&str, Verdict, &[[&str; 3]])]) {
     for (name, expected, operations) in cases {
         let text: String = operations
@@ -24,31 +24,32 @@ fn verdicts(model: &str, cases: &[(&str, Verdict, &[[&str; 3]])]) {
 }
 
 #[test]
-fn what_is_no_text_cannot_be_appended_to_nor_what_is_no_number_incremented() {
+fn append_or_increment_of_wrong_type_is_invalid() {
     let put = |value: &str| format!("0 :invoke :put [7 {value}]\n0 :ok :put [7 {value}]\n");
     let then = |f: &str, value: &str| format!("0 :invoke :{f} [7 {value}]\n0 :ok :{f} [7 {value}]\n");
     for (text, sentence) in [
         (
             put("1") + &then("append", "\"b\""),
-            "appending needs the key to hold text or nothing, but it can only be 1 there",
+            "appending needs the key to be absent or hold text, but it can only be 1 at that point",
         ),
         (
             put("[1]") + &then("append", "\"b\""),
-            "appending needs the key to hold text or nothing, but it can only be [1] there",
+            "appending needs the key to be absent or hold text, but it can only be [1] at that point",
         ),
         (
             put("\"a\"") + &then("increment", "2"),
-            "incrementing by 2 needs the key to hold a number that can grow so, or nothing, but it can only be \
-             \"a\" there",
+            "incrementing by 2 needs the key to be absent or hold a number that does not overflow, but \
+             it can only be \"a\" at that point",
         ),
         (
             put("9223372036854775807") + &then("increment", "1"),
-            "incrementing by 1 needs the key to hold a number that can grow so, or nothing, but it can only be \
-             9223372036854775807 there",
+            "incrementing by 1 needs the key to be absent or hold a number that does not overflow, but \
+             it can only be 9223372036854775807 at that point",
         ),
         (
             then("append", "\"b\"") + "0 :invoke :increment-and-get [7 1]\n0 :ok :increment-and-get [7 1]\n",
-            "incrementing by 1 to 1 needs the key to hold 0 or nothing, but it can only be \"b\" there",
+            "incrementing by 1 to 1 needs the key to hold 0 or be absent, but it can only be \"b\" at \
+             that point",
         ),
     ] {
         let result = check("kv", &text);
@@ -56,15 +57,14 @@ fn what_is_no_text_cannot_be_appended_to_nor_what_is_no_number_incremented() {
         let Evidence::Linearizability(evidence) = &result.evidence[0] else { panic!("{result:?}") };
         assert!(evidence.sentence.ends_with(sentence), "{}", evidence.sentence);
     }
-    // In flight together, one after the other is possible, and was seen.
+    // If the two overlap, the append can come first, and it counts as an observation.
     let beside =
         "0 :invoke :put [7 1]\n1 :invoke :append [7 \"b\"]\n1 :ok :append [7 \"b\"]\n0 :ok :put [7 1]\n";
     assert_eq!(check("kv", beside).verdict, Verdict::Valid);
 }
 
-/// An append to what can only be text or nothing says nothing.
 #[test]
-fn a_key_that_holds_nothing_but_text_was_not_looked_at_by_an_append() {
+fn update_that_cannot_fail_is_not_an_observation() {
     let blind = "0 :invoke :put [7 \"a\"]\n0 :ok :put [7 \"a\"]\n0 :invoke :append [7 \"b\"]\n0 :ok :append [7 \"b\"]\n";
     let counts =
         "0 :invoke :put [7 1]\n0 :ok :put [7 1]\n0 :invoke :increment [7 2]\n0 :ok :increment [7 2]\n";
@@ -76,7 +76,7 @@ fn a_key_that_holds_nothing_but_text_was_not_looked_at_by_an_append() {
 }
 
 #[test]
-fn a_cas_that_failed_is_a_look_if_it_saw_another_value() {
+fn failed_cas_is_an_observation_if_configured() {
     let observing = CasRegister { failed_cas: FailedCas::SawOtherValue };
     for (text, verdict) in [
         ("0 :invoke :cas [nil 1]\n0 :fail :cas [nil 1]", Verdict::Invalid),
@@ -91,14 +91,14 @@ fn a_cas_that_failed_is_a_look_if_it_saw_another_value() {
             let result = checker.check(&history(text), &Budget::default());
             assert_eq!(result.verdict, verdict, "{text}: {}", result.reason);
         }
-        // By itself a failure says nothing.
+        // By default, a failed cas is ignored.
         let silent = Linearizability::new(CasRegister::default()).check(&history(text), &Budget::default());
         assert_eq!(silent.verdict, Verdict::Unknown);
     }
 }
 
 #[test]
-fn an_explanation_keeps_to_the_budget() {
+fn explanation_respects_budget() {
     let mut text = String::new();
     for process in 0..9 {
         text += &format!("{process} :invoke :enqueue {}\n", process % 3);
@@ -106,7 +106,7 @@ fn an_explanation_keeps_to_the_budget() {
     text += "9 :invoke :dequeue nil\n9 :ok :dequeue 7\n";
     let check = |max_steps| {
         let budget = Budget { max_steps, ..Budget::default() };
-        // The search alone: otherwise the unwritten 7 is found without an explanation by states.
+        // Use only the search. Otherwise the unwritten 7 is reported without states.
         let search =
             Linearizability::new(checkers::registry::model_by_name("fifo-queue").unwrap()).general_only();
         let result = search.check(&history(&text), &budget);
@@ -116,39 +116,39 @@ fn an_explanation_keeps_to_the_budget() {
     };
     let (steps, explained) = check(1_000_000);
     assert!(explained > 0);
-    // Enough to know, and not enough to go through all orders once more to say why.
+    // This budget is enough for the verdict but not for the explanation.
     assert_eq!(check(steps + 1), (steps, 0));
 }
 
 #[test]
-fn revisions_are_etcds() {
+fn revisions_follow_etcd_semantics() {
     let put = ["put", "[\"a\" 1]", "{\"revision\":5}"];
     verdicts(
         "versioned-kv",
         &[
             (
-                "the first revision is not assumed, the next one follows",
+                "revisions are consecutive from any start",
                 Verdict::Valid,
                 &[put, ["put", "[\"a\" 2]", "{\"revision\":6}"]],
             ),
-            ("a put is a revision", Verdict::Invalid, &[put, ["put", "[\"a\" 2]", "{\"revision\":5}"]]),
+            ("a put creates a revision", Verdict::Invalid, &[put, ["put", "[\"a\" 2]", "{\"revision\":5}"]]),
             (
-                "a delete of what is not there is none",
+                "deleting an absent key keeps the revision",
                 Verdict::Valid,
                 &[put, ["delete", "\"b\"", "{\"revision\":5,\"deleted\":0}"]],
             ),
             (
-                "so that it cannot say the next one",
+                "deleting an absent key cannot create a revision",
                 Verdict::Invalid,
                 &[put, ["delete", "\"b\"", "{\"revision\":6,\"deleted\":0}"]],
             ),
             (
-                "a delete of what is there is one",
+                "deleting a present key creates a revision",
                 Verdict::Valid,
                 &[put, ["delete", "\"a\"", "{\"revision\":6,\"deleted\":1}"]],
             ),
             (
-                "a transaction is one, however much it changes",
+                "a transaction creates one revision",
                 Verdict::Valid,
                 &[
                     put,
@@ -170,12 +170,12 @@ fn revisions_are_etcds() {
                 ],
             ),
             (
-                "one that only reads is none",
+                "a read-only transaction creates no revision",
                 Verdict::Invalid,
                 &[put, ["txn", "{\"then\":[[\"get\",\"a\"]]}", "{\"succeeded\":true,\"revision\":6}"]],
             ),
             (
-                "what is created again counts from the beginning",
+                "a recreated key starts at version 1",
                 Verdict::Valid,
                 &[
                     put,
@@ -189,7 +189,7 @@ fn revisions_are_etcds() {
                 ],
             ),
             (
-                "and not from its first creation",
+                "a recreated key has a new creation revision",
                 Verdict::Invalid,
                 &[
                     put,
@@ -199,7 +199,7 @@ fn revisions_are_etcds() {
                 ],
             ),
             (
-                "of what is not there the numbers are 0, and no comparison of the value holds",
+                "an absent key has zero counters and fails value comparisons",
                 Verdict::Valid,
                 &[
                     [
@@ -220,7 +220,7 @@ fn revisions_are_etcds() {
                 ],
             ),
             (
-                "what is not equal is not equal",
+                "!= fails for an equal value",
                 Verdict::Invalid,
                 &[
                     put,
@@ -245,7 +245,7 @@ fn revisions_are_etcds() {
 }
 
 #[test]
-fn the_others_are_as_their_definitions_say() {
+fn model_histories_have_expected_verdicts() {
     verdicts(
         "log",
         &[
@@ -256,12 +256,12 @@ fn the_others_are_as_their_definitions_say() {
                 &[["append", "7", "[7 0]"], ["range", "[0 5]", "[7]"], ["range", "[1 5]", "[]"]],
             ),
             (
-                "and not before",
+                "a range cannot end early",
                 Verdict::Invalid,
                 &[["append", "7", "7"], ["append", "8", "8"], ["range", "[0 2]", "[7]"]],
             ),
             (
-                "a poll may",
+                "a poll may end early",
                 Verdict::Valid,
                 &[
                     ["append", "7", "[7 0]"],
@@ -271,12 +271,12 @@ fn the_others_are_as_their_definitions_say() {
                 ],
             ),
             (
-                "a range of nothing says nothing",
+                "an empty range observes nothing",
                 Verdict::Unknown,
                 &[["append", "7", "7"], ["range", "[2 2]", "[]"]],
             ),
             (
-                "more than was asked for",
+                "a range returns too many entries",
                 Verdict::Invalid,
                 &[["append", "7", "7"], ["append", "8", "8"], ["range", "[0 1]", "[7 8]"]],
             ),
@@ -286,17 +286,17 @@ fn the_others_are_as_their_definitions_say() {
         "multi-register",
         &[
             (
-                "a write of its own says nothing",
+                "reading its own write observes nothing",
                 Verdict::Unknown,
                 &[["txn", "[[\"w\" \"x\" 1] [\"r\" \"x\" nil]]", "[[\"w\" \"x\" 1] [\"r\" \"x\" 1]]"]],
             ),
             (
-                "but cannot be overlooked",
+                "a transaction must see its own write",
                 Verdict::Invalid,
                 &[["txn", "[[\"w\" \"x\" 1] [\"r\" \"x\" nil]]", "[[\"w\" \"x\" 1] [\"r\" \"x\" 2]]"]],
             ),
             (
-                "some registers, not all",
+                "wrong value in a partial read",
                 Verdict::Invalid,
                 &[["write", "{\"x\":1,\"y\":2}", "null"], ["read", "[\"y\"]", "{\"y\":1}"]],
             ),
@@ -306,7 +306,7 @@ fn the_others_are_as_their_definitions_say() {
         "semaphore-3",
         &[
             (
-                "all of them",
+                "all permits can be taken",
                 Verdict::Valid,
                 &[["acquire", "3", "nil"], ["release", "2", "nil"], ["acquire", "2", "nil"]],
             ),
@@ -324,12 +324,12 @@ fn the_others_are_as_their_definitions_say() {
                 &[["acquire", "nil", "3"], ["release", "3", "nil"], ["acquire", "nil", "9"]],
             ),
             (
-                "and do not stay",
+                "tokens cannot repeat",
                 Verdict::Invalid,
                 &[["acquire", "nil", "3"], ["release", "3", "nil"], ["acquire", "nil", "3"]],
             ),
             (
-                "a token of somebody else",
+                "release with the wrong token",
                 Verdict::Invalid,
                 &[["acquire", "nil", "3"], ["release", "2", "nil"]],
             ),
@@ -340,7 +340,7 @@ fn the_others_are_as_their_definitions_say() {
         "priority-queue",
         &[
             (
-                "of two with one priority either",
+                "equal priorities in any order",
                 Verdict::Valid,
                 &[
                     ["insert", "[1 7]", "nil"],
@@ -363,7 +363,7 @@ fn the_others_are_as_their_definitions_say() {
         "kv",
         &[
             (
-                "what is not there counts as 0, and as \"\"",
+                "an absent key counts as 0 or \"\"",
                 Verdict::Valid,
                 &[
                     ["increment-and-get", "[1 2]", "[1 2]"],
@@ -372,12 +372,12 @@ fn the_others_are_as_their_definitions_say() {
                 ],
             ),
             (
-                "a cas from nothing, once",
+                "a cas from absent succeeds only once",
                 Verdict::Invalid,
                 &[["cas", "[1 [nil 2]]", "[1 [nil 2]]"], ["cas", "[1 [nil 3]]", "[1 [nil 3]]"]],
             ),
             (
-                "a delete says whether there was something",
+                "a delete reports whether the key existed",
                 Verdict::Invalid,
                 &[["put", "[1 2]", "[1 2]"], ["delete", "[1 nil]", "[1 false]"]],
             ),
@@ -387,12 +387,12 @@ fn the_others_are_as_their_definitions_say() {
         "multiset",
         &[
             (
-                "as often as it was added",
+                "the count reflects adds and removes",
                 Verdict::Valid,
                 &[["add", "1", "nil"], ["add", "1", "nil"], ["remove", "1", "true"], ["count", "1", "[1 1]"]],
             ),
             (
-                "and no more",
+                "more removes than adds",
                 Verdict::Invalid,
                 &[["add", "1", "nil"], ["remove", "1", "true"], ["remove", "1", "true"]],
             ),

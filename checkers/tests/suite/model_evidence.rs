@@ -1,4 +1,4 @@
-//! What the evidence of a violation claims, held against the definition of the model.
+//! Verifies evidence against the reference models.
 
 use checkers::evidence::{Evidence, Finding, LinearizabilityEvidence};
 use checkers::linearizability::{Answer, Refutation, check_operations, fails_from};
@@ -11,7 +11,7 @@ use crate::models::linearizable;
 use crate::plain::Plain;
 use crate::text::lines;
 
-/// Each piece of evidence is true, and so is what the search says of each object by itself.
+/// Asserts that all evidence is correct, including the search's refutation of each object.
 pub fn evidence_holds(plain: &Plain, history: &History, result: &CheckResult) {
     assert!(!result.evidence.is_empty(), "{}", lines(history));
     for evidence in &result.evidence {
@@ -32,7 +32,7 @@ pub fn evidence_holds(plain: &Plain, history: &History, result: &CheckResult) {
     }
 }
 
-/// The operations that a near-linear checker names have no order by themselves.
+/// Asserts that the quoted operations are not linearizable on their own.
 fn finding_holds(plain: &Plain, history: &History, finding: &Finding) {
     let positions: Vec<usize> = finding.operations.iter().map(|op| op.call).collect();
     assert!(!positions.is_empty() && !finding.sentence.is_empty(), "{}", lines(history));
@@ -48,7 +48,7 @@ fn finding_holds(plain: &Plain, history: &History, finding: &Finding) {
     assert!(!linearizable(plain, &part), "{} {:?}\n{}", finding.sentence, finding.steps, lines(history));
 }
 
-/// What is quoted stands in the history, and the operation that is blamed is among it.
+/// Asserts that the quoted operations match the history and include the blocked one.
 fn quoted_is_recorded(history: &History, evidence: &LinearizabilityEvidence) {
     let quoted: Vec<usize> = evidence.window.iter().map(|quoted| quoted.call).collect();
     assert!(quoted.contains(&evidence.blocked), "{}\n{}", evidence.sentence, lines(history));
@@ -60,8 +60,8 @@ fn quoted_is_recorded(history: &History, evidence: &LinearizabilityEvidence) {
     assert!(!evidence.window_start_states.is_empty() && !evidence.steps.is_empty(), "{}", lines(history));
 }
 
-/// The window fails from the states that it names; it has every operation within it as it was recorded, but
-/// for reads, and for changes that count as unanswered.
+/// Asserts that the window fails from its start states and matches the history, except for omitted reads
+/// and optional updates.
 fn window_fails(
     model: &AnyModel,
     recorded: &Calls<AnyModel>,
@@ -79,7 +79,7 @@ fn window_fails(
         assert!((&same.input, &same.output) == (&call.input, &call.output), "{}", text());
         assert!(call.ret.is_none() || call.ret == same.ret, "{}", text());
     }
-    // What is not in it was over before it began, was invoked after it ended, or changes nothing.
+    // An omitted call must lie outside the window or be read-only.
     let begins = window.iter().filter_map(|call| call.ret).min().unwrap();
     let ends = window.iter().filter_map(|call| call.ret).max().unwrap();
     for call in recorded.iter().filter(|call| window.iter().all(|there| there.call != call.call)) {

@@ -1,5 +1,4 @@
-//! For each model one known violation in a large history of an object that works: the verdict changes, and
-//! the evidence is about it.
+//! Injects one violation into a large valid history of each model and checks the verdict and evidence.
 
 use checkers::registry::linearizable_by_name;
 use checkers::{Budget, Event, EventType, History, Process, Value, Verdict};
@@ -8,12 +7,12 @@ use crate::plain::*;
 use crate::plain_stores::*;
 use crate::simulate::Random;
 
-/// An operation and its answer.
+/// A function, its argument and its result.
 type Step = (&'static str, Value, Value);
 
-/// What is done by one client while all others are quiet, from this state on: all but the last is true, and
-/// after that the last is impossible, whatever order the operations before had, and whatever unanswered
-/// ones still do.
+/// Returns operations for one client to run from the given state while the others are idle. All but the
+/// last are correct. The last is impossible for any earlier order and any effect of indeterminate
+/// operations.
 type Mutation = fn(&State) -> Option<Vec<Step>>;
 
 struct Running {
@@ -24,8 +23,8 @@ struct Running {
     answer: Option<Value>,
 }
 
-/// So many operations by so many clients, `lost` percent of them without an answer; and, if there is a lie, the
-/// positions of what was done to tell it, behind four fifths.
+/// Generates a history in which `lost` percent of the operations are indeterminate. Injects the
+/// mutation, if any, after 80% of them and returns its positions.
 fn large(
     plain: &Plain,
     clients: usize,
@@ -57,7 +56,7 @@ fn large(
                 push(&mut events, next_process, EventType::Invoke, f, argument.clone());
                 push(&mut events, next_process, EventType::Ok, f, answer.clone());
                 let outcomes = (plain.apply)(&state, next_process, f, &argument);
-                // The last one finds no way in which it could have gone.
+                // The last operation has no matching outcome.
                 match outcomes.into_iter().find(|(_, truth)| *truth == answer) {
                     Some((after, _)) => state = after,
                     None => {
@@ -65,7 +64,7 @@ fn large(
                     }
                 }
             }
-            assert!(mutation.is_none(), "no lie was told");
+            assert!(mutation.is_none(), "the mutation is not a violation");
             next_process += 1;
             continue;
         }
@@ -73,7 +72,7 @@ fn large(
             let gone = late.swap_remove(random.below(late.len() as u64) as usize);
             act(&mut random, plain, &mut state, &gone);
         }
-        // While the others end, nobody begins; if the state does not suit, one does.
+        // Start nothing while draining, unless the mutation needs a different state.
         let begins =
             !free.is_empty() && begun < operations && (busy.is_empty() || !draining && random.percent(50));
         if begins {
@@ -109,7 +108,7 @@ fn large(
         push(&mut events, running.process, kind, running.f, value);
         free.push((running.client, running.process));
     }
-    assert!(mutation.is_none(), "{}: no lie was told", plain.model);
+    assert!(mutation.is_none(), "{}: the mutation was never applied", plain.model);
     (History::new(events).unwrap(), positions)
 }
 
@@ -146,13 +145,13 @@ fn is_found_among(plain: &Plain, clients: usize, operations: usize, lost: u64, m
     assert!(named.len() < 100, "{}: {} operations", plain.model, named.len());
 }
 
-/// A value that nobody ever writes.
+/// Returns a value that is never written.
 fn unwritten() -> Value {
     int(77)
 }
 
 #[test]
-fn counters_and_locks() {
+fn finds_violations_in_counters_and_locks() {
     is_found(&COUNTER, 10_000, 1, |state| {
         Some(vec![("read", NIL, int(number(state, 0))), ("read", NIL, int(number(state, 0) + 1_000_000))])
     });
@@ -170,7 +169,7 @@ fn counters_and_locks() {
 }
 
 #[test]
-fn sets() {
+fn finds_violations_in_sets() {
     is_found(&SET, 10_000, 0, |state| {
         Some(vec![
             ("read", NIL, Value::list(state.clone())),
@@ -185,7 +184,7 @@ fn sets() {
     is_found(&MULTISET, 4_000, 1, |_| Some(vec![("remove", unwritten(), Value::Bool(true))]));
 }
 
-/// The same with elements of which hardly two are the same: of few values, who took out what is a riddle.
+/// Uses nearly unique elements, because duplicates make it expensive to match dequeues to enqueues.
 fn of_unique_values(plain: &Plain) -> Plain {
     Plain {
         propose: |random| {
@@ -197,14 +196,14 @@ fn of_unique_values(plain: &Plain) -> Plain {
 }
 
 #[test]
-fn queues_and_stacks() {
+fn finds_violations_in_queues_and_stacks() {
     let empty = |state: &State| (state.len() > 1).then(|| vec![("dequeue", NIL, Value::from("empty"))]);
     let unwritten = |_: &State| Some(vec![("dequeue", NIL, unwritten())]);
     for plain in [of_unique_values(&FIFO_QUEUE), of_unique_values(&UNORDERED_QUEUE)] {
         is_found(&plain, 10_000, 0, empty);
         is_found(&plain, 10_000, 0, unwritten);
     }
-    // What was enqueued last, while there is more.
+    // Dequeue the newest element while older ones remain.
     is_found(&of_unique_values(&FIFO_QUEUE), 10_000, 0, |state| {
         (!state.is_empty()).then(|| vec![("enqueue", int(7), NIL), ("dequeue", NIL, int(7))])
     });
@@ -214,9 +213,9 @@ fn queues_and_stacks() {
         },
         ..STACK
     };
-    // There is no near-linear checker of stacks, and orders of pushes are many.
+    // Keep this small: stacks have no near-linear checker, and pushes have many orders.
     is_found_among(&stack, 3, 300, 0, |_| Some(vec![("push", int(7), NIL), ("pop", NIL, int(8))]));
-    // The larger one of two priorities, while the smaller one is there.
+    // `dequeue-min` returns the largest element.
     let ranked = Plain {
         propose: |random| match random.below(4) {
             0..=1 => ("insert", int(random.below(1 << 40) as i64)),
@@ -238,7 +237,7 @@ fn worst(state: &State) -> Value {
 }
 
 #[test]
-fn logs_and_stores() {
+fn finds_violations_in_logs_and_stores() {
     let log = Plain {
         propose: |random| match random.below(10) {
             0..=1 => ("append", small(random)),

@@ -1,5 +1,5 @@
-//! Every model against a brute force over its plain double: all orders, all subsets of the
-//! operations that may not have happened, all ways in which an operation can go.
+//! Compares every model with a brute-force search over its reference implementation: all orders, all
+//! subsets of indeterminate operations and all outcomes.
 
 use checkers::registry::linearizable_by_name;
 use checkers::{Budget, Event, EventType, History, OpStatus, Process, Value, Verdict};
@@ -10,7 +10,7 @@ use crate::plain_stores::*;
 use crate::simulate::Random;
 use crate::text::lines;
 
-/// How many random cases a test tries: many more in a nightly run.
+/// Returns the number of random cases to run, which is higher in nightly runs.
 pub fn cases(ordinary: u64) -> u64 {
     if std::env::var_os("STORMGLASS_NIGHTLY").is_some() { ordinary.max(100_000) } else { ordinary }
 }
@@ -22,8 +22,8 @@ struct Running {
     answer: Option<Value>,
 }
 
-/// A history of up to `most` operations on an object that works, whose answers are sometimes
-/// replaced by what another state would have answered.
+/// Generates up to `most` operations on a correct object, sometimes substituting a result from another
+/// state.
 pub fn small(random: &mut Random, plain: &Plain, most: u64) -> History {
     let count = 1 + random.below(most);
     let mut states: Vec<State> =
@@ -37,7 +37,7 @@ pub fn small(random: &mut Random, plain: &Plain, most: u64) -> History {
     let mut begun = 0;
     while begun < count || !busy.is_empty() {
         let time = events.len() as u64;
-        // Somebody whose answer nobody waits for may take effect late.
+        // An abandoned operation may take effect late.
         if !gone.is_empty() && random.percent(20) {
             let late = gone.swap_remove(random.below(gone.len() as u64) as usize);
             act(random, plain, &mut states, &late);
@@ -67,7 +67,7 @@ pub fn small(random: &mut Random, plain: &Plain, most: u64) -> History {
         }
         let (kind, value) = match &running.answer {
             _ if lost && random.percent(30) => {
-                // Never answered at all.
+                // Record no completion.
                 free.push(next_process);
                 next_process += 1;
                 gone.push(running);
@@ -91,14 +91,14 @@ pub fn small(random: &mut Random, plain: &Plain, most: u64) -> History {
             gone.push(running);
         }
     }
-    // A function that has no answer can only lie by having been impossible.
+    // An operation without a result can be wrong only by succeeding when it should fail.
     if error_percent > 0 && random.percent(50) {
         return fails_turned_ok(random, plain, events);
     }
     History::new(events).unwrap()
 }
 
-/// What another state would have answered; a different answer if one is found soon.
+/// Tries a few earlier states to find a different result.
 fn another_answer(
     random: &mut Random,
     plain: &Plain,
@@ -111,7 +111,7 @@ fn another_answer(
         let others = (plain.apply)(state, running.process, running.f, &running.argument);
         if !others.is_empty() {
             let other = others[random.below(others.len() as u64) as usize].1.clone();
-            // The range that stands for all tokens must not end near those that are seen.
+            // Avoid tokens near the lower end of the reference model's finite range.
             if other != truth && other.as_int().is_none_or(|n| n > -5) {
                 return other;
             }
@@ -120,7 +120,7 @@ fn another_answer(
     truth
 }
 
-/// One `fail` of an operation without an answer is turned to `ok`.
+/// Changes one failed acquire, release or cas to `ok`.
 fn fails_turned_ok(random: &mut Random, plain: &Plain, mut events: Vec<Event>) -> History {
     let failed: Vec<usize> =
         (0..events.len()).filter(|&at| events[at].event_type == EventType::Fail).collect();
@@ -139,7 +139,7 @@ fn act(random: &mut Random, plain: &Plain, states: &mut Vec<State>, pending: &Ru
     if outcomes.is_empty() {
         return None;
     }
-    // The first ones, where there are many, so that numbers stay small.
+    // Choose among the first outcomes to keep numbers small.
     let (state, answer) = outcomes[random.below(outcomes.len().min(3) as u64) as usize].clone();
     let hidden = plain.model == "fenced-lock" && pending.f == "acquire";
     let (state, answer) = if hidden && states.len() == 1 {
@@ -158,7 +158,7 @@ pub struct Op {
     pub process: u64,
     pub f: String,
     pub argument: Value,
-    /// What was answered; of an `info` nothing.
+    /// `None` for an indeterminate operation.
     pub answer: Option<Value>,
 }
 
@@ -177,7 +177,8 @@ pub fn ops(history: &History) -> Vec<Op> {
         .collect()
 }
 
-/// Whether some order of some of `left` is possible from `state` and keeps the order of `before`.
+/// Returns whether some order of `left` that respects `before` is possible from `state`. Indeterminate
+/// operations are optional.
 fn possible(plain: &Plain, state: &State, left: &[Op], before: &dyn Fn(&Op, &Op) -> bool) -> bool {
     if left.iter().all(|op| op.answer.is_none()) {
         return true;
@@ -201,7 +202,7 @@ fn possible(plain: &Plain, state: &State, left: &[Op], before: &dyn Fn(&Op, &Op)
     })
 }
 
-/// A list of what a bag holds is the same in any order.
+/// Compares results, ignoring the order of elements in a read.
 fn alike(f: &str, answer: &Value, truth: &Value) -> bool {
     let bag = |value: &Value| {
         value.as_list().map(|list| {
@@ -213,17 +214,17 @@ fn alike(f: &str, answer: &Value, truth: &Value) -> bool {
     answer == truth || f == "read" && answer.as_list().is_some() && bag(answer) == bag(truth)
 }
 
-/// Whether the history is linearizable.
+/// Decides linearizability by brute force.
 pub fn linearizable(plain: &Plain, history: &History) -> bool {
     let ops = ops(history);
     let before = |one: &Op, other: &Op| one.ret.is_some_and(|ret| ret < other.call);
     (plain.initial)().iter().any(|state| possible(plain, state, &ops, &before))
 }
 
-/// Whether the history is sequentially consistent: what a process did keeps its order.
+/// Decides sequential consistency by brute force.
 pub fn sequential(plain: &Plain, history: &History) -> bool {
     let ops = ops(history);
-    // An operation that may not have happened keeps nobody waiting; it is its process' last anyway.
+    // An indeterminate operation is the last of its process, so it precedes nothing.
     let before =
         |one: &Op, other: &Op| one.answer.is_some() && one.process == other.process && one.call < other.call;
     (plain.initial)().iter().any(|state| possible(plain, state, &ops, &before))
@@ -241,7 +242,7 @@ fn agrees(plain: &Plain) {
         let result = checker.check(&history, &Budget::default());
         let expected = match (&result.verdict, truth) {
             (Verdict::Unknown, _) => {
-                let nothing = ["nothing was observed", "no client operation was answered"];
+                let nothing = ["nothing was observed", "no client operation completed"];
                 let nothing = nothing.iter().any(|reason| result.reason.starts_with(reason));
                 assert!(nothing && truth, "{}\n{}", result.reason, lines(&history));
                 Verdict::Unknown
@@ -260,11 +261,11 @@ fn agrees(plain: &Plain) {
         }
     }
     println!("{}: valid, unknown, invalid: {tally:?}", plain.model);
-    // The comparison is worth nothing if one verdict hardly occurs.
+    // The comparison is meaningful only if both verdicts are common.
     assert!(tally[0] > cases as usize / 10 && tally[2] > cases as usize / 50, "{tally:?}");
 }
 
-/// The history with every value as that of one key.
+/// Wraps every value as `["key", value]`.
 fn with_key(history: &History) -> History {
     let events = history.events().map(|event| {
         let mut event = event.to_event();

@@ -1,4 +1,4 @@
-//! One lie in a large true history: it is found, and the evidence is about it.
+//! Injects one stale read into a large valid history and checks the verdict and evidence.
 
 use checkers::linearizability::{Answer, Linearizability, check_operations, fails_from};
 use checkers::model::Model;
@@ -19,7 +19,7 @@ fn is_valid<M: Model + Clone>(model: M, history: &History) {
     }
 }
 
-/// The lie is found, and the window of each object's evidence fails by itself.
+/// Asserts that the mutation is found and that each reported window fails on its own.
 fn is_refuted<M: Model + Clone>(model: M, history: &History, mutation: usize) {
     let checker = Linearizability::new(model.clone());
     let result = checker.check(history, &budget());
@@ -49,7 +49,7 @@ fn is_refuted<M: Model + Clone>(model: M, history: &History, mutation: usize) {
 }
 
 #[test]
-fn a_stale_read_in_one_register_is_found() {
+fn finds_stale_read_in_one_register() {
     for (info, seed) in [(0, 1), (0, 2), (1, 3), (5, 4)] {
         let history = simulate(Plan { info, seed, ..Plan::register(10_000) });
         is_valid(Register, &history);
@@ -59,7 +59,7 @@ fn a_stale_read_in_one_register_is_found() {
 }
 
 #[test]
-fn a_stale_read_among_ten_keys_is_found() {
+fn finds_stale_read_among_ten_keys() {
     for (cas, info, clients) in [(false, 0, 10), (true, 1, 10), (false, 5, 25)] {
         let history = simulate(Plan { keys: 10, cas, info, clients, ..Plan::register(20_000) });
         is_valid(PerKey::new(CasRegister::default()), &history);
@@ -69,7 +69,7 @@ fn a_stale_read_among_ten_keys_is_found() {
 }
 
 #[test]
-fn with_many_clients_the_lie_is_found_even_where_the_states_are_too_many_to_tell() {
+fn locates_stale_read_with_fifty_clients() {
     let history = simulate(Plan { clients: 50, ..Plan::register(600) });
     is_valid(Register, &history);
     let (corrupted, mutation) = make_stale(&history, 90);
@@ -80,7 +80,7 @@ fn with_many_clients_the_lie_is_found_even_where_the_states_are_too_many_to_tell
 }
 
 #[test]
-fn repeated_values_are_valid_where_they_are() {
+fn correct_history_with_repeated_values_is_valid() {
     for seed in 0..20 {
         let history = simulate(Plan { values: 3, cas: true, info: 3, seed, ..Plan::register(2_000) });
         is_valid(CasRegister::default(), &history);
@@ -88,7 +88,7 @@ fn repeated_values_are_valid_where_they_are() {
 }
 
 #[test]
-fn an_answer_does_not_depend_on_threads() {
+fn result_is_independent_of_thread_count() {
     let history = simulate(Plan { keys: 10, clients: 20, info: 2, ..Plan::register(20_000) });
     let (corrupted, _) = make_stale(&history, 70);
     let check = |threads, max_steps| {
@@ -102,7 +102,7 @@ fn an_answer_does_not_depend_on_threads() {
 }
 
 #[test]
-fn a_full_cache_changes_the_way_and_not_the_answer() {
+fn full_cache_does_not_change_verdict() {
     let history = simulate(Plan { clients: 8, ..Plan::register(5_000) });
     let (corrupted, mutation) = make_stale(&history, 60);
     let budget = Budget { max_bytes: 100_000, ..budget() };
@@ -114,7 +114,7 @@ fn a_full_cache_changes_the_way_and_not_the_answer() {
 }
 
 #[test]
-fn who_is_told_to_stop_says_so() {
+fn cancelled_search_reports_reason() {
     let history = simulate(Plan::register(50_000));
     let stop = || Some("time limit of 1 s".to_owned());
     let budget = Budget { stop: Some(&stop), ..Budget::default() };
@@ -124,9 +124,9 @@ fn who_is_told_to_stop_says_so() {
 }
 
 #[test]
-fn who_is_told_to_stop_explains_less_and_says_the_same() {
+fn cancelled_explanation_keeps_verdict() {
     let (corrupted, _) = make_stale(&simulate(Plan::register(200)), 80);
-    // The search is over before it asks for the first time.
+    // The search finishes before its first poll.
     let stop = || Some("time limit of 1 s".to_owned());
     let stopped = Budget { stop: Some(&stop), ..budget() };
     for (budget, explained) in [(budget(), true), (stopped, false)] {
@@ -134,12 +134,12 @@ fn who_is_told_to_stop_explains_less_and_says_the_same() {
         assert_eq!(result.verdict, Verdict::Invalid, "{}", result.reason);
         let Evidence::Linearizability(evidence) = &result.evidence[0] else { panic!("{result:?}") };
         assert_eq!(!evidence.window_start_states.is_empty(), explained, "{}", evidence.sentence);
-        assert!(!evidence.window.is_empty(), "without a proof, the operations around the break are shown");
+        assert!(!evidence.window.is_empty(), "expected the operations near the violation");
     }
 }
 
 #[test]
-fn zones_do_not_depend_on_threads_or_on_what_values_are() {
+fn zones_result_is_independent_of_threads_and_value_types() {
     let history = simulate(Plan { keys: 10, clients: 20, info: 2, cas: true, ..Plan::register(60_000) });
     let (corrupted, _) = make_stale(&history, 70);
     let check = |history: &History, threads| {
@@ -148,7 +148,7 @@ fn zones_do_not_depend_on_threads_or_on_what_values_are() {
     };
     assert_eq!(check(&corrupted, 1), check(&corrupted, 3));
     assert_eq!(check(&history, 3).verdict, Verdict::Valid);
-    // Values that are text have names only within one part of the history.
+    // IDs of string values are local to one decoding thread.
     let texts: Vec<_> = corrupted
         .events()
         .map(|event| {
@@ -163,7 +163,7 @@ fn zones_do_not_depend_on_threads_or_on_what_values_are() {
     assert_eq!(result.evidence[0].positions(), check(&corrupted, 1).evidence[0].positions());
 }
 
-/// The same with text for numbers.
+/// Replaces integers with strings.
 fn stringify(value: &checkers::Value) -> checkers::Value {
     use checkers::Value;
     match value {

@@ -1,4 +1,4 @@
-//! Where nothing was observed, no checker says `valid`; and what is not recorded is not assumed.
+//! Checkers must not report `valid` without observations or assume facts that were not recorded.
 
 use checkers::history::{HistoryBuilder, Rules};
 use checkers::stats::Stats;
@@ -6,7 +6,7 @@ use checkers::transactions::history::Holds;
 use checkers::transactions::{Isolation, Level, ListAppend, Promise, RwRegister};
 use checkers::{Budget, Checker, Event, EventType, History, Process, Value, Verdict, registry};
 
-/// Every event is one ns before the one before it, as other people's may be.
+/// Builds a history with decreasing timestamps, which imported histories can have.
 fn history(events: &[(u64, EventType, &str, &str)]) -> History {
     let mut builder = HistoryBuilder::new(Rules::LENIENT);
     for (at, (process, event_type, f, value)) in events.iter().enumerate() {
@@ -17,7 +17,7 @@ fn history(events: &[(u64, EventType, &str, &str)]) -> History {
     builder.finish()
 }
 
-/// Two transactions one after the other that only write; and one that reads and was never answered.
+/// Returns two sequential write-only transactions and a read that never completes.
 fn only_writes(f: &str) -> History {
     use EventType::{Invoke, Ok};
     let write = |n: u64| format!(r#"[["{f}", "x", {n}]]"#);
@@ -31,7 +31,7 @@ fn only_writes(f: &str) -> History {
 }
 
 #[test]
-fn transactions_that_only_write_show_nothing_of_any_level() {
+fn write_only_transactions_are_unknown() {
     for (f, holds) in [("append", Holds::Lists), ("w", Holds::Registers)] {
         for level in Level::all() {
             let result = Isolation::new(level, holds).check(&only_writes(f), &Budget::default());
@@ -44,10 +44,9 @@ fn transactions_that_only_write_show_nothing_of_any_level() {
     assert_eq!(registers.verdict, Verdict::Unknown, "{}", registers.reason);
 }
 
-/// In an excerpt without invocations the place of an event is not when its operation ran: both a read
-/// before its write and a read after it may have overlapped the write.
+/// Without invocations, a read may have overlapped a write regardless of their order in the history.
 #[test]
-fn completions_alone_do_not_say_what_came_first() {
+fn completions_without_invocations_are_unknown() {
     use EventType::Ok;
     let read_first = history(&[(0, Ok, "read", "1"), (1, Ok, "write", "1")]);
     let write_first = history(&[(1, Ok, "write", "1"), (0, Ok, "read", "1"), (1, Ok, "write", "2")]);
@@ -69,15 +68,15 @@ fn completions_alone_do_not_say_what_came_first() {
 }
 
 #[test]
-fn time_that_runs_backwards_is_no_duration() {
+fn decreasing_time_gives_zero_duration() {
     use EventType::{Invoke, Ok};
     let stats = Stats::of(&history(&[(0, Invoke, "read", "null"), (0, Ok, "read", "1")]));
     assert_eq!(stats.duration_ms, 0.0);
 }
 
-/// Process 0's second transaction was never answered, but somebody saw it: it came after the first one.
+/// Process 0's second transaction is indeterminate but was observed, so it must follow the first.
 #[test]
-fn an_unanswered_transaction_that_was_seen_follows_its_process() {
+fn observed_indeterminate_transaction_keeps_process_order() {
     use EventType::{Info, Invoke, Ok};
     let list_append = history(&[
         (2, Invoke, "txn", r#"[["append", "y", 1], ["r", "x", null]]"#),

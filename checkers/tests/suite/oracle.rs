@@ -1,5 +1,5 @@
-//! The checker against a brute force that is too simple to be wrong: all orders, all subsets of
-//! the operations that may not have happened.
+//! Compares the register checkers with a brute-force search over all orders and all subsets of
+//! indeterminate operations.
 
 use checkers::linearizability::{Answer, check_operations, fails_from};
 use checkers::model::Model;
@@ -22,7 +22,7 @@ struct Op {
     result: Value,
 }
 
-/// Whether some order of some of `left` is possible from `state` and keeps real time.
+/// Returns whether `left` is linearizable from `state`.
 fn possible(state: &Value, left: &[Op]) -> bool {
     if left.iter().all(|op| op.status == OpStatus::Info) {
         return true;
@@ -47,7 +47,7 @@ fn possible(state: &Value, left: &[Op]) -> bool {
     })
 }
 
-/// The operations that count, of one key or of all.
+/// Returns the relevant operations on `key`, or on the only register.
 fn ops(history: &History, key: Option<&Value>, failed_cas: FailedCas) -> Vec<Op> {
     let inner = |value: &Value| match (key, value.as_pair()) {
         (Some(_), Some((_, inner))) => inner.clone(),
@@ -69,16 +69,16 @@ fn ops(history: &History, key: Option<&Value>, failed_cas: FailedCas) -> Vec<Op>
         .collect()
 }
 
-/// What small histories are made of.
+/// Parameters for generating histories.
 #[derive(Clone, Copy)]
 struct Shape {
     cas: bool,
     keyed: bool,
-    /// Values are 0 to this; 0: each is used once, and reads choose among them.
+    /// The number of distinct values, or 0 for unique values.
     values: u64,
 }
 
-/// Where small histories get their choices from: numbers below a bound.
+/// A source of random choices.
 trait Choices {
     fn below(&mut self, n: u64) -> u64;
     fn percent(&mut self, share: u64) -> bool {
@@ -92,7 +92,7 @@ impl Choices for Random {
     }
 }
 
-/// Choices that proptest can shrink: a shorter tape with smaller numbers is a simpler history.
+/// Choices that proptest can shrink: fewer and smaller bytes give a simpler history.
 struct ByteChoices(std::vec::IntoIter<u8>);
 
 impl Choices for ByteChoices {
@@ -101,7 +101,7 @@ impl Choices for ByteChoices {
     }
 }
 
-/// A history of up to `most` operations, whose reads often, not always, make sense.
+/// Generates up to `most` operations whose reads are usually correct.
 fn small<R: Choices>(random: &mut R, shape: Shape, most: u64) -> History {
     let count = 1 + random.below(most);
     let mut events: Vec<Event> = Vec::new();
@@ -149,7 +149,7 @@ fn small<R: Choices>(random: &mut R, shape: Shape, most: u64) -> History {
                 0 => (EventType::Fail, false),
                 1..=2 => (EventType::Info, true),
                 3 if random.percent(40) => {
-                    // Never answered at all.
+                    // Record no completion.
                     free.push(next_process);
                     next_process += 1;
                     continue;
@@ -182,7 +182,7 @@ fn small<R: Choices>(random: &mut R, shape: Shape, most: u64) -> History {
     History::new(events).unwrap()
 }
 
-/// Compares one history; the number of verdicts of each kind.
+/// Compares the verdicts for one history and counts the result in `tally`.
 fn compare<M: Model<State = Value> + Clone>(
     model: M,
     history: &History,
@@ -241,7 +241,7 @@ fn compare<M: Model<State = Value> + Clone>(
     }
 }
 
-/// Everything up to the return of `blocked` is impossible, and everything before it is not.
+/// Asserts that the history first becomes invalid at the return of `blocked`.
 fn breaks_at(history: &History, key: Option<&Value>, failed_cas: FailedCas, blocked: usize) {
     let ret = history.partner(blocked).unwrap();
     let prefix = |end: usize| -> Vec<Op> {
@@ -260,7 +260,7 @@ fn breaks_at(history: &History, key: Option<&Value>, failed_cas: FailedCas, bloc
     assert!(!possible(&Value::Nil, &prefix(ret + 1)), "event {blocked} is possible\n{}", lines(history));
 }
 
-/// The brute force says of the window what the refutation says.
+/// Asserts by brute force that the window fails from each state.
 fn window_is_refuted<I: std::fmt::Debug, O: std::fmt::Debug>(
     states: &[Value],
     window: &[checkers::model::Call<I, O>],
@@ -268,7 +268,7 @@ fn window_is_refuted<I: std::fmt::Debug, O: std::fmt::Debug>(
     key: Option<&Value>,
     failed_cas: FailedCas,
 ) {
-    // Back from typed calls to operations, by the positions that name them.
+    // Map the typed calls back to operations by position.
     let all = ops(history, key, failed_cas);
     let mut chosen: Vec<Op> = Vec::new();
     for call in window {
@@ -293,7 +293,7 @@ fn agree<M: Model<State = Value> + Clone>(model: M, shapes: &[Shape], failed_cas
         compare(model.clone(), &history, shape.keyed, failed_cas, &mut tally);
     }
     println!("valid, unknown, invalid: {tally:?}");
-    // The comparison is worth nothing if one verdict hardly occurs.
+    // The comparison is meaningful only if both verdicts are common.
     assert!(tally[0] > cases as usize / 10 && tally[2] > cases as usize / 10, "{tally:?}");
 }
 
@@ -312,7 +312,7 @@ fn cas_registers_agree_with_brute_force() {
 }
 
 #[test]
-fn cas_registers_whose_failures_tell_agree_with_brute_force() {
+fn observing_failed_cas_agrees_with_brute_force() {
     let failed_cas = FailedCas::SawOtherValue;
     agree(CasRegister { failed_cas }, &shapes(true, false), failed_cas, 10_000);
 }
@@ -325,7 +325,7 @@ fn registers_per_key_agree_with_brute_force() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 4_000, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Other histories on every run, made smaller if they fail.
+    /// Generates new histories on every run and shrinks failures.
     #[test]
     fn any_small_history_agrees_with_brute_force(
         bytes in proptest::collection::vec(any::<u8>(), 0..80),

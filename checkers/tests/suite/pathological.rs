@@ -1,4 +1,4 @@
-//! Histories that once took minutes or all memory: each is answered within a budget that a small machine has.
+//! Pathological histories that must be checked within a small budget.
 
 use checkers::models::CasRegister;
 use checkers::transactions::{ClosedPredicate, ListAppend};
@@ -8,7 +8,7 @@ fn client(number: u64) -> Process {
     Process::client(number).expect("small")
 }
 
-/// One client after the other: `f` with a value, and its answer.
+/// Builds a sequential history from `(f, argument, result)` triples.
 fn one_by_one(operations: impl Iterator<Item = (&'static str, Value, Value)>) -> History {
     let events = operations.enumerate().flat_map(|(at, (f, asked, answered))| {
         let (process, time) = (client(at as u64), at as u64 * 2);
@@ -17,17 +17,16 @@ fn one_by_one(operations: impl Iterator<Item = (&'static str, Value, Value)>) ->
             Event::new(time + 1, process, EventType::Ok, f, answered),
         ]
     });
-    History::new(events).expect("by the rules")
+    History::new(events).expect("the history is well formed")
 }
 
 fn mop(f: &str, key: impl Into<Value>, value: Value) -> Value {
     Value::list([f.into(), key.into(), value])
 }
 
-/// Bursts of writes of few values, and quiet between them: nothing of a burst may be laid out in all its orders
-/// only to see where the history could be cut.
+/// Looking for a cut must not enumerate all orders of a burst of concurrent writes.
 #[test]
-fn bursts_are_not_taken_apart_to_cut_a_history() {
+fn write_bursts_take_few_steps() {
     let mut events = Vec::new();
     for burst in 0..3_000_u64 {
         for kind in [EventType::Invoke, EventType::Ok] {
@@ -41,16 +40,16 @@ fn bursts_are_not_taken_apart_to_cut_a_history() {
         events.push(Event::new(time, client(0), EventType::Invoke, "read", Value::Nil));
         events.push(Event::new(time + 1, client(0), EventType::Ok, "read", Value::Int((burst % 3) as i64)));
     }
-    let history = History::new(events).expect("by the rules");
+    let history = History::new(events).expect("the history is well formed");
     let result = Linearizability::new(CasRegister::default()).check(&history, &Budget::default());
     assert_eq!(result.verdict, Verdict::Valid, "{}", result.reason);
     let Some(Value::Int(steps)) = result.details.get("steps") else { panic!("{result:?}") };
     assert!(*steps < 1_000_000, "{steps}");
 }
 
-/// A transaction that appends, and looks, a hundred thousand times.
+/// One transaction alternates 100,000 appends with 100,000 reads.
 #[test]
-fn one_transaction_may_look_often_at_what_it_appended() {
+fn checks_transaction_with_many_reads_of_own_appends() {
     let mops = |seen: bool| {
         Value::list((0..200_000).map(|at| match at % 2 {
             0 => mop("append", 0, Value::Int(at)),
@@ -63,9 +62,9 @@ fn one_transaction_may_look_often_at_what_it_appended() {
     assert_eq!(result.verdict, Verdict::Invalid, "{}", result.reason);
 }
 
-/// Each of many reads of what was there at first comes before each of many writes.
+/// Every read of the initial state precedes every write.
 #[test]
-fn dependencies_of_everybody_on_everybody_are_counted_before_they_are_written_down() {
+fn quadratic_dependencies_hit_memory_budget() {
     let universe = checkers::object!({ "x": -1 });
     let init = std::iter::once(("init", universe.clone(), universe.clone()));
     let read = |found: Value| Value::list([Value::list(["rp".into(), "true".into(), found])]);

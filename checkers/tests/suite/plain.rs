@@ -1,26 +1,26 @@
-//! What the models should do, said once more and as plainly as possible, for a brute force: the
-//! whole object is a list of values, and an operation gives all ways in which it can go.
+//! Simple reference implementations of the models for brute-force checks. A state is a list of values,
+//! and an operation returns all its possible outcomes.
 
 use checkers::Value;
 
 use crate::simulate::Random;
 
-/// A state: what it means is the object's affair.
+/// Each reference model interprets the list in its own way.
 pub type State = Vec<Value>;
-/// A state after an operation, and what was answered.
+/// The new state and the result of an operation.
 pub type Outcome = (State, Value);
 
-/// An object.
+/// A reference implementation and an operation generator for one model.
 #[derive(Clone, Copy)]
 pub struct Plain {
     pub model: &'static str,
-    /// The states in which it can be at first.
+    /// Returns the possible initial states.
     pub initial: fn() -> Vec<State>,
-    /// An operation that makes some sense.
+    /// Generates a random operation.
     pub propose: fn(&mut Random) -> (&'static str, Value),
-    /// All ways in which an operation of a process can go.
+    /// Returns all outcomes for a state, process, function and argument.
     pub apply: fn(&State, u64, &str, &Value) -> Vec<Outcome>,
-    /// Functions whose answer a client may not have recorded.
+    /// Functions whose result may be left unrecorded.
     pub silent: &'static [&'static str],
 }
 
@@ -56,7 +56,7 @@ pub fn same(state: &State, answer: Value) -> Vec<Outcome> {
     vec![(state.clone(), answer)]
 }
 
-/// The numbers that a counter, a semaphore or a lock consists of.
+/// Returns an integer field of the state, or 0 if it is missing.
 pub fn number(state: &State, at: usize) -> i64 {
     state.get(at).and_then(Value::as_int).unwrap_or(0)
 }
@@ -128,7 +128,7 @@ pub const SEMAPHORE: Plain = Plain {
     silent: &[],
 };
 
-/// A mutex by another name; two permits can never be had.
+/// Equivalent to a mutex. Acquiring two permits always fails.
 pub const SEMAPHORE_1: Plain = Plain {
     model: "semaphore-1",
     apply: |state, _, f, argument| {
@@ -139,7 +139,8 @@ pub const SEMAPHORE_1: Plain = Plain {
     ..SEMAPHORE
 };
 
-/// A token nobody saw can be any; a range around those that are seen, and beyond the last, stands for all.
+/// An unobserved token can have any value. A finite range around the observed tokens represents them
+/// all.
 pub const FENCED_LOCK: Plain = Plain {
     model: "fenced-lock",
     initial: || vec![vec![int(-20), int(0)]],
@@ -205,7 +206,7 @@ pub const MULTISET: Plain = Plain {
             ("remove", None) => same(state, Value::Bool(false)),
             ("contains", at) => same(state, Value::Bool(at.is_some())),
             ("count", _) => same(state, Value::pair(argument.clone(), times as i64)),
-            // In another order than they are kept.
+            // Reverse the elements to test that their order is ignored.
             _ => same(state, Value::list(state.iter().rev().cloned())),
         }
     },
@@ -252,7 +253,7 @@ pub const UNORDERED_QUEUE: Plain = Plain {
     ..FIFO_QUEUE
 };
 
-/// Elements are [priority, name], with few priorities, or a priority that is its own name.
+/// Elements are `[priority, name]` pairs or bare priorities, from a small range.
 pub const PRIORITY_QUEUE: Plain = Plain {
     model: "priority-queue",
     initial: one_empty,
@@ -322,7 +323,7 @@ fn register_operation(random: &mut Random, value: Value, from: Value) -> (&'stat
     (f, Value::pair(random.below(2) as i64, argument))
 }
 
-/// Two registers; the state is what each holds.
+/// Two registers. The state lists their values.
 pub const REGISTERS: Plain = Plain {
     model: "per-key-cas-register",
     initial: || vec![vec![NIL, NIL]],
@@ -350,7 +351,7 @@ pub const REGISTERS: Plain = Plain {
     silent: &[],
 };
 
-/// The same with values that hardly ever repeat.
+/// Like [`REGISTERS`], with nearly unique values.
 pub const UNIQUE_REGISTERS: Plain = Plain {
     propose: |random| {
         let value = int(random.below(1 << 40) as i64);
@@ -359,7 +360,7 @@ pub const UNIQUE_REGISTERS: Plain = Plain {
     ..REGISTERS
 };
 
-/// One register, only read and written, with values that hardly ever repeat.
+/// One read-write register with nearly unique values.
 pub const UNIQUE_REGISTER: Plain = Plain {
     model: "register",
     initial: || vec![vec![NIL]],

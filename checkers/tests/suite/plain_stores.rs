@@ -1,4 +1,4 @@
-//! The stores among the plain doubles: several keys, whose state is a list of entries.
+//! Reference implementations of the multi-key stores. A state is a list of entries.
 
 use checkers::Value;
 
@@ -35,7 +35,7 @@ pub const KV: Plain = Plain {
         });
         let holds = |value: Option<Value>| {
             let others = state.iter().filter(|entry| entry.as_pair().unwrap().0 != key).cloned();
-            // Holding null is not being there.
+            // Null means absent.
             let value = value.filter(|value| !value.is_nil());
             sorted(others.chain(value.map(|value| Value::pair(key.clone(), value))).collect())
         };
@@ -151,8 +151,8 @@ fn field(value: &Value, name: &str) -> Option<Value> {
     entries.iter().find(|(key, _)| key.as_str() == Some(name)).map(|(_, value)| value.clone())
 }
 
-/// Keys a and b. The state is the revision, and `[key, value, created, modified, version]` for each
-/// key that is there.
+/// Keys a and b. The state is the revision followed by `[key, value, created, modified, version]` for
+/// each existing key.
 pub const VERSIONED_KV: Plain = Plain {
     model: "versioned-kv",
     initial: || (0..16).map(|revision| vec![int(revision)]).collect(),
@@ -184,7 +184,7 @@ pub const VERSIONED_KV: Plain = Plain {
                 };
                 let compare =
                     Value::list((0..random.below(3)).map(|_| condition(random)).collect::<Vec<_>>());
-                // No key is changed twice, which etcd refuses; one of them may be read before or after.
+                // etcd rejects a transaction that changes a key twice, but a key may also be read.
                 let act = |random: &mut Random, key: &str| match random.below(4) {
                     0 => Value::list(["get".into(), key.into()]),
                     1 => Value::list(["delete".into(), key.into()]),
@@ -291,7 +291,7 @@ pub const VERSIONED_KV: Plain = Plain {
         let revision = after[0].clone();
         let answer = match f {
             "get" => {
-                // Half of them say at which revision it was.
+                // Half of the gets report the store's revision.
                 let found = results.remove(0);
                 match &found {
                     Value::Map(entries) => {
@@ -319,7 +319,7 @@ pub const VERSIONED_KV: Plain = Plain {
     silent: &["put", "delete", "cas", "txn"],
 };
 
-/// A store as [`KV`], with words of which hardly ever two are the same and none begins another one.
+/// Like [`KV`], with nearly unique, prefix-free strings.
 pub const UNIQUE_KV: Plain = Plain {
     propose: |random| {
         let word = Value::from(format!("x{}y", random.below(1 << 40)));
@@ -334,7 +334,7 @@ pub const UNIQUE_KV: Plain = Plain {
     ..KV
 };
 
-/// The same without deletes, whose answers keep a search from knowing more.
+/// Like [`UNIQUE_KV`] without deletes, whose results disable some search hints.
 pub const UNIQUE_APPENDS: Plain = Plain {
     propose: |random| {
         let word = Value::from(format!("x{}y", random.below(1 << 40)));

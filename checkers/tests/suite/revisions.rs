@@ -1,4 +1,4 @@
-//! The replay by revisions: against brute force, against the general search, and on long histories.
+//! Tests the revision replay against brute force, against the general search, and on long histories.
 
 use checkers::linearizability::shrink;
 use checkers::models::VersionedKv;
@@ -21,7 +21,7 @@ fn padded(history: &History) -> History {
 }
 
 #[test]
-fn the_replay_agrees_with_brute_force() {
+fn replay_agrees_with_brute_force() {
     let mut replayed = [0; 3];
     for seed in 0..cases(3_000) {
         let history = small(&mut Random(seed), &VERSIONED_KV, 7);
@@ -34,7 +34,7 @@ fn the_replay_agrees_with_brute_force() {
 }
 
 #[test]
-fn the_replay_agrees_with_the_search_where_many_answers_are_missing() {
+fn replay_agrees_with_search_on_indeterminate_operations() {
     let mut replayed = [0; 3];
     for seed in 0..cases(1_000) {
         let mut random = Random(seed);

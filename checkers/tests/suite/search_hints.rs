@@ -1,4 +1,4 @@
-//! A model with a mistake in what it tells the search beforehand: nobody else is accused.
+//! Missing or wrong search hints must not hide a violation or invent one.
 
 use checkers::linearizability::{Answer, check_operations};
 use checkers::model::{Call, DecodeError, Decoded, Model, Recorded};
@@ -7,7 +7,7 @@ use checkers::{Budget, Checker, Linearizability, Value, Verdict};
 
 use crate::text::history;
 
-/// A register that claims its first state to be needed for ever.
+/// A register that wrongly claims that its initial state is always needed.
 #[derive(Debug)]
 struct WrongHint;
 
@@ -51,13 +51,14 @@ impl Model for WrongHint {
 }
 
 #[test]
-fn two_searches_that_disagree_accuse_nobody() {
+fn disagreeing_searches_are_unknown() {
     let history = history("0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :read nil\n0 :ok :read 1");
     let result = Linearizability::new(WrongHint).check(&history, &Budget::default());
     assert_eq!(result.verdict, Verdict::Unknown, "{}", result.reason);
     assert_eq!(
         result.reason,
-        "the two searches disagree; this is a bug of ours, please report it; 0 of 1 objects are linearizable"
+        "the searches with and without hints disagree; this is a bug in the model's hints or in the \
+         checker, please report it; 0 of 1 objects are linearizable"
     );
     let calls = Linearizability::new(WrongHint).objects(&history).unwrap().remove(0).calls;
     let answer = check_operations(&WrongHint, calls, &Budget::default());

@@ -4,7 +4,7 @@ use std::collections::BinaryHeap;
 
 use checkers::{Event, EventType, History, Process, Value};
 
-/// A small generator of numbers (SplitMix64): tests need the same histories on every machine.
+/// SplitMix64, which generates the same histories on every machine.
 pub struct Random(pub u64);
 
 impl Random {
@@ -23,17 +23,17 @@ impl Random {
     }
 }
 
-/// What to simulate.
+/// Parameters of a simulation.
 #[derive(Clone, Copy)]
 pub struct Plan {
     pub operations: usize,
     pub clients: u64,
-    /// 0: one register without a key.
+    /// The number of keys, or 0 for a single register without a key.
     pub keys: u64,
-    /// How many values there are; 0: each is written once.
+    /// The number of distinct values, or 0 for unique values.
     pub values: i64,
     pub cas: bool,
-    /// Percent of the changing operations that are never answered; half of them take effect.
+    /// The percentage of updates that are indeterminate. Half of them take effect.
     pub info: u64,
     pub seed: u64,
 }
@@ -63,7 +63,7 @@ struct Running {
     complete_at: u64,
 }
 
-/// Clients in a closed loop: think, invoke, take effect somewhere, complete.
+/// Simulates closed-loop clients. Each operation takes effect at a random time after its invocation.
 pub fn simulate(plan: Plan) -> History {
     let mut random = Random(plan.seed);
     let mut registers = vec![Value::Nil; plan.keys.max(1) as usize];
@@ -173,10 +173,10 @@ fn event(time: u64, process: u64, kind: EventType, f: &'static str, value: Value
     Event::new(time, Process::client(process).unwrap(), kind, f, value)
 }
 
-/// Makes one read near `share` percent of the history stale: it answers with a value that was
-/// certainly overwritten before it began. Returns its call position.
+/// Makes one read, about `share` percent into the history, return an overwritten value. Also returns the
+/// read's position.
 ///
-/// Needs unique values: only then is an overwritten value certainly gone.
+/// Values must be unique, or the overwritten value could be written again.
 pub fn make_stale(history: &History, share: usize) -> (History, usize) {
     let mut events = history.events().map(|event| event.to_event()).collect::<Vec<_>>();
     let key_of = |value: &Value| value.as_pair().map(|(key, _)| key.clone());
@@ -187,8 +187,7 @@ pub fn make_stale(history: &History, share: usize) -> (History, usize) {
             continue;
         };
         let key = key_of(&completion.value.to_value());
-        // Answered writes of the key that were over before the read began, the latest two with one
-        // wholly before the other.
+        // Find the key's last two non-overlapping writes that completed before the read.
         let same = |e: &Event| e.event_type == EventType::Ok && e.f == "write" && key_of(&e.value) == key;
         let recent = op.call.saturating_sub(20_000);
         let Some(last) = (recent..op.call).rev().find(|&at| same(&events[at])) else { continue };
@@ -201,5 +200,5 @@ pub fn make_stale(history: &History, share: usize) -> (History, usize) {
         };
         return (History::new(events).unwrap(), op.call);
     }
-    panic!("no read to spoil");
+    panic!("no read can be made stale");
 }

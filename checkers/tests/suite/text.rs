@@ -2,9 +2,9 @@
 
 use checkers::{Event, EventType, History, Process, Value};
 
-/// Reads lines such as `3 :ok :read 7` or `INFO  jepsen.util - 3\t:ok\t:cas\t[1 2]`. A value may
-/// be `nil`, a number, `[a b]` or, for a key, `k [a b]` written `[k [a b]]`. A process goes on
-/// under a new number after `:info`, as in Jepsen since 0.1; older logs reuse it.
+/// Parses lines such as `3 :ok :read 7` or `INFO  jepsen.util - 3\t:ok\t:cas\t[1 2]`. A value is `nil`,
+/// a number, `[a b]` or `[k [a b]]`. A process gets a new number after `:info`, as in Jepsen since 0.1;
+/// older logs reuse the number.
 pub fn history(text: &str) -> History {
     let mut events: Vec<Event> = Vec::new();
     let mut alias: Vec<u64> = (0..64).collect();
@@ -26,7 +26,7 @@ pub fn history(text: &str) -> History {
             other => panic!("no such type: {other}"),
         };
         if event_type == EventType::Invoke && outstanding[process] {
-            // Logged by a Jepsen that lost the completion: the process went on all the same.
+            // The log lacks a completion, but the process continued.
             alias[process] = next;
             next += 1;
         }
@@ -42,13 +42,13 @@ pub fn history(text: &str) -> History {
 }
 
 fn edn(text: &str) -> Value {
-    // `:timed-out` is what an `:info` answers.
+    // Keywords such as `:timed-out` are errors of an `:info`, not results.
     let json = if text.is_empty() || text.starts_with(':') { "null" } else { text };
     let json = json.replace("nil", "null").replace(' ', ",");
     serde_json::from_str(&json).unwrap_or_else(|error| panic!("{text}: {error}"))
 }
 
-/// The lines of a history, for a person.
+/// Formats a history for assertion messages.
 pub fn lines(history: &History) -> String {
     let mut out = Vec::new();
     for (index, event) in history.events().enumerate() {

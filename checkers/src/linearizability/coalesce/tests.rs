@@ -1,4 +1,4 @@
-//! The search takes the shorter way at the slightest occasion in unit tests, and is held against one that cannot.
+//! Unit tests use low thresholds so that the search coalesces often. A full sweep is the reference.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,7 +12,7 @@ use crate::value::Value;
 use crate::verdict::Verdict;
 use crate::{Event, EventType, History, Process};
 
-/// How often two sweeps met.
+/// The number of times that two sweeps coincided.
 pub(in crate::linearizability) static MET: AtomicUsize = AtomicUsize::new(0);
 
 struct Random(u64);
@@ -24,7 +24,7 @@ impl Random {
     }
 }
 
-/// A register used by a few clients, in which some reads are sometimes told an old value. New values are mostly new.
+/// Simulates a register with a few clients, mostly unique values and possibly one stale read.
 pub(in crate::linearizability) fn history(seed: u64, moments: u64) -> History {
     let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ 0x5eed);
     let clients = 2 + random.below(3);
@@ -79,7 +79,7 @@ pub(in crate::linearizability) fn history(seed: u64, moments: u64) -> History {
             Some((f, _, true, answer)) => events.push(Event::new(time, process, EventType::Ok, f, answer)),
         }
     }
-    // Whoever died asks no more.
+    // A process invokes nothing after an `info`.
     let mut dead = BTreeSet::new();
     events.retain(|event| {
         let alive = !dead.contains(&event.process.number());
@@ -92,7 +92,7 @@ pub(in crate::linearizability) fn history(seed: u64, moments: u64) -> History {
 }
 
 #[test]
-fn the_shorter_way_leads_to_the_same_place() {
+fn coalescing_agrees_with_full_sweep() {
     let cases = if std::env::var_os("STORMGLASS_NIGHTLY").is_some() { 200_000 } else { 5_000 };
     let mut tally = [0; 2];
     for seed in 0..cases {
@@ -112,7 +112,7 @@ fn the_shorter_way_leads_to_the_same_place() {
         if !slow {
             continue;
         }
-        // That model knows of no conceivable states, so this is explained from the beginning.
+        // `CasRegister` has no placeholder state, so this search does not coalesce.
         let Answer::NotLinearizable(refutation) = check_operations(&model, object.calls, &Budget::default())
         else {
             panic!("seed {seed}")

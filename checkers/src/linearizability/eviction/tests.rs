@@ -1,4 +1,4 @@
-//! The search forgets at the slightest occasion in unit tests, and is held against a sweep of the whole.
+//! Unit tests use low thresholds so that the search evicts often. A full sweep is the reference.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -8,7 +8,7 @@ use crate::model::{Call, Calls, Model};
 use crate::models::{QueueInput, QueueOutput, Stack};
 use crate::value::Value;
 
-/// How often a sweep caught up.
+/// The number of times that a sweep caught up.
 pub(super) static CAUGHT_UP: AtomicUsize = AtomicUsize::new(0);
 
 struct Random(u64);
@@ -20,8 +20,7 @@ impl Random {
     }
 }
 
-/// A stack of few different values used by a few clients; some pops are told of what is not on top, and some operations
-/// are never answered.
+/// Simulates a stack with a few clients, some indeterminate operations and possibly one wrong pop.
 fn calls(seed: u64) -> Calls<Stack> {
     let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ 0x57ac);
     let clients = 2 + random.below(3) as usize;
@@ -66,7 +65,7 @@ fn calls(seed: u64) -> Calls<Stack> {
             }
         }
     }
-    // Nobody was told of what was not answered.
+    // An operation that never returned has no output.
     for call in &mut calls {
         if call.ret.is_none() {
             call.output = None;
@@ -76,7 +75,7 @@ fn calls(seed: u64) -> Calls<Stack> {
 }
 
 #[test]
-fn what_is_forgotten_was_not_needed() {
+fn eviction_agrees_with_full_sweep() {
     let cases = if std::env::var_os("STORMGLASS_NIGHTLY").is_some() { 20_000 } else { 2_000 };
     let mut tally = [0; 2];
     for seed in 0..cases {

@@ -9,15 +9,15 @@ use crate::model::Model;
 use crate::models::CasRegister;
 use crate::verdict::Verdict;
 
-/// How often a history was cut.
+/// The number of successful cuts.
 pub(super) static CUT: AtomicUsize = AtomicUsize::new(0);
 
 #[test]
-fn parts_decide_as_the_whole_does_on_any_number_of_threads() {
+fn parts_agree_with_full_sweep_for_any_thread_count() {
     let cases = if std::env::var_os("STORMGLASS_NIGHTLY").is_some() { 100_000 } else { 3_000 };
     let mut tally = [0; 2];
     for seed in 1_000_000..1_000_000 + cases {
-        // Long enough for some parts, and as each case needs threads of its own, for two of those.
+        // Every history has several parts. Every 64th is long enough to use threads.
         let history = history(seed, 300 + 7_700 * u64::from(seed % 64 == 0));
         let model = CasRegister::default();
         let checker = Linearizability::new(model).general_only();

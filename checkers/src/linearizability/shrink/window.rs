@@ -1,10 +1,11 @@
-//! The operations that a counterexample is chosen from, and which of them a set of answers depends on.
+//! Selects the candidate operations for a counterexample and tracks their dependencies.
 //!
 //! Two rules leave operations out. Both keep a linearizable history linearizable, so a part that fails
 //! proves that the whole fails.
 //!
 //! - A window may begin at a completed write that replaces the whole state. Operations that ended before
-//!   it are left out, and answers that overlap it are forgotten. An execution from that write on is unchanged.
+//!   it are removed, and those that overlap it lose their results. The execution from that write on is
+//!   unchanged.
 //! - An operation is left out if no kept operation found or touched one of its values. Every kept read still
 //!   has the write that it saw, and a collection only loses elements together with all operations on them.
 
@@ -15,17 +16,17 @@ use crate::hash::FastHash;
 use crate::history::{History, OpStatus, Operation};
 use crate::model::{Footprint, Item};
 
-/// Operations are named by the positions of their invocations.
+/// Operations are identified by invocation position.
 pub(super) struct Window<'h> {
     history: &'h History,
     checker: &'h dyn Checker,
-    /// The operations whose answers may be used, sorted.
+    /// The operations whose results may be used, sorted.
     pub(super) answered: Vec<usize>,
     /// The operations that may change the object.
     changes: Vec<usize>,
     /// Those changes by the items that they affect; `None` if some operation has no footprint.
     by_item: Option<HashMap<Item, Vec<usize>, FastHash>>,
-    /// The changes whose items are unknown, such as an unanswered dequeue.
+    /// The changes whose items are unknown, such as an indeterminate dequeue.
     untargeted: Vec<usize>,
 }
 
@@ -71,7 +72,7 @@ impl<'h> Window<'h> {
         self.changes.push(call);
         match (self.footprint(call), &mut self.by_item) {
             (Some(footprint), _) if footprint.written.is_empty() && footprint.touched.is_empty() => {
-                // One that only finds a value, as a cas from 1 to 1 does, changes nothing.
+                // An operation that only observes a value, such as a cas from 1 to 1, changes nothing.
                 self.untargeted.extend(footprint.found.is_empty().then_some(call));
             }
             (Some(footprint), Some(by_item)) => {
@@ -87,7 +88,7 @@ impl<'h> Window<'h> {
         self.checker.footprint(&operation_at(self.history, call))
     }
 
-    /// The operations that must stay, without their answers, beside the answers of `needed`.
+    /// Returns the operations that must be kept as indeterminate alongside `needed`.
     pub(super) fn open_for(&self, needed: &[usize]) -> Vec<usize> {
         let end = needed.iter().filter_map(|call| self.history.partner(*call)).max().unwrap_or(0);
         let mut open = self.related(needed, end).unwrap_or_else(|| self.changes.clone());
@@ -122,7 +123,7 @@ impl<'h> Window<'h> {
     }
 }
 
-/// The positions of an invocation and of its answer; `usize::MAX` without one.
+/// The positions of an invocation and its completion. `ret` is `usize::MAX` if indeterminate.
 #[derive(Clone, Copy)]
 pub(super) struct Span {
     pub(super) call: usize,

@@ -1,53 +1,51 @@
-//! A queue without order: a multiset whose elements are all different. `dequeue` answers any element
-//! that is there, or that there is none.
+//! An unordered queue with unique elements. `dequeue` returns any element or reports that the queue is
+//! empty.
 //!
-//! An element is there from its enqueue to its dequeue. Whatever is not dequeued before it is
-//! enqueued, nor twice, has two such moments; the elements do not depend on each other; so all that
-//! can fail is an answer "empty". Between the return of its enqueue and the invocation of its dequeue
-//! an element is there *certainly*. A dequeue can have found the queue empty if and only if at some
-//! moment while it ran no element was there certainly: every element can be put outside of such
-//! moments at once, in at the return of its enqueue and out at the invocation of its dequeue. (The
-//! condition is VWit of Henzinger, Sezgin and Vafeiadis, "Aspect-oriented linearizability proofs",
-//! 2013.)
+//! Elements are independent. If none is dequeued twice or before it is enqueued, only an "empty" result
+//! can be wrong. An element is *definitely* present from the return of its enqueue to the invocation of
+//! its dequeue. An "empty" result is valid if and only if no element is definitely present at some
+//! instant during the call. All such instants can be satisfied together by linearizing each enqueue at
+//! its return and each dequeue at its invocation. (This is condition VWit of Henzinger, Sezgin and
+//! Vafeiadis, "Aspect-oriented linearizability proofs", 2013.)
 //!
-//! An enqueue without an answer whose element nobody got is left out. A dequeue without an answer may
-//! have taken any element that nobody got, or none.
+//! An indeterminate enqueue is dropped if no dequeue returned its element. An indeterminate dequeue may
+//! have removed any element that no other returned, or none.
 
 use super::id_table::{IdTable, in_order};
 use super::{Contradiction, NEVER, Sentence, Span, SpecialResult};
 
-/// How many operations of a chain a sentence names.
+/// The maximum number of operations listed in an explanation.
 const MAX_LISTED: usize = 8;
 
-/// What an operation on a queue does.
+/// The kind of a queue operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueueAction {
-    /// Puts the element in.
+    /// An enqueue of the element.
     Enqueue,
-    /// Answered with the element.
+    /// A dequeue that returned the element.
     Dequeue,
-    /// A dequeue that answered that there is nothing.
+    /// A dequeue that found the queue empty.
     Empty,
-    /// A dequeue without an answer.
+    /// An indeterminate dequeue.
     Unknown,
 }
 
-/// An operation on a queue. Elements are named by numbers: equal names mean equal elements.
+/// An operation on a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueOp {
-    /// When.
+    /// The invocation and completion positions.
     pub span: Span,
-    /// What.
+    /// The kind of operation.
     pub act: QueueAction,
-    /// Which element.
+    /// The element's ID. Equal elements have equal IDs.
     pub element: u64,
 }
 
-/// What became of an element.
+/// The operations on one element.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Element {
     pub(super) enqueue: Span,
-    /// All [`NEVER`] if nobody got it.
+    /// Both positions are [`NEVER`] if no dequeue returned the element.
     pub(super) dequeue: Span,
 }
 
@@ -56,16 +54,16 @@ impl Element {
         self.dequeue.ret != NEVER
     }
 
-    /// Enqueued for certain, and nobody got it.
+    /// Returns whether the element was definitely enqueued but never returned.
     pub(super) fn is_left(&self) -> bool {
         !self.was_dequeued() && self.enqueue.answered()
     }
 }
 
-/// Whether operations on one unordered queue are linearizable.
+/// Checks whether the operations on one unordered queue are linearizable.
 ///
-/// Not accepted: an element that is enqueued twice; answers "empty" where it depends on which
-/// elements were taken by dequeues without an answer.
+/// Declines if an element is enqueued twice, or if an "empty" result depends on which elements
+/// indeterminate dequeues removed.
 pub fn check(ops: &[QueueOp]) -> SpecialResult {
     match decide(ops) {
         Ok(()) => SpecialResult::Valid,
@@ -78,13 +76,13 @@ fn decide(ops: &[QueueOp]) -> Result<(), SpecialResult> {
     emptiness(ops, &elements, first_unknown(ops))
 }
 
-/// The first invocation of a dequeue without an answer, or [`NEVER`].
+/// Returns the first invocation of an indeterminate dequeue, or [`NEVER`].
 pub(super) fn first_unknown(ops: &[QueueOp]) -> u32 {
     let unknown = ops.iter().filter(|op| op.act == QueueAction::Unknown);
     unknown.map(|op| op.span.call).min().unwrap_or(NEVER)
 }
 
-/// All elements, unless one was got without having been enqueued, or twice.
+/// Pairs enqueues with dequeues. Fails if an element is dequeued twice or without an earlier enqueue.
 pub(super) fn elements(ops: &[QueueOp]) -> Result<Vec<Element>, SpecialResult> {
     let enqueues = || ops.iter().filter(|op| op.act == QueueAction::Enqueue);
     let mut ids = IdTable::of(enqueues().map(|op| op.element));
@@ -99,21 +97,21 @@ pub(super) fn elements(ops: &[QueueOp]) -> Result<Vec<Element>, SpecialResult> {
     for op in ops.iter().filter(|op| op.act == QueueAction::Dequeue && op.span.answered()) {
         let call = op.span.call;
         let Some(at) = ids.get(op.element) else {
-            let finding = Sentence::new("{} got an element that nothing had put in", &[call]);
+            let finding = Sentence::new("{} returned an element that was never enqueued", &[call]);
             return Err(SpecialResult::Invalid(Contradiction::new(finding, Vec::new())));
         };
         let element = &mut elements[at as usize];
         if element.was_dequeued() {
             let calls = [element.dequeue.call, call];
-            let finding = Sentence::new("{} and {} got the same element", &calls);
-            let step = Sentence::new("only {} put it in, once", &[element.enqueue.call]);
+            let finding = Sentence::new("{} and {} returned the same element", &calls);
+            let step = Sentence::new("it was enqueued only once, by {}", &[element.enqueue.call]);
             return Err(SpecialResult::Invalid(Contradiction::new(finding, vec![step])));
         }
         if op.span.precedes(element.enqueue) {
             let finding =
-                Sentence::new("{} got an element before {} put it in", &[call, element.enqueue.call]);
+                Sentence::new("{} returned an element before {} enqueued it", &[call, element.enqueue.call]);
             let step = Sentence::new(
-                "only {} put it in, and was invoked after {} had returned",
+                "only {} enqueued it, and was invoked after {} had returned",
                 &[element.enqueue.call, call],
             );
             return Err(SpecialResult::Invalid(Contradiction::new(finding, vec![step])));
@@ -123,8 +121,8 @@ pub(super) fn elements(ops: &[QueueOp]) -> Result<Vec<Element>, SpecialResult> {
     Ok(elements)
 }
 
-/// Whether every answer "empty" has a moment at which no element was there certainly. Elements that
-/// nobody got may have been taken from `unknown` on.
+/// Checks every "empty" result. Elements that were never returned may be gone from position `unknown`
+/// on.
 pub(super) fn emptiness(ops: &[QueueOp], elements: &[Element], unknown: u32) -> Result<(), SpecialResult> {
     let empties: Vec<Span> = ops
         .iter()
@@ -134,22 +132,20 @@ pub(super) fn emptiness(ops: &[QueueOp], elements: &[Element], unknown: u32) -> 
     if empties.is_empty() || covered(&empties, elements, NEVER).is_none() {
         return Ok(());
     }
-    // Even if each element that nobody got was taken as early as can be.
+    // Assume that every unreturned element was removed as early as possible.
     match covered(&empties, elements, unknown) {
         Some(empty) => Err(SpecialResult::Invalid(never_empty(empty, elements, unknown))),
-        None => Err(SpecialResult::NotMine(
-            "what unanswered dequeues took decides whether the queue was ever empty",
-        )),
+        None => Err(SpecialResult::NotMine("whether the queue was empty depends on indeterminate dequeues")),
     }
 }
 
-/// Since when and until when an element was there certainly.
+/// Returns the interval in which an element was definitely present.
 fn presence(element: &Element, unknown: u32) -> Option<(u32, u32)> {
     let until = if element.was_dequeued() { element.dequeue.call } else { unknown };
     (element.enqueue.ret < until).then_some((element.enqueue.ret, until))
 }
 
-/// An answer "empty" that ran wholly while some element was there.
+/// Finds an "empty" result during which the queue was never empty.
 fn covered(empties: &[Span], elements: &[Element], unknown: u32) -> Option<Span> {
     const ENTER: u32 = 0;
     const LEAVE: u32 = 1;
@@ -157,7 +153,7 @@ fn covered(empties: &[Span], elements: &[Element], unknown: u32) -> Option<Span>
     let mut marks = Vec::with_capacity(elements.len() * 2 + empties.len());
     for (from, until) in elements.iter().filter_map(|element| presence(element, unknown)) {
         marks.push((from, ENTER));
-        // What is never taken, or taken by one of many that have no answer, goes at no position.
+        // Unreturned elements share the position `unknown`, so they are counted separately below.
         if until != unknown {
             marks.push((until, LEAVE));
         }
@@ -167,7 +163,7 @@ fn covered(empties: &[Span], elements: &[Element], unknown: u32) -> Option<Span>
         marks.push((empty.ret, ANSWER + at as u32));
     }
     let mut present = 0_usize;
-    // Nothing was there before the first event.
+    // The queue starts empty.
     let mut last_empty = 0;
     let mut unknown_took = false;
     for (position, what) in in_order(marks) {
@@ -197,7 +193,7 @@ fn covered(empties: &[Span], elements: &[Element], unknown: u32) -> Option<Span>
     None
 }
 
-/// The elements of which one or another was there as long as `empty` ran.
+/// Builds a proof from a chain of elements whose presence covers all of `empty`.
 fn never_empty(empty: Span, elements: &[Element], unknown: u32) -> Contradiction {
     let mut stays: Vec<(u32, u32, &Element)> = elements
         .iter()
@@ -233,19 +229,19 @@ fn never_empty(empty: Span, elements: &[Element], unknown: u32) -> Contradiction
         let enqueued = element.enqueue.call;
         steps.push(if element.was_dequeued() {
             Sentence::new(
-                "the element of {} was in the queue until {} was invoked, at least",
+                "the element of {} was in the queue at least until {} was invoked",
                 &[enqueued, element.dequeue.call],
             )
         } else if unknown == NEVER {
-            Sentence::new("the element of {} was never taken out", &[enqueued])
+            Sentence::new("the element of {} was never dequeued", &[enqueued])
         } else {
             Sentence::new(
-                "the element of {} was in the queue until the first dequeue without an answer",
+                "the element of {} was in the queue until the first indeterminate dequeue",
                 &[enqueued],
             )
         });
     }
-    steps.push(Sentence::new("each was put in before the one before it was taken out", &[]));
-    let finding = "{} found the queue empty, but it never was while that ran";
+    steps.push(Sentence::new("each element was enqueued before the previous one was dequeued", &[]));
+    let finding = "{} found the queue empty, but it was never empty during that operation";
     Contradiction::new(Sentence::new(finding, &[empty.call]), steps)
 }

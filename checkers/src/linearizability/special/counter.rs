@@ -1,36 +1,36 @@
-//! A counter with increments of one size, which answer nothing, and reads. It begins at 0.
+//! A counter that starts at 0, with reads and with equal increments that return no value.
 //!
-//! A read of `k` increments stands where exactly `k` of them have taken effect. Reads sorted by what
-//! they read stand in this order, and leave *gaps* between different numbers: before the first, and
-//! so on, and behind the last. How many increments go into each gap but the last is given. An
-//! increment must be in a gap behind all reads that returned before it was invoked, and before all
-//! that were invoked after it had returned: a range of gaps. So this is a schedule of unit jobs with
-//! a release and a deadline each into slots of exact capacity, and the earliest deadline first is
-//! optimal. Increments that must come one before the other never need to be swapped: both ends of
-//! the range of the earlier one are no later, so if they stand the wrong way they can be exchanged.
+//! Sorting the reads by value gives their order and leaves a *gap* before each distinct value and after
+//! the last. The values fix the number of increments in every gap but the last. Each increment must
+//! follow the reads that returned before its invocation and precede those invoked after its return,
+//! which gives it a range of gaps.
 //!
-//! An increment without an answer may be left out, and has no deadline.
+//! This is scheduling of unit jobs with release times and deadlines into slots of exact capacity, for
+//! which earliest-deadline-first is optimal. Real-time order between increments adds no constraint: the
+//! earlier one's range starts and ends no later, so a misordered pair can be swapped.
+//!
+//! An indeterminate increment is optional and has no deadline.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::{Contradiction, NEVER, Sentence, Span, SpecialResult};
 
-/// How many operations of a list a sentence names.
+/// The maximum number of operations listed in an explanation.
 const MAX_LISTED: usize = 6;
 
-/// What was done to one counter.
+/// The operations on one counter.
 #[derive(Clone, Debug, Default)]
 pub struct Counter {
-    /// How much each increment adds; not 0.
+    /// The nonzero amount that each increment adds.
     pub by: i64,
-    /// Increments.
+    /// The completed and indeterminate increments.
     pub increments: Vec<Span>,
-    /// Answered reads.
+    /// The completed reads with their results.
     pub reads: Vec<(Span, i64)>,
 }
 
-/// Whether the operations are linearizable. Every counter of this kind is accepted.
+/// Checks whether the operations are linearizable. Declines only if `by` is 0.
 pub fn check(counter: &Counter) -> SpecialResult {
     match decide(counter) {
         Ok(()) => SpecialResult::Valid,
@@ -38,26 +38,27 @@ pub fn check(counter: &Counter) -> SpecialResult {
     }
 }
 
-/// Reads by the number of increments that they saw, and the gap before each.
+/// Reads grouped by the number of increments that they observed.
 struct Reads {
-    /// How many increments, ascending: the gap `i` is before reads of `counts[i]`.
+    /// The distinct counts, ascending. Gap `i` precedes the reads of `counts[i]`.
     counts: Vec<i64>,
-    /// In the order of returns: the return, and the largest index into `counts` up to there.
+    /// Sorted return positions, each with the largest index into `counts` so far.
     by_return: Vec<(u32, usize)>,
-    /// In the order of invocations: the invocation, and the smallest index from there.
+    /// Sorted invocation positions, each with the smallest index from there on.
     by_call: Vec<(u32, usize)>,
 }
 
 fn decide(counter: &Counter) -> Result<(), SpecialResult> {
     if counter.by == 0 {
-        return Err(SpecialResult::NotMine("increments of nothing"));
+        return Err(SpecialResult::NotMine("the increment is zero"));
     }
     let mut reads = Vec::with_capacity(counter.reads.len());
     for &(span, value) in &counter.reads {
         let count =
             value.checked_div(counter.by).filter(|n| *n >= 0 && value.checked_rem(counter.by) == Some(0));
         let Some(count) = count else {
-            let finding = Sentence::new("{} read what no number of increments adds up to", &[span.call]);
+            let finding =
+                Sentence::new("{} read a value that no number of increments can produce", &[span.call]);
             return Err(SpecialResult::Invalid(Contradiction::new(finding, Vec::new())));
         };
         reads.push((count, span));
@@ -68,7 +69,7 @@ fn decide(counter: &Counter) -> Result<(), SpecialResult> {
         if let Some((_, last)) = last.filter(|(less, last)| *less < count && span.ret < last.call) {
             let finding = Sentence::new("{} read less than {} before it", &[last.call, span.call]);
             let step = Sentence::new(
-                "{} had returned before {} was invoked, and nothing counts down",
+                "{} had returned before {} was invoked, and the counter never decreases",
                 &[span.call, last.call],
             );
             return Err(SpecialResult::Invalid(Contradiction::new(finding, vec![step])));
@@ -98,7 +99,7 @@ impl Reads {
         Reads { counts, by_return, by_call }
     }
 
-    /// The first and the last gap in which an increment can be.
+    /// Returns the first and last gap that can hold an increment.
     fn range(&self, span: Span) -> (usize, usize) {
         let before = self.by_return.partition_point(|(ret, _)| *ret < span.call);
         let release = before.checked_sub(1).map_or(0, |at| self.by_return[at].1 + 1);
@@ -118,7 +119,7 @@ fn fill(counter: &Counter, reads: &Reads, sorted: &[(i64, Span)]) -> Result<(), 
     increments.sort_unstable();
     let mut open: BinaryHeap<Reverse<usize>> = BinaryHeap::new();
     let mut next = increments.into_iter().peekable();
-    // For each gap the latest deadline among what was put into it.
+    // The latest deadline among the increments assigned to each gap.
     let mut slack: Vec<usize> = Vec::with_capacity(reads.counts.len());
     let mut before = 0;
     for (gap, &count) in reads.counts.iter().enumerate() {
@@ -134,7 +135,7 @@ fn fill(counter: &Counter, reads: &Reads, sorted: &[(i64, Span)]) -> Result<(), 
         }
         slack.push(latest);
         if open.peek().is_some_and(|Reverse(deadline)| *deadline <= gap) {
-            // The last gap that had to take what could have waited until after this one.
+            // Find the last gap that took an increment with a deadline after this gap.
             let from = slack.iter().rposition(|deadline| *deadline > gap);
             return Err(SpecialResult::Invalid(too_many(
                 counter,
@@ -173,7 +174,7 @@ fn too_many(counter: &Counter, reads: &[(i64, Span)], from: Option<i64>, to: i64
         .filter(|span| first.is_none_or(|first| first.ret < span.call) && span.ret < second.call)
         .map(|span| span.call)
         .collect();
-    let what = format!("these {} increments ran wholly ", between.len());
+    let what = format!("these {} increments ran entirely ", between.len());
     let step = match first {
         Some(first) => Sentence::new(
             &format!("{what}after {{}} had returned and before {{}} was invoked: "),
@@ -183,6 +184,6 @@ fn too_many(counter: &Counter, reads: &[(i64, Span)], from: Option<i64>, to: i64
     };
     Contradiction::new(
         Sentence::new("{} read less than had been added", &[second.call]),
-        vec![step.list(&between, MAX_LISTED), Sentence::new("it does not count all of them", &[])],
+        vec![step.list(&between, MAX_LISTED), Sentence::new("the read does not include all of them", &[])],
     )
 }

@@ -1,7 +1,6 @@
-//! A lock whose `acquire` answers a fencing token: each token is greater than all before it.
+//! A lock whose `acquire` returns strictly increasing fencing tokens.
 //!
-//! The tokens give the order of the sections, so it is enough to see whether that order, each
-//! acquire followed by its release, keeps real time.
+//! The tokens order the critical sections, so it is enough to check that order against real time.
 
 use super::mutex::{MutexOp, Section, sections};
 use super::{Contradiction, Latest, Sentence, Span, SpecialResult};
@@ -9,15 +8,15 @@ use super::{Contradiction, Latest, Sentence, Span, SpecialResult};
 /// An operation on a fenced lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FencedLockOp {
-    /// When, who and what.
+    /// The underlying acquire or release.
     pub op: MutexOp,
-    /// Of an answered acquire: the token that it got.
+    /// The token that a completed acquire returned.
     pub token: i64,
 }
 
-/// Whether operations on one lock, in the order of their invocations, are linearizable.
+/// Checks whether the operations on one lock are linearizable. `ops` must be in invocation order.
 ///
-/// Not accepted: what [`mutex`](super::mutex::check) does not accept.
+/// Declines in the same cases as [`mutex::check`](super::mutex::check).
 pub fn check(ops: &[FencedLockOp]) -> SpecialResult {
     let mut sections = match sections(ops.iter().enumerate().map(|(at, op)| (at as u32, &op.op))) {
         Ok(sections) => sections,
@@ -34,10 +33,7 @@ pub fn check(ops: &[FencedLockOp]) -> SpecialResult {
         if first.release.is_none() {
             let finding =
                 Sentence::new("{} got the lock although {} had never released it", &[calls[1], calls[0]]);
-            let step = Sentence::new(
-                "the greater token of {} says that it came later than {}",
-                &[calls[1], calls[0]],
-            );
+            let step = Sentence::new("{} has the greater token, so it came after {}", &[calls[1], calls[0]]);
             return SpecialResult::Invalid(Contradiction::new(finding, vec![step]));
         }
     }
@@ -58,18 +54,15 @@ pub fn check(ops: &[FencedLockOp]) -> SpecialResult {
     SpecialResult::Valid
 }
 
-/// `later` is of the section that begins with `lower`, and was invoked after `early`, of that which begins
-/// with `acquire`, had returned.
+/// Explains that `early` returned before `later` was invoked, although its section (`acquire`) has a
+/// greater token than `later`'s section (`lower`).
 fn out_of_order(early: Span, acquire: Span, later: u32, lower: Span) -> Contradiction {
-    let mut steps =
-        vec![Sentence::new("the token of {} is greater than that of {}", &[acquire.call, lower.call])];
+    let mut steps = vec![Sentence::new("{} has a greater token than {}", &[acquire.call, lower.call])];
     if later != lower.call {
-        steps.push(Sentence::new("which its process gave back by {}", &[later]));
+        steps.push(Sentence::new("the smaller token was released by {}", &[later]));
     }
     steps.push(Sentence::new("but {} had returned before {} was invoked", &[early.call, later]));
-    let finding = Sentence::new(
-        "the tokens are not in the order in which they were given: {} and {}",
-        &[early.call, later],
-    );
+    let finding =
+        Sentence::new("the token order contradicts the real-time order of {} and {}", &[early.call, later]);
     Contradiction::new(finding, steps)
 }

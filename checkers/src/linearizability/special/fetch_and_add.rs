@@ -1,27 +1,26 @@
-//! A counter whose increments are of one size and answer what it counts after them; also with reads.
-//! It begins at 0.
+//! A counter that starts at 0, with reads and with equal increments that return the new value.
 //!
-//! The answers give the order. An increment without an answer may stand in a place that no answer
-//! names; what has a place behind must not have returned before it was invoked. Places further back
-//! ask for less, so the missing places, ascending, take the increments without an answer in the order
-//! of their invocations.
+//! The results determine the order. An indeterminate increment can fill a rank that no result claims,
+//! unless an operation of higher rank returned before it was invoked. Higher ranks are less constrained,
+//! so the missing ranks are filled in ascending order by the indeterminate increments in invocation
+//! order.
 
 use super::{Contradiction, Latest, NEVER, Sentence, Span, SpecialResult};
 
-/// What was done to one counter.
+/// The operations on one counter.
 #[derive(Clone, Debug, Default)]
 pub struct FetchAndAdd {
-    /// How much each increment adds; not 0.
+    /// The nonzero amount that each increment adds.
     pub by: i64,
-    /// Increments, with what they answered: the count after them.
+    /// The increments, each with the new value if it returned one.
     pub increments: Vec<(Span, Option<i64>)>,
-    /// Answered reads.
+    /// The completed reads with their results.
     pub reads: Vec<(Span, i64)>,
 }
 
-/// Whether the operations are linearizable.
+/// Checks whether the operations are linearizable.
 ///
-/// Not accepted: increments that returned without an answer.
+/// Declines if `by` is 0 or a completed increment has no result.
 pub fn check(counter: &FetchAndAdd) -> SpecialResult {
     match decide(counter) {
         Ok(()) => SpecialResult::Valid,
@@ -31,16 +30,17 @@ pub fn check(counter: &FetchAndAdd) -> SpecialResult {
 
 fn decide(counter: &FetchAndAdd) -> Result<(), SpecialResult> {
     if counter.by == 0 {
-        return Err(SpecialResult::NotMine("increments of nothing"));
+        return Err(SpecialResult::NotMine("the increment is zero"));
     }
     let rank = |span: Span, value: i64, least: i64| {
         let rank = value.checked_div(counter.by).filter(|_| value.checked_rem(counter.by) == Some(0));
         rank.filter(|rank| *rank >= least).ok_or_else(|| {
-            let finding = Sentence::new("{} answered what no number of increments adds up to", &[span.call]);
+            let finding =
+                Sentence::new("{} returned a value that no number of increments can produce", &[span.call]);
             SpecialResult::Invalid(Contradiction::new(finding, Vec::new()))
         })
     };
-    // Increments stand before the reads of their rank.
+    // An increment sorts before the reads of the same rank.
     let mut order: Vec<(i64, bool, Span)> =
         Vec::with_capacity(counter.increments.len() + counter.reads.len());
     let mut unanswered: Vec<u32> = Vec::new();
@@ -48,7 +48,7 @@ fn decide(counter: &FetchAndAdd) -> Result<(), SpecialResult> {
         match answer {
             Some(value) if span.answered() => order.push((rank(span, value, 1)?, false, span)),
             _ if span.answered() => {
-                return Err(SpecialResult::NotMine("an increment returned without an answer"));
+                return Err(SpecialResult::NotMine("a completed increment has no result"));
             }
             _ => unanswered.push(span.call),
         }
@@ -61,15 +61,15 @@ fn decide(counter: &FetchAndAdd) -> Result<(), SpecialResult> {
     let mut previous: Option<(i64, Span)> = None;
     for &(rank, reads, span) in &order {
         if let Err(later) = latest.append(span) {
-            let finding = Sentence::new("{} and {} answered in the wrong order", &[span.call, later]);
+            let finding = Sentence::new("{} and {} returned values in the wrong order", &[span.call, later]);
             let steps = vec![
-                Sentence::new("by its answer, {} came before {}", &[later, span.call]),
+                Sentence::new("according to the results, {} came before {}", &[later, span.call]),
                 Sentence::new("but {} had returned before {} was invoked", &[span.call, later]),
             ];
             return Err(SpecialResult::Invalid(Contradiction::new(finding, steps)));
         }
         if let Some((_, twin)) = previous.filter(|(same, _)| *same == rank && !reads) {
-            let finding = Sentence::new("{} and {} were told the same count", &[twin.call, span.call]);
+            let finding = Sentence::new("{} and {} returned the same count", &[twin.call, span.call]);
             return Err(SpecialResult::Invalid(Contradiction::new(finding, Vec::new())));
         }
         previous = Some((rank, span));
@@ -77,9 +77,9 @@ fn decide(counter: &FetchAndAdd) -> Result<(), SpecialResult> {
     missing(&order, unanswered)
 }
 
-/// Whether the increments without an answer can fill the places that no answer names.
+/// Checks that indeterminate increments can fill the unclaimed ranks.
 fn missing(order: &[(i64, bool, Span)], mut unanswered: Vec<u32>) -> Result<(), SpecialResult> {
-    // The first return from each place on.
+    // The earliest return in each suffix of the order.
     let mut first_ret = vec![Span { call: NEVER, ret: NEVER }; order.len() + 1];
     for (at, (_, _, span)) in order.iter().enumerate().rev() {
         first_ret[at] = if span.ret < first_ret[at + 1].ret { *span } else { first_ret[at + 1] };
@@ -88,15 +88,15 @@ fn missing(order: &[(i64, bool, Span)], mut unanswered: Vec<u32>) -> Result<(), 
     let mut spare = unanswered.into_iter();
     let mut filled = 0;
     for (at, (rank, reads, _)) in order.iter().enumerate() {
-        // A read needs its own rank filled, an increment fills it.
+        // A read needs its own rank to be filled, whereas an increment fills it.
         let up_to = if *reads { *rank } else { *rank - 1 };
         while filled < up_to {
             let by = first_ret[at];
             if spare.next().is_none_or(|invoked| by.ret < invoked) {
-                let finding = Sentence::new("{} counts an increment that there cannot have been", &[by.call]);
+                let finding = Sentence::new("{} counts an increment that cannot have happened", &[by.call]);
                 let step = Sentence::new(
-                    "too few increments without an answer had been invoked when it returned to explain the \
-                     numbers below it that nobody was told",
+                    "when it returned, too few indeterminate increments had been invoked to explain the \
+                     lower counts that no increment returned",
                     &[],
                 );
                 return Err(SpecialResult::Invalid(Contradiction::new(finding, vec![step])));

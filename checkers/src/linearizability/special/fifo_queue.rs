@@ -1,22 +1,28 @@
-//! A queue whose elements are all different: first in, first out.
+//! A FIFO queue with unique elements.
 //!
-//! Henzinger, Sezgin and Vafeiadis ("Aspect-oriented linearizability proofs", 2013) show that a
-//! complete history of such a queue is linearizable if and only if it has none of four patterns: an
-//! element is got that was not put in, or before it was; it is got twice; the queue is said to be
-//! empty while it certainly was not; and two elements come out in the wrong order: `x` was put in
-//! before `y`, and `y` was got before `x`, or `x` never was. The first three are those of the
-//! unordered queue (`bag.rs`). Here the fourth is found in one pass over the events: when the
-//! enqueue of `y` is invoked, the latest invocation of a dequeue among the elements whose enqueue
-//! has returned is known, and the dequeue of `y` must not have returned before it.
+//! Henzinger, Sezgin and Vafeiadis ("Aspect-oriented linearizability proofs", 2013) show that a complete
+//! history is linearizable if and only if it has none of these patterns:
 //!
-//! An enqueue without an answer whose element nobody got is left out. If somebody did, it has no
-//! return, and so comes before no other.
+//! 1. An element is dequeued without, or before, being enqueued.
 //!
-//! Dequeues without an answer may have taken elements that nobody got. Such an element `x` must have
-//! been taken by one that was invoked before the first return among the dequeues of elements put in
-//! after `x`: a deadline. Each takes one, an earlier one is never worse, so it suffices to compare
-//! the sorted deadlines with the sorted invocations. To have taken more can only help an answer
-//! "empty": where one could be explained by that alone, it is not decided here which was taken when.
+//! 2. An element is dequeued twice.
+//!
+//! 3. A dequeue reports "empty" while the queue is definitely not empty.
+//!
+//! 4. `x` is enqueued before `y`, but `y` is dequeued and `x` is dequeued later or never.
+//!
+//! `bag.rs` finds the first three. The fourth takes one pass: among the elements whose enqueue returned
+//! before `y`'s was invoked, track the latest dequeue invocation. The dequeue of `y` must not return
+//! before it.
+//!
+//! An indeterminate enqueue is dropped if its element is never dequeued. Otherwise it has no return and
+//! so precedes no other operation.
+//!
+//! An indeterminate dequeue may have removed an element `x` that no dequeue returned. It must be invoked
+//! before a deadline: the first return among the dequeues of elements enqueued after `x`. Each dequeue
+//! removes one element and an earlier one is never worse, so comparing sorted deadlines with sorted
+//! invocations is enough. Removing more elements can only help to explain an "empty" result; that case
+//! is left to the general search.
 
 use super::bag::{Element, elements, emptiness, first_unknown};
 use super::id_table::in_order;
@@ -27,13 +33,13 @@ pub use super::bag::{QueueAction, QueueOp};
 #[doc(hidden)]
 pub use crate::compat::models::fifo_queue::*;
 
-/// How many operations of a list a sentence names.
+/// The maximum number of operations listed in an explanation.
 const MAX_LISTED: usize = 8;
 
-/// Whether operations on one queue are linearizable.
+/// Checks whether the operations on one FIFO queue are linearizable.
 ///
-/// Not accepted: an element that is enqueued twice; answers "empty" where it depends on which
-/// elements were taken by dequeues without an answer.
+/// Declines if an element is enqueued twice, or if an "empty" result depends on which elements
+/// indeterminate dequeues removed.
 pub fn check(ops: &[QueueOp]) -> SpecialResult {
     match decide(ops) {
         Ok(()) => SpecialResult::Valid,
@@ -66,7 +72,7 @@ fn enqueues(elements: &[Element]) -> Vec<(u32, u32)> {
     in_order(marks)
 }
 
-/// Whether an element overtook another one; `left`: also one that nobody got.
+/// Checks that no element overtakes another. `left` includes elements that are never dequeued.
 fn overtaken(elements: &[Element], line: &[(u32, u32)], left: bool) -> Result<(), SpecialResult> {
     let mut last: Option<&Element> = None;
     for (_, mark) in line {
@@ -92,22 +98,22 @@ fn wrong_order(first: &Element, second: &Element) -> Contradiction {
     let finding = if first.was_dequeued() {
         steps.push(Sentence::new("{} had returned before {} was invoked", &[got, first.dequeue.call]));
         Sentence::new(
-            "{} got its element before {} got the one that was put in earlier",
+            "{} returned its element before {} returned one that was enqueued earlier",
             &[got, first.dequeue.call],
         )
     } else {
-        steps.push(Sentence::new("{} got the second element, and nobody ever got the first", &[got]));
+        steps.push(Sentence::new("{} returned the second element, and the first was never dequeued", &[got]));
         Sentence::new(
-            "{} passed over the element of {}, which was put in earlier and never taken out",
+            "{} skipped the element of {}, which was enqueued earlier and never dequeued",
             &[got, enqueued[0]],
         )
     };
     Contradiction::new(finding, steps)
 }
 
-/// Whether enough dequeues without an answer can have taken the elements that must be out of the way.
+/// Checks that there are enough indeterminate dequeues to remove the skipped elements in time.
 fn check_skipped(ops: &[QueueOp], elements: &[Element], line: &[(u32, u32)]) -> Result<(), SpecialResult> {
-    // The element whose dequeue returns first among those put in later.
+    // Among the elements enqueued later, the one whose dequeue returns first.
     let mut first: Option<&Element> = None;
     let mut deadlines: Vec<(u32, u32, u32)> = Vec::new();
     for (_, mark) in line.iter().rev() {
@@ -134,15 +140,15 @@ fn check_skipped(ops: &[QueueOp], elements: &[Element], line: &[(u32, u32)]) -> 
         let passed: Vec<u32> = deadlines[..=index].iter().map(|(_, enqueued, _)| *enqueued).collect();
         let before: Vec<u32> = spare.into_iter().filter(|invoked| invoked < deadline).collect();
         let finding =
-            "{} passed over elements that were put in earlier, and too few dequeues can have taken them";
+            "{} skipped elements that were enqueued earlier, and too few dequeues can have removed them";
         let mut steps = vec![
-            Sentence::new("nobody got the elements of these, and each was overtaken until then: ", &[])
+            Sentence::new("the elements of these operations were skipped and never returned: ", &[])
                 .list(&passed, MAX_LISTED),
         ];
         steps.push(if before.is_empty() {
-            Sentence::new("no dequeue without an answer was invoked before {} returned", &[*by])
+            Sentence::new("no indeterminate dequeue was invoked before {} returned", &[*by])
         } else {
-            Sentence::new("before {} returned, only these dequeues without an answer were invoked: ", &[*by])
+            Sentence::new("before {} returned, only these indeterminate dequeues were invoked: ", &[*by])
                 .list(&before, MAX_LISTED)
         });
         return Err(SpecialResult::Invalid(Contradiction::new(Sentence::new(finding, &[*by]), steps)));

@@ -1,6 +1,6 @@
-//! From the typed calls of the models to the columns of the special checkers.
+//! Converts the models' typed calls to the input of the [specialized checkers](crate::special).
 //!
-//! `None` means that something was called which the checker does not know; the search does.
+//! Each function returns `None` if the calls need the general search.
 
 use std::collections::HashMap;
 
@@ -24,17 +24,17 @@ use crate::models::{
 };
 use crate::value::Value;
 
-/// An answer with the name of whoever gave it.
+/// A result with the name of its algorithm.
 type Named = Option<(&'static str, SpecialResult)>;
 
-/// Names for values: equal names mean equal values.
+/// Assigns equal IDs to equal values.
 #[derive(Default)]
 struct Interner<'v>(HashMap<&'v Value, u64, FastHash>);
 
 impl<'v> Interner<'v> {
     fn id(&mut self, value: &'v Value) -> u64 {
         match value {
-            // Small integers name themselves, so that names stay close together.
+            // Small integers are their own IDs, which keeps the IDs dense.
             Value::Int(n) if (0..1 << 62).contains(n) => *n as u64,
             _ => {
                 let new = 1 << 62 | self.0.len() as u64;
@@ -53,7 +53,7 @@ fn process<I, O>(history: &History, call: &Call<I, O>) -> Option<u32> {
     history.get(call.call)?.process.number()
 }
 
-/// An operation that found what nobody wrote.
+/// Reports that `call` observed a value that was never written.
 pub(crate) fn unwritten_value<I, O>(call: &Call<I, O>) -> Named {
     let finding = Sentence::new("{} found a value that nothing had written", &[span(call)?.call]);
     Some(("values that nobody wrote", SpecialResult::Invalid(Contradiction::new(finding, Vec::new()))))
@@ -70,7 +70,7 @@ pub(crate) fn mutex(calls: &[Call<MutexInput, MutexDone>], history: &History) ->
 
 pub(crate) fn fenced_lock(calls: &[Call<FencedLockInput, FencedLockOutput>], history: &History) -> Named {
     let mut ops = Vec::with_capacity(calls.len());
-    // By process the token that it got last.
+    // The latest token of each process.
     let mut tokens: HashMap<u32, i64, FastHash> = HashMap::default();
     for call in calls {
         let (span, process) = (span(call)?, process(history, call)?);
@@ -81,7 +81,7 @@ pub(crate) fn fenced_lock(calls: &[Call<FencedLockInput, FencedLockOutput>], his
             }
             (FencedLockInput::Acquire, _) if span.answered() => return None,
             (FencedLockInput::Acquire, _) => 0,
-            // One that names another token than its own is for the search.
+            // Releasing another process's token needs the general search.
             (FencedLockInput::Release(named), _) => {
                 let own = tokens.remove(&process)?;
                 if named.is_some_and(|named| named != own) {

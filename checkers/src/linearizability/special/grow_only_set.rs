@@ -1,24 +1,24 @@
-//! A set with `add` and reads of everything in it, to which every element is added once.
+//! A grow-only set with unique adds and whole-set reads.
 //!
-//! Nothing is ever removed, so of two reads one contains the other. Sorted by inclusion they give the
-//! order: before each read the adds of what it has and those before it have not, and behind the last
-//! one the adds that nobody saw. What is left is to compare that order with real time.
+//! Nothing is removed, so the reads must be totally ordered by inclusion. Each add goes just before the
+//! first read that contains its element, or at the end if there is none. It remains to check this order
+//! against real time.
 //!
-//! An add without an answer whose element nobody saw is left out.
+//! An indeterminate add is dropped if no read contains its element.
 
 use std::collections::HashSet;
 
 use super::id_table::IdTable;
 use super::{Contradiction, NEVER, Sentence, Span, SpecialResult};
 
-/// What was done to one set.
+/// The operations on one grow-only set.
 #[derive(Clone, Debug, Default)]
 pub struct GrowOnlySet {
-    /// Adds, each with the name of its element.
+    /// The adds, each with its element's ID.
     pub adds: Vec<(Span, u64)>,
-    /// Answered reads, each with how many elements it returned.
+    /// The completed reads, each with the number of elements returned.
     pub reads: Vec<(Span, u32)>,
-    /// What the reads returned, one after the other.
+    /// The concatenated results of the reads.
     pub elements: Vec<u64>,
 }
 
@@ -43,9 +43,9 @@ impl Stage {
     }
 }
 
-/// Whether the operations are linearizable.
+/// Checks whether the operations are linearizable.
 ///
-/// Not accepted: an element that is added twice, or that a read returned twice.
+/// Declines if an element is added twice or appears twice in one read.
 pub fn check(set: &GrowOnlySet) -> SpecialResult {
     match decide(set) {
         Ok(()) => SpecialResult::Valid,
@@ -60,19 +60,19 @@ fn decide(set: &GrowOnlySet) -> Result<(), SpecialResult> {
             return Err(SpecialResult::NotMine("an element is added twice"));
         }
     }
-    // Each read as numbers of adds.
+    // Represent each read by the indices of the adds that it observed.
     let mut lists: Vec<(Span, Vec<u32>)> = Vec::with_capacity(set.reads.len());
     let mut rest = set.elements.iter();
     for (span, count) in &set.reads {
         let list: Option<Vec<u32>> = rest.by_ref().take(*count as usize).map(|&e| ids.get(e)).collect();
         let Some(list) = list else {
-            let finding = Sentence::new("{} returned an element that nothing had added", &[span.call]);
+            let finding = Sentence::new("{} returned an element that was never added", &[span.call]);
             return Err(SpecialResult::Invalid(Contradiction::new(finding, Vec::new())));
         };
         lists.push((*span, list));
     }
     lists.sort_by_key(|(span, list)| (list.len(), span.call));
-    // By add: the last read, counted from 1, in which it was seen, and the stage at which it appears.
+    // For each add: the last read that contained it (1-based), and its stage.
     let mut seen = vec![0_u32; set.adds.len()];
     let mut appears = vec![NEVER; set.adds.len()];
     let mut stages: Vec<Stage> = Vec::new();
@@ -136,7 +136,7 @@ fn incomparable(set: &GrowOnlySet, one: Span, lost: u32, other: Span, new: Optio
             &[other.call, add(new), one.call],
         ));
     }
-    steps.push(Sentence::new("nothing is ever removed, so whichever came later should have both", &[]));
+    steps.push(Sentence::new("elements are never removed, so the later read must contain both", &[]));
     Contradiction::new(Sentence::new("{} and {} contradict each other", &[one.call, other.call]), steps)
 }
 
@@ -145,7 +145,7 @@ fn out_of_order(early: Span, late: Span) -> Contradiction {
         Sentence::new("{} cannot be explained together with {}", &[early.call, late.call]),
         vec![
             Sentence::new(
-                "by what the reads returned, in which each contains the one before it, {} comes after {}",
+                "each read must contain the previous one, so {} comes after {}",
                 &[early.call, late.call],
             ),
             Sentence::new("but {} had returned before {} was invoked", &[early.call, late.call]),

@@ -1,22 +1,22 @@
-//! From the names of values to small numbers.
+//! Maps value IDs to array indices.
 
 use std::collections::HashMap;
 
 use crate::hash::FastHash;
 
-/// No number.
+/// Marks an empty entry.
 const NONE: u32 = u32::MAX;
 
-/// A number for each of some names. Names that are close together, as those of counted values are,
-/// need no hashing, and are found in memory where they were a moment ago.
+/// A map from IDs to indices. Dense IDs, such as those from a counter, use an array, which avoids
+/// hashing and has better locality.
 pub(super) enum IdTable {
-    /// The smallest name, and numbers by distance from it.
+    /// The smallest ID, and a table indexed by the offset from it.
     Dense(u64, Vec<u32>),
     Sparse(HashMap<u64, u32, FastHash>),
 }
 
 impl IdTable {
-    /// Room for these names.
+    /// Creates an empty table sized for these IDs.
     pub(super) fn of(ids: impl Iterator<Item = u64>) -> Self {
         let (mut least, mut most, mut count) = (u64::MAX, 0, 0);
         for id in ids {
@@ -34,7 +34,7 @@ impl IdTable {
         }
     }
 
-    /// Gives a number to one of the names that there is room for; false if it had one.
+    /// Inserts one of the IDs that the table was sized for. Returns false if it was already present.
     pub(super) fn add(&mut self, id: u64, number: u32) -> bool {
         match self {
             IdTable::Dense(least, table) => {
@@ -47,7 +47,6 @@ impl IdTable {
         }
     }
 
-    /// The number of a name, if it has one.
     pub(super) fn get(&self, id: u64) -> Option<u32> {
         match self {
             IdTable::Dense(least, table) => {
@@ -59,7 +58,7 @@ impl IdTable {
     }
 }
 
-/// What stands at some positions, in the order of the positions. No two are the same.
+/// Sorts `(position, payload)` pairs, in linear time if they are dense. Positions must be distinct.
 pub(super) fn in_order(mut marks: Vec<(u32, u32)>) -> Vec<(u32, u32)> {
     let least = marks.iter().map(|mark| mark.0).min().unwrap_or(0);
     let most = marks.iter().map(|mark| mark.0).max().unwrap_or(0);

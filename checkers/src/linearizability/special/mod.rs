@@ -1,22 +1,21 @@
-//! Near-linear checkers for the objects where that is possible, each sound and complete on what it
-//! accepts. What one does not accept, the general [search](super) judges.
+//! Near-linear linearizability checkers for special cases. Each is sound and complete on the input that
+//! it accepts, and leaves other input to the [general search](crate::linearizability).
 //!
-//! They take operations as plain columns of numbers, with values named by numbers, and need no
-//! search, so an invalid history costs what a valid one costs, and its evidence is two to a dozen
-//! operations with a sentence for each step of the argument.
+//! They take flat arrays of operations with integer IDs for values. They do not search, so invalid
+//! histories cost the same as valid ones. Their evidence is a step-by-step proof about two to a dozen
+//! operations.
 //!
 //! | file | object | accepted | cost |
 //! |---|---|---|---|
 //! | `register.rs` | register with read, write, cas | each value written once | n log n |
-//! | `register_order.rs` | the same: an order that explains everything; failed cas | | n log n |
-//! | `register_proof.rs` | the same: why there is none | | n |
-//! | `fifo_queue.rs` | FIFO queue, and `bag.rs` the unordered one | each element once | n |
+//! | `register_order.rs` | register: placement of failed cas | | n log n |
+//! | `register_proof.rs` | register: evidence | | n |
+//! | `fifo_queue.rs`, `bag.rs` | FIFO and unordered queues | unique elements | n |
 //! | `mutex.rs`, `fenced_lock.rs` | locks | processes release what they acquired | n log n |
 //! | `set.rs` | set with add, remove, contains | each element added, removed once | n |
-//! | `grow_only_set.rs` | set with add and reads of everything | each element added once | size |
+//! | `grow_only_set.rs` | set with add and whole-set reads | each element added once | size |
 //! | `counter.rs` | counter with inc and read | increments all of the same size | n log n |
-//! | `fetch_and_add.rs` | counter whose increments answer | the same | n log n |
-//! | `from_models.rs` | from the models' typed calls to these columns | | |
+//! | `fetch_and_add.rs` | counter whose increments return a value | equal increments | n log n |
 
 mod bag;
 pub mod counter;
@@ -37,11 +36,10 @@ pub use bag::check as check_bag;
 #[doc(hidden)]
 pub use crate::compat::models::special::*;
 
-/// The return of an operation that was never answered: it may take effect at any time, or never.
+/// The return position of an indeterminate operation, which may take effect at any time or never.
 pub const NEVER: u32 = u32::MAX;
 
-/// When an operation was invoked and when it was answered, as positions in the history. The first
-/// also names the operation: no two have the same.
+/// An operation's interval, as positions in the history. `call` is unique and identifies the operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
     /// Position of the invocation.
@@ -51,41 +49,41 @@ pub struct Span {
 }
 
 impl Span {
-    /// Whether the operation certainly happened.
+    /// Returns whether the operation completed.
     pub fn answered(self) -> bool {
         self.ret != NEVER
     }
 
-    /// Whether it was answered before the other was invoked.
+    /// Returns whether this operation completed before `other` was invoked.
     pub fn precedes(self, other: Span) -> bool {
         self.ret < other.call
     }
 }
 
-/// What a special checker answers.
+/// The result of a specialized checker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SpecialResult {
     /// The operations are linearizable.
     Valid,
-    /// They are not.
+    /// The operations are not linearizable.
     Invalid(Contradiction),
-    /// Not for this checker to say, and why.
+    /// The checker does not apply, for the given reason.
     NotMine(&'static str),
 }
 
-/// Why no order explains everything: a few operations, and an argument about them.
+/// A proof that operations are not linearizable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Contradiction {
-    /// The finding.
+    /// A summary of the violation.
     pub finding: Sentence,
-    /// The argument, a sentence per step.
+    /// The reasoning, one sentence per step.
     pub steps: Vec<Sentence>,
-    /// Positions of the invocations of all operations that the argument rests on, in order.
+    /// The sorted invocation positions of all operations in the proof.
     pub operations: Vec<u32>,
 }
 
 impl Contradiction {
-    /// The operations are those that the sentences name.
+    /// Collects `operations` from the sentences.
     pub(crate) fn new(finding: Sentence, steps: Vec<Sentence>) -> Self {
         let sentences = std::iter::once(&finding).chain(&steps);
         let mut operations: Vec<u32> = sentences.flat_map(Sentence::operations).collect();
@@ -95,11 +93,10 @@ impl Contradiction {
     }
 }
 
-/// A sentence about operations. Only whoever has the history can write their names in.
+/// A sentence with placeholders for operations, which are filled in later from the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sentence(Vec<Part>);
 
-/// A part of a [`Sentence`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
     Text(String),
@@ -107,7 +104,7 @@ enum Part {
 }
 
 impl Sentence {
-    /// The text with each `{}` replaced by the next of the operations.
+    /// Binds each `{}` in `template` to the next of `operations`.
     pub(crate) fn new(template: &str, operations: &[u32]) -> Self {
         let mut parts = Vec::new();
         let mut next = operations.iter();
@@ -124,7 +121,7 @@ impl Sentence {
         Sentence(parts)
     }
 
-    /// Names operations one after the other, the middle ones of many left out.
+    /// Appends a list of operations, eliding the middle if there are more than `most`.
     pub(super) fn list(mut self, operations: &[u32], most: usize) -> Self {
         let omitted = operations.len().saturating_sub(most);
         let half = most.div_ceil(2);
@@ -143,13 +140,13 @@ impl Sentence {
         self
     }
 
-    /// Goes on with more text.
+    /// Appends another template.
     pub(super) fn and(mut self, template: &str, operations: &[u32]) -> Self {
         self.0.extend(Sentence::new(template, operations).0);
         self
     }
 
-    /// The operations that it names.
+    /// Returns the invocation positions of the operations mentioned.
     pub fn operations(&self) -> impl Iterator<Item = u32> {
         self.0.iter().filter_map(|part| match part {
             Part::Operation(operation) => Some(*operation),
@@ -157,7 +154,7 @@ impl Sentence {
         })
     }
 
-    /// The sentence, with `name` saying what an operation is called.
+    /// Renders the sentence, using `name` to format each operation.
     pub fn write(&self, name: impl Fn(u32) -> String) -> String {
         let words = self.0.iter().map(|part| match part {
             Part::Text(text) => text.clone(),
@@ -167,16 +164,15 @@ impl Sentence {
     }
 }
 
-/// The latest invocation so far, for checking that a given order keeps real time: nothing may stand
-/// behind what was invoked only after it had returned.
+/// Checks an order against real time by tracking the latest invocation so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Latest {
     call: u32,
 }
 
 impl Latest {
-    /// Appends an operation; if it had returned before one that stands before it was invoked, that
-    /// one's position.
+    /// Appends an operation. If it returned before an earlier entry was invoked, fails with that entry's
+    /// position.
     pub(super) fn append(&mut self, span: Span) -> Result<(), u32> {
         if span.ret < self.call {
             return Err(self.call);

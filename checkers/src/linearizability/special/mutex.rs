@@ -1,15 +1,14 @@
-//! A mutex: `acquire` finds it free, `release` finds it held.
+//! A mutex: `acquire` requires it to be free, and `release` requires it to be held.
 //!
-//! A process has one operation at a time, and here it releases only what it acquired itself. Its
-//! acquire and the release that follows are a *section*, and in an execution they stand next to each
-//! other. Two sections exclude each other, so one must be over before the other begins: section X
-//! stands before Y if the acquire of X returned before the release of Y was invoked. If that holds
-//! both ways, there is no execution; if it does for no pair, the order of the returns of the acquires
-//! is one (the argument is that of [`register`](super::register), where these are the blocks).
+//! This checker applies if each process releases only what it acquired. An acquire and its release form
+//! a *section* and are adjacent in any execution. Section X must precede Y if X's acquire returned
+//! before Y's release was invoked. If that holds in both directions for some pair, no execution exists.
+//! Otherwise, sorting by the return of the acquire gives one. The proof is the same as for blocks in
+//! [`register`](super::register).
 //!
-//! An acquire without an answer is left out: its process never releases, so it could only be the
-//! last. A release without an answer may come at any time after it was invoked, and needs no return.
-//! A section that is never released is the last of all.
+//! An indeterminate acquire is dropped: its process never releases, so it could only be last. An
+//! indeterminate release may take effect at any time after its invocation. A section without a release
+//! must be last.
 
 use std::collections::HashMap;
 
@@ -19,11 +18,11 @@ use crate::hash::FastHash;
 /// An operation on a mutex.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MutexOp {
-    /// When.
+    /// The invocation and completion positions.
     pub span: Span,
-    /// Who.
+    /// The number of the client process.
     pub process: u32,
-    /// Acquire or release.
+    /// True for an acquire, false for a release.
     pub acquires: bool,
 }
 
@@ -31,20 +30,19 @@ pub struct MutexOp {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Section {
     pub(super) acquire: Span,
-    /// `None` if there is none.
     pub(super) release: Option<Span>,
 }
 
 impl Section {
-    /// The position at which it had not ended yet.
+    /// Returns the last position at which the lock was definitely still held.
     fn lasted(&self) -> u32 {
         self.release.map_or(NEVER, |release| release.call)
     }
 }
 
-/// Whether operations on one mutex, in the order of their invocations, are linearizable.
+/// Checks whether the operations on one mutex are linearizable. `ops` must be in invocation order.
 ///
-/// Not accepted: a process that releases what it did not acquire before, or acquires twice.
+/// Declines if a process releases without acquiring, or acquires twice.
 pub fn check(ops: &[MutexOp]) -> SpecialResult {
     match sections(ops.iter().enumerate().map(|(at, op)| (at as u32, op))) {
         Ok(sections) => exclusive(sections.into_iter().map(|(_, section)| section).collect()),
@@ -57,12 +55,12 @@ pub(super) fn sections<'o>(
     ops: impl Iterator<Item = (u32, &'o MutexOp)>,
 ) -> Result<Vec<(u32, Section)>, &'static str> {
     let mut sections: Vec<(u32, Section)> = Vec::new();
-    // By process the section that it is in.
+    // The open section of each process.
     let mut inside: HashMap<u32, usize, FastHash> = HashMap::default();
     for (at, op) in ops {
         if !op.acquires {
             let Some(section) = inside.remove(&op.process) else {
-                return Err("a process releases what it did not acquire");
+                return Err("a process releases without acquiring");
             };
             sections[section].1.release = Some(op.span);
         } else if op.span.answered() {
@@ -94,11 +92,11 @@ fn exclusive(mut sections: Vec<Section>) -> SpecialResult {
 fn overlap(first: &Section, second: &Section) -> Contradiction {
     let held = |section: &Section| match section.release {
         Some(release) => Sentence::new(
-            "the lock was held from before {} returned until after {} was invoked, by the same process",
+            "one process held the lock from before {} returned until after {} was invoked",
             &[section.acquire.call, release.call],
         ),
         None => Sentence::new(
-            "the lock was held from before {} returned, and never released again by its process",
+            "one process held the lock from before {} returned and never released it",
             &[section.acquire.call],
         ),
     };
@@ -110,10 +108,7 @@ fn overlap(first: &Section, second: &Section) -> Contradiction {
         vec![
             held(first),
             held(second),
-            Sentence::new(
-                "each of the two had begun before the other ended, so neither can have come first",
-                &[],
-            ),
+            Sentence::new("each hold began before the other ended, so neither can have come first", &[]),
         ],
     )
 }

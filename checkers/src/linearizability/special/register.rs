@@ -1,31 +1,30 @@
-//! A register in which every value is written once, with compare-and-set.
+//! A compare-and-set register with unique written values.
 //!
-//! Gibbons and Korach ("Testing shared memories", 1997, §4) decide reads and unique writes by
-//! *zones*; this is their test, carried over to compare-and-set and to operations without an answer.
+//! This is the *zones* test of Gibbons and Korach ("Testing shared memories", 1997, §4), extended to
+//! compare-and-set and indeterminate operations.
 //!
-//! **Clusters and blocks.** A value, the operation that leaves it and the reads that found it are a
-//! *cluster*. The register holds the value for one stretch of time, so in an execution a cluster
-//! stands in one piece: first the maker, then the reads. A cas from `a` to `b` is the maker of `b`,
-//! and ends the stretch of `a`: the cluster of `b` stands right behind that of `a`. Clusters chained
-//! so are a *block*. Within a block the order is given, up to that of the reads of one value, and is
-//! compared with real time directly.
+//! **Clusters and blocks.** A *cluster* is the writer of a value together with its reads. The register
+//! holds each value for one interval, so a cluster is contiguous in any execution, with the writer
+//! first. A cas from `a` to `b` puts the cluster of `b` directly after the cluster of `a`. Clusters
+//! chained in this way form a *block*. The order within a block is fixed, except among reads of one
+//! value, and is checked directly against real time.
 //!
-//! **Blocks among each other.** Let `f` be the first return in a block, and `s` its last invocation.
-//! Block X must stand before Y if and only if some operation of X returned before some of Y was
-//! invoked, which is `f(X) < s(Y)`. An execution exists if and only if this has no cycle. Say it has
-//! none of two blocks. Then it has none at all, because the order of `min(f, s)` is an execution:
-//! let X be before Y there, and assume `f(Y) < s(X)`. With `min(f(X), s(X)) <= min(f(Y), s(Y))`, if
-//! `f(X)` is the smaller one, then `f(X) < s(Y)`, and there is a cycle of two; if `s(X)` is, then
-//! `s(X) <= f(Y)`, against the assumption. So it is enough to sort, and to compare each `f` with the
-//! largest `s` before it. (`max(f, s)` is an execution by the same argument.)
+//! **Ordering blocks.** Let `f` be a block's first return and `s` its last invocation. Block X must
+//! precede Y if and only if `f(X) < s(Y)`, and an execution exists if and only if this relation is
+//! acyclic.
 //!
-//! **No answer.** A write or cas without an answer whose value nobody found, neither a read nor a
-//! cas that took effect, is left out: nothing in an execution needs it. One whose value was found
-//! took effect, and has no return.
+//! If there is no cycle of two blocks, sorting by `min(f, s)` gives an execution. Proof: let X sort
+//! before Y and assume `f(Y) < s(X)`. If X's minimum is `f(X)`, then `f(X) < s(Y)`, which is a cycle of
+//! two. If it is `s(X)`, then `s(X) <= f(Y)`, which contradicts the assumption. It is therefore enough
+//! to sort and compare each `f` with the largest earlier `s`. By the same argument, sorting by
+//! `max(f, s)` also gives an execution.
 //!
-//! **Failed cas** that count as observations ("it was not `from`") can only make an execution
-//! impossible, so an invalid history without them is invalid. A valid one is confirmed by finding a
-//! place for each of them in one of two executions; what is left is not decided here.
+//! **Indeterminate operations.** An indeterminate write or cas is dropped if no read or effective cas
+//! observed its value, since no execution needs it. Otherwise it took effect and has no return.
+//!
+//! **Failed cas.** A failed cas that counts as an observation ("the value was not `from`") only adds
+//! constraints, so a history that is invalid without them stays invalid. A valid history is confirmed if
+//! they all fit into one of the two executions above. Other cases may need the general search.
 
 use super::id_table::IdTable;
 use super::register_order::place_failed;
@@ -35,40 +34,40 @@ use super::{NEVER, Span, SpecialResult};
 #[doc(hidden)]
 pub use crate::compat::models::register::*;
 
-/// The name of the value that a register holds at first.
+/// The ID of a register's initial value.
 pub const INITIAL: u64 = 0;
 
-/// No operation.
+/// Marks a missing operation.
 pub(super) const NONE: u32 = u32::MAX;
 
-/// What an operation does.
+/// The kind of a register operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Found `value`.
+    /// Observed `value`.
     Read,
-    /// Leaves `value`.
+    /// Writes `value`.
     Write,
-    /// Found `from`, and leaves `value`.
+    /// Observed `from` and writes `value`.
     Cas,
-    /// Found another value than `from`.
+    /// Observed a value other than `from`.
     FailedCas,
 }
 
-/// An operation on a register. Values are named by numbers: equal names mean equal values.
+/// An operation on a register. Equal values have equal IDs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RegisterOp {
-    /// When.
+    /// The invocation and completion positions.
     pub span: Span,
-    /// What.
+    /// The kind of operation.
     pub act: Action,
-    /// What it found or leaves.
+    /// The ID of the value read or written.
     pub value: u64,
-    /// What a cas asked for.
+    /// The ID of the value that a cas expected.
     pub from: u64,
 }
 
 impl RegisterOp {
-    /// The operation leaves its value, if it takes effect.
+    /// Returns whether the operation changes the register if it takes effect.
     pub(super) fn writes(&self) -> bool {
         match self.act {
             Action::Write => true,
@@ -77,7 +76,7 @@ impl RegisterOp {
         }
     }
 
-    /// The value that it certainly found, and left as it was.
+    /// Returns the value that a completed read-only operation observed.
     pub(super) fn reads(&self) -> Option<u64> {
         match self.act {
             Action::Read | Action::Cas if self.span.answered() && !self.writes() => Some(self.value),
@@ -86,18 +85,18 @@ impl RegisterOp {
     }
 }
 
-/// A value with what is known of its stretch.
+/// A value's writer and a summary of its reads.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Cluster {
-    /// What leaves the value; [`NONE`] for the first one.
+    /// [`NONE`] for the initial value.
     pub(super) writer: u32,
     /// The cas that took effect and replaced it, or [`NONE`].
     pub(super) next: u32,
     /// The first return among its reads, or [`NEVER`].
     pub(super) first_ret: u32,
-    /// The last invocation among its reads, or 0, which nothing has returned before.
+    /// The last invocation among its reads, or 0, which adds no constraint.
     pub(super) last_call: u32,
-    /// Whether the register certainly held it.
+    /// Whether the register definitely held the value.
     pub(super) used: bool,
 }
 
@@ -112,17 +111,17 @@ pub(super) struct Block {
     pub(super) head: u32,
 }
 
-/// The clusters of a history; the first one is that of the first value.
+/// The clusters of a history. Cluster 0 is the initial value.
 pub(super) struct Clusters<'o> {
     pub(super) ops: &'o [RegisterOp],
     pub(super) all: Vec<Cluster>,
     ids: IdTable,
 }
 
-/// Whether operations on one register, in the order of their invocations, are linearizable.
+/// Checks whether the operations on one register are linearizable. `ops` must be in invocation order.
 ///
-/// Not accepted: a value that two operations leave, or one that leaves the first value again, even
-/// if they were not answered; and failed cas for which no place is found, nor a contradiction.
+/// Declines if a value is written twice or the initial value is written, even by an indeterminate
+/// operation. Also declines if a failed cas can be neither placed nor refuted.
 pub fn check(ops: &[RegisterOp]) -> SpecialResult {
     match decide(ops) {
         Ok(()) => SpecialResult::Valid,
@@ -130,8 +129,8 @@ pub fn check(ops: &[RegisterOp]) -> SpecialResult {
     }
 }
 
-/// The same as [`check`], and for a valid history an order of indices into `ops` that explains
-/// everything, without operations that nobody noticed, and without failed cas.
+/// Like [`check`], but returns a valid order as indices into `ops`. The order omits failed cas
+/// operations and unobserved indeterminate ones.
 pub fn explain(ops: &[RegisterOp]) -> Result<Vec<u32>, SpecialResult> {
     decide(ops)?;
     let clusters = Clusters::of(ops)?;
@@ -157,7 +156,7 @@ impl<'o> Clusters<'o> {
         all.push(first);
         for (at, op) in ops.iter().enumerate().filter(|(_, op)| op.writes()) {
             if op.value == INITIAL {
-                return Err(SpecialResult::NotMine("the first value is written again"));
+                return Err(SpecialResult::NotMine("the initial value is written again"));
             }
             if !ids.add(op.value, all.len() as u32) {
                 return Err(SpecialResult::NotMine("a value is written twice"));
@@ -188,8 +187,8 @@ impl<'o> Clusters<'o> {
         Ok(())
     }
 
-    /// Chains the clusters of cas that took effect to those whose values they found, which were held
-    /// therefore.
+    /// Links each effective cas to the cluster of the value that it replaced, and marks that cluster as
+    /// used.
     fn link(&mut self) -> Result<(), SpecialResult> {
         let is_cas = |op: &RegisterOp| op.act == Action::Cas && op.writes();
         if !self.ops.iter().any(is_cas) {
@@ -197,7 +196,7 @@ impl<'o> Clusters<'o> {
         }
         for start in 1..self.all.len() {
             let mut at = start;
-            // A cluster that was found used on the way back was linked then.
+            // Walk back through the chain, linking each cluster that becomes used.
             while self.all[at].used {
                 let writer = self.all[at].writer;
                 let op = &self.ops[writer as usize];
@@ -229,19 +228,19 @@ impl<'o> Clusters<'o> {
         Ok(())
     }
 
-    /// The cluster that stands right behind one.
+    /// Returns the cluster that directly follows `cluster`.
     pub(super) fn next(&self, cluster: u32) -> Option<u32> {
         let next = self.all[cluster as usize].next;
         (next != NONE).then(|| self.ids.get(self.ops[next as usize].value)).flatten()
     }
 
-    /// Whether a cluster's value was made out of another one.
+    /// Returns whether a cas wrote the cluster's value.
     pub(super) fn is_linked(&self, cluster: u32) -> bool {
         let writer = self.all[cluster as usize].writer;
         writer != NONE && self.ops[writer as usize].act == Action::Cas
     }
 
-    /// The blocks, each in order in itself.
+    /// Builds the blocks and checks the order within each.
     fn blocks(&self) -> Result<Vec<Block>, SpecialResult> {
         let mut blocks = Vec::with_capacity(self.all.len());
         let mut seen = 0;
@@ -249,7 +248,7 @@ impl<'o> Clusters<'o> {
             if !self.all[head as usize].used || self.is_linked(head) {
                 continue;
             }
-            // What the register holds at first, it holds before anything returns.
+            // The initial value precedes every return.
             let mut block = Block { f: if head == 0 { 0 } else { NEVER }, s: 0, head };
             let mut next = Some(head);
             while let Some(at) = next {
@@ -278,7 +277,7 @@ impl<'o> Clusters<'o> {
         Ok(blocks)
     }
 
-    /// Whether no two blocks must stand before each other.
+    /// Checks that no two blocks must each precede the other.
     fn compare(&self, blocks: &[Block]) -> Result<(), SpecialResult> {
         let mut latest: Option<&Block> = None;
         for at in sorted(blocks, |block| block.f.min(block.s)) {
@@ -295,9 +294,9 @@ impl<'o> Clusters<'o> {
         Ok(())
     }
 
-    /// The operations of all blocks, in the order of a key of the blocks.
+    /// Returns all operations, with the blocks sorted by `key`.
     pub(super) fn order(&self, blocks: &[Block], key: impl Fn(&Block) -> u32) -> Vec<u32> {
-        // Reads by cluster: where each one's begin, then the reads.
+        // Group the reads by cluster with a counting sort.
         let mut begin = vec![0_u32; self.all.len() + 1];
         let reads = || {
             let all = self.ops.iter().enumerate();
@@ -332,11 +331,11 @@ impl<'o> Clusters<'o> {
     }
 }
 
-/// Indices of the blocks by key. The block of the first value is the first.
+/// Returns the block indices sorted by `key`.
 fn sorted(blocks: &[Block], key: impl Fn(&Block) -> u32) -> impl Iterator<Item = u32> {
     let keyed = blocks.iter().enumerate();
     let mut keys: Vec<u64> = keyed.map(|(at, block)| u64::from(key(block)) << 32 | at as u64).collect();
-    // The block of the first value stands first, whatever its key.
+    // The initial value's block comes first regardless of its key.
     if let Some(first) = keys.first_mut()
         && blocks[0].head == 0
     {

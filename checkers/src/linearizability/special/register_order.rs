@@ -1,15 +1,14 @@
-//! Failed compare-and-set as observations: where each of them may stand in an execution.
+//! Fits failed compare-and-set operations into an execution.
 //!
-//! In a given execution a failed cas may stand anywhere behind all that returned before it was
-//! invoked and before all that was invoked after it had returned, except while the register holds
-//! what it asked for. Taken in the order of invocation, each at the first place possible, they find
-//! places in this execution if there are any: a later place is no better for whoever comes after.
+//! A failed cas can go anywhere that real time allows, except while the register holds the expected
+//! value. Placing each one as early as possible, in invocation order, succeeds whenever any placement
+//! does, because a later position never helps later operations.
 
 use super::register::{Action, Block, Clusters, NONE, RegisterOp};
 use super::register_proof as proof;
 use super::{NEVER, SpecialResult};
 
-/// Whether each failed cas has a place in one of the two executions that are known.
+/// Checks that all failed cas operations fit into one of the two known executions.
 pub(super) fn place_failed(clusters: &Clusters<'_>, blocks: &[Block]) -> Result<(), SpecialResult> {
     let mut failed: Vec<&RegisterOp> =
         clusters.ops.iter().filter(|op| op.act == Action::FailedCas && op.span.answered()).collect();
@@ -21,13 +20,13 @@ pub(super) fn place_failed(clusters: &Clusters<'_>, blocks: &[Block]) -> Result<
     }
     match certainly_equal(clusters, &failed) {
         Some(contradiction) => Err(contradiction),
-        None => Err(SpecialResult::NotMine("a failed cas has no place in the orders that were tried")),
+        None => Err(SpecialResult::NotMine("a failed cas does not fit into the orders that were tried")),
     }
 }
 
 fn places(clusters: &Clusters<'_>, order: &[u32], failed: &[&RegisterOp]) -> bool {
-    // A gap is where something else could be put in: gap `g` stands before the operation `g`.
-    // The latest invocation before each gap, and the first return behind it: both ascend.
+    // Gap `g` is the insertion point before operation `g`. Compute the latest invocation before each gap
+    // and the first return after it. Both sequences ascend.
     let mut latest_call = Vec::with_capacity(order.len() + 1);
     let mut latest = 0;
     latest_call.push(0);
@@ -39,7 +38,7 @@ fn places(clusters: &Clusters<'_>, order: &[u32], failed: &[&RegisterOp]) -> boo
     for (gap, &at) in order.iter().enumerate().rev() {
         first_ret[gap] = first_ret[gap + 1].min(clusters.ops[at as usize].span.ret);
     }
-    // For each cluster the first gap in which its value is held, and the first in which no more.
+    // For each cluster, the half-open range of gaps in which the register holds its value.
     let mut held = vec![(NEVER, NEVER); clusters.all.len()];
     let mut now = 0;
     held[0].0 = 0;
@@ -79,9 +78,10 @@ fn places(clusters: &Clusters<'_>, order: &[u32], failed: &[&RegisterOp]) -> boo
     true
 }
 
-/// A failed cas that ran wholly while the register certainly held what it asked for.
+/// Finds a failed cas during which the register definitely held the expected value.
 fn certainly_equal(clusters: &Clusters<'_>, failed: &[&RegisterOp]) -> Option<SpecialResult> {
-    // By cluster: the first return of who left or found the value, the last invocation of who found it.
+    // For each cluster: the first return of its writer or an observer, and the last invocation of an
+    // observer.
     let mut interval = vec![((NEVER, NONE), (0, NONE)); clusters.all.len()];
     interval[0].0 = (0, NONE);
     let mut found = |value: u64, op: &RegisterOp, ends: bool, begins: bool| {

@@ -1,35 +1,34 @@
-//! Why operations on a register with unique values are not linearizable, from where the test failed.
+//! Builds the evidence when the zones test fails.
 //!
-//! Nothing is searched: one pass finds the operations that bound the two blocks, or the chain.
+//! No search is needed: one pass finds the operations that bound the two blocks or the chain.
 
 use super::register::{Block, Clusters, NONE, RegisterOp};
 use super::{Contradiction, NEVER, Sentence};
 
-/// How many operations of a chain a sentence names.
+/// The maximum number of operations listed in an explanation.
 const MAX_LISTED: usize = 6;
 
-/// A value was found that nothing can have left.
+/// Explains the observation of a value that was never written.
 pub(super) fn unwritten_value(clusters: &Clusters<'_>, at: u32) -> Contradiction {
     let op = &clusters.ops[at as usize];
     let call = op.span.call;
     let mut steps = took_effect(clusters, at);
     steps.push(Sentence::new(
-        "no write or cas that may have happened leaves the value that {} found, and the register does not \
-         hold it at first",
+        "the value that {} found is not the initial value, and no write or cas can have written it",
         &[call],
     ));
     Contradiction::new(Sentence::new("{} found a value that nothing had written", &[call]), steps)
 }
 
-/// Two cas replaced one and the same value.
+/// Explains two cas operations that replaced the same value.
 pub(super) fn lost_update(clusters: &Clusters<'_>, one: u32, other: u32) -> Contradiction {
     let calls = [clusters.ops[one as usize].span.call, clusters.ops[other as usize].span.call];
     let mut steps = took_effect(clusters, one);
     steps.extend(took_effect(clusters, other));
     let from = clusters.cluster_of(clusters.ops[one as usize].from).unwrap_or(0);
     steps.push(match clusters.all[from as usize].writer {
-        NONE => Sentence::new("the register holds that value at first, and nothing brings it back", &[]),
-        writer => Sentence::new("only {} leaves that value", &[clusters.ops[writer as usize].span.call]),
+        NONE => Sentence::new("that value is the initial value and is never written again", &[]),
+        writer => Sentence::new("only {} writes that value", &[clusters.ops[writer as usize].span.call]),
     });
     steps.push(Sentence::new(
         "whichever came first replaced the value, so the other cannot have found it",
@@ -38,7 +37,7 @@ pub(super) fn lost_update(clusters: &Clusters<'_>, one: u32, other: u32) -> Cont
     Contradiction::new(Sentence::new("{} and {} replaced the same value", &calls), steps)
 }
 
-/// Some cas each need the value that another of them leaves.
+/// Explains a cycle of cas operations in which each needs the value of the previous one.
 pub(super) fn cas_cycle(clusters: &Clusters<'_>, blocks: &[Block]) -> Contradiction {
     let mut seen = vec![false; clusters.all.len()];
     for block in blocks {
@@ -61,17 +60,16 @@ pub(super) fn cas_cycle(clusters: &Clusters<'_>, blocks: &[Block]) -> Contradict
     Contradiction::new(
         Sentence::new("none of these can have been the first: ", &[]).list(&calls, MAX_LISTED),
         vec![
-            Sentence::new("each found the value that only the one before it leaves: ", &[])
+            Sentence::new("each found a value that only the previous one writes: ", &[])
                 .list(&calls, MAX_LISTED),
-            Sentence::new("and the first of them found what the last one leaves", &[]),
+            Sentence::new("and the first found the value that the last one writes", &[]),
         ],
     )
 }
 
-/// Something in cluster `at` of the block of `head` returned before something that must come earlier
-/// was invoked.
+/// Explains a real-time violation at cluster `at` within the block that starts at `head`.
 pub(super) fn block(clusters: &Clusters<'_>, head: u32, at: u32) -> Contradiction {
-    // The latest invocation before the offender, and where it stands.
+    // The latest invocation before the offending operation, and its cluster.
     let (mut latest, mut location) = (0, head);
     let mut next = Some(head);
     let mut offender = None;
@@ -99,29 +97,26 @@ pub(super) fn block(clusters: &Clusters<'_>, head: u32, at: u32) -> Contradictio
     let early = offender.or_else(read).unwrap_or(latest);
     let mut steps = Vec::new();
     if location == at {
-        steps.push(Sentence::new("only {} leaves the value that {} found", &[latest, early]));
+        steps.push(Sentence::new("only {} writes the value that {} found", &[latest, early]));
     } else {
         let chain = chain(clusters, location, at);
         steps.push(
-            Sentence::new("each of these found what only the one before it, or the first value, left: ", &[])
+            Sentence::new("these operations form a chain in which each replaced the previous value: ", &[])
                 .list(&chain, MAX_LISTED),
         );
         steps.push(Sentence::new(
-            "so {} found or left a value that was gone when {} took effect, and must have come before it",
+            "so {} found or wrote a value that was gone when {} took effect, and must have come before it",
             &[latest, early],
         ));
     }
     steps.push(Sentence::new("but {} had returned before {} was invoked", &[early, latest]));
     Contradiction::new(
-        Sentence::new(
-            "{} cannot be explained: it found or left what was possible only after {}",
-            &[early, latest],
-        ),
+        Sentence::new("{} cannot be explained: its value was possible only after {}", &[early, latest]),
         steps,
     )
 }
 
-/// Two values, or chains of them, each of which must have come first.
+/// Explains two blocks that must each precede the other.
 pub(super) fn two_blocks(clusters: &Clusters<'_>, one: &Block, other: &Block) -> Contradiction {
     let (late, other) = if one.s >= other.s { (one, other) } else { (other, one) };
     let (late, other) = (Interval::of(clusters, late), Interval::of(clusters, other));
@@ -130,17 +125,21 @@ pub(super) fn two_blocks(clusters: &Clusters<'_>, one: &Block, other: &Block) ->
     other.describe(&mut steps);
     steps.push(match late.began {
         Some(began) => Sentence::new(
-            "the first stretch began before the second ended, because {} had returned before {} was invoked",
+            "the first interval began before the second ended, because {} had returned before {} was \
+             invoked",
             &[began, other.lasted],
         ),
-        None => Sentence::new("the first stretch began before the second ended, at the very start", &[]),
+        None => Sentence::new(
+            "the first interval began at the start of the history, before the second ended",
+            &[],
+        ),
     });
     steps.push(match other.began {
         Some(began) => Sentence::new(
             "the second began before the first ended, because {} had returned before {} was invoked",
             &[began, late.lasted],
         ),
-        None => Sentence::new("the second began before the first ended, at the very start", &[]),
+        None => Sentence::new("the second began at the start of the history, before the first ended", &[]),
     });
     steps.push(Sentence::new("so they overlap, but a register holds one value at a time", &[]));
     Contradiction::new(
@@ -152,22 +151,22 @@ pub(super) fn two_blocks(clusters: &Clusters<'_>, one: &Block, other: &Block) ->
     )
 }
 
-/// A failed cas ran while the register certainly held what it asked for.
+/// Explains a cas that failed while the register held the expected value.
 pub(super) fn failed_during(failed: u32, first: u32, last: u32) -> Contradiction {
     let begins = match first {
-        NONE => Sentence::new("the register holds at first the value that {} asked for", &[failed]),
+        NONE => Sentence::new("{} expected the initial value", &[failed]),
         first => Sentence::new(
-            "the register had held the value that {} asked for when {} returned, before it was invoked",
+            "the value that {} expected was already present when {} returned, before the cas was invoked",
             &[failed, first],
         ),
     };
     let ends = Sentence::new("{} found that value, and was invoked after {} had returned", &[last, failed]);
-    let between = Sentence::new("the value is written once, so it was there all the time in between", &[]);
-    let finding = "{} failed, although the register held what it asked for";
+    let between = Sentence::new("the value is written only once, so it was present the whole time", &[]);
+    let finding = "{} failed, although the register held the expected value";
     Contradiction::new(Sentence::new(finding, &[failed]), vec![begins, ends, between])
 }
 
-/// For an operation without an answer: how it is known that it took effect.
+/// Explains why an indeterminate operation must have taken effect.
 fn took_effect(clusters: &Clusters<'_>, at: u32) -> Vec<Sentence> {
     let op = &clusters.ops[at as usize];
     let mut steps = Vec::new();
@@ -191,7 +190,7 @@ fn took_effect(clusters: &Clusters<'_>, at: u32) -> Vec<Sentence> {
     }
     steps.push(
         Sentence::new(
-            "{} was not answered, but took effect, since what it left was found: ",
+            "{} is indeterminate but took effect, because its value was observed: ",
             &[op.span.call],
         )
         .list(&chain, MAX_LISTED),
@@ -199,7 +198,7 @@ fn took_effect(clusters: &Clusters<'_>, at: u32) -> Vec<Sentence> {
     steps
 }
 
-/// The makers from the cluster behind `from` to the cluster `to`, which follows it.
+/// Returns the writers of the clusters after `from`, up to and including `to`.
 fn chain(clusters: &Clusters<'_>, from: u32, to: u32) -> Vec<u32> {
     let mut calls = Vec::new();
     let mut next = Some(from);
@@ -212,15 +211,15 @@ fn chain(clusters: &Clusters<'_>, from: u32, to: u32) -> Vec<u32> {
     calls
 }
 
-/// What a block shows: since when and how long a value, or a chain of them, was there.
+/// The interval in which the register held a block's values.
 struct Interval {
-    /// What left the first value; none if the register holds it at first.
+    /// The writer of the first value, or `None` for the initial value.
     writer: Option<u32>,
-    /// The operation that returned first: the value was there before. None if from the start.
+    /// The operation that returned first, or `None` if the interval starts with the history.
     began: Option<u32>,
-    /// The operation that was invoked last: the value was there after that.
+    /// The operation that was invoked last.
     lasted: u32,
-    /// Cas between the two.
+    /// The cas operations between those two.
     chain: Vec<u32>,
 }
 
@@ -238,7 +237,7 @@ impl Interval {
             |op: Option<&RegisterOp>| op.and_then(|op| clusters.cluster_of(op.value)).unwrap_or(block.head);
         let from_start = block.head == 0;
         let (begin, end) = (if from_start { 0 } else { cluster(first) }, cluster(last));
-        // Whichever of the two stands first in the block.
+        // Find which of the two comes first in the block.
         let mut here = Some(block.head);
         let mut begin_first = true;
         while let Some(at) = here.filter(|&at| at != begin) {
@@ -260,17 +259,17 @@ impl Interval {
 
     fn describe(&self, steps: &mut Vec<Sentence>) {
         let what = match self.writer {
-            Some(writer) => Sentence::new("the register held the value that only {} leaves", &[writer]),
-            None => Sentence::new("the register held its first value, which nothing brings back", &[]),
+            Some(writer) => Sentence::new("the register held the value that only {} writes", &[writer]),
+            None => Sentence::new("the register held its initial value (never written again)", &[]),
         };
         let what = match self.chain[..] {
             [] => what,
             _ => what
-                .and(", and those that followed it at once by cas (", &[])
+                .and(", and its direct successors by cas (", &[])
                 .list(&self.chain, MAX_LISTED)
                 .and("),", &[]),
         };
-        let what = what.and(" for one stretch of time, which ", &[]);
+        let what = what.and(" for a single interval, which ", &[]);
         let began = match self.began {
             Some(began) => what.and("began before {} returned and ", &[began]),
             None => what,
@@ -280,7 +279,7 @@ impl Interval {
 }
 
 impl Clusters<'_> {
-    /// The operation that returned there.
+    /// Returns the operation that returned at position `ret`.
     fn returned_at(&self, ret: u32) -> Option<u32> {
         self.ops.iter().find(|op| op.span.ret == ret).map(|op| op.span.call)
     }

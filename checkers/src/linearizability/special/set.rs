@@ -1,14 +1,15 @@
 //! A set with `add`, `remove` and `contains`, in which every element is added and removed once.
 //!
-//! Elements do not depend on each other. An element is in the set from the moment `x` of its add to
-//! the moment `y` of its remove. Whoever found it demands `x` before its return and `y` after its
-//! invocation; so `x` is no later than `X`, the first of the returns of the add and of those who found
-//! it, and `y` no earlier than `Y`, the last of the invocations of the remove and of those. Whoever
-//! missed it is best served by `x = X` and `y = Y`: it must have been invoked before `X`, or have
-//! returned after `Y`. A remove that comes before the add removes nothing; then there is no `y`.
+//! Elements are independent. An element is present from the instant `x` of its add to the instant `y` of
+//! its remove. A lookup that found it requires `x` before its return and `y` after its invocation. So
+//! `x` is at most `X`, the first return among the add and those lookups, and `y` is at least `Y`, the
+//! last invocation among the remove and those lookups.
 //!
-//! An add without an answer may be left out if nobody found its element; a remove without an answer
-//! at any time.
+//! Choosing `x = X` and `y = Y` is best for lookups that missed the element: each must be invoked before
+//! `X` or return after `Y`. If the remove precedes the add, it has no effect and there is no `y`.
+//!
+//! An indeterminate add is optional unless its element was found. An indeterminate remove is always
+//! optional.
 
 use super::id_table::IdTable;
 use super::{Contradiction, NEVER, Sentence, Span, SpecialResult};
@@ -16,42 +17,42 @@ use super::{Contradiction, NEVER, Sentence, Span, SpecialResult};
 #[doc(hidden)]
 pub use crate::compat::models::set::*;
 
-/// What an operation on a set does.
+/// The kind of a set operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SetAction {
-    /// Puts the element in.
+    /// Adds the element.
     Add,
-    /// Takes the element out, if it is there.
+    /// Removes the element if it is present.
     Remove,
-    /// Found the element.
+    /// A lookup that found the element.
     Found,
-    /// Looked for the element, which was not there.
+    /// A lookup that did not find the element.
     Missed,
 }
 
-/// An operation on a set. Elements are named by numbers: equal names mean equal elements.
+/// An operation on a set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SetOp {
-    /// When.
+    /// The invocation and completion positions.
     pub span: Span,
-    /// What.
+    /// The kind of operation.
     pub act: SetAction,
-    /// Which element.
+    /// The element's ID. Equal elements have equal IDs.
     pub element: u64,
 }
 
-/// What happened to one element.
+/// The operations on one element.
 #[derive(Clone, Copy, Debug)]
 struct Element {
     add: Option<Span>,
     remove: Option<Span>,
-    /// Of those who found it: who returned first, and who was invoked last.
+    /// Among the lookups that found it, the first to return and the last to be invoked.
     found: Option<(Span, Span)>,
 }
 
-/// Whether operations on one set are linearizable.
+/// Checks whether the operations on one set are linearizable.
 ///
-/// Not accepted: an element that is added twice, or removed twice.
+/// Declines if an element is added twice or removed twice.
 pub fn check(ops: &[SetOp]) -> SpecialResult {
     match decide(ops) {
         Ok(()) => SpecialResult::Valid,
@@ -89,7 +90,7 @@ fn decide(ops: &[SetOp]) -> Result<(), SpecialResult> {
             _ => {}
         }
     }
-    // For each the ways in which all is explained but those who missed it, then those too.
+    // Compute each element's possible lifetimes, then narrow them by the lookups that missed.
     let mut lifetimes: Vec<Lifetimes> = Vec::with_capacity(elements.len());
     for element in &elements {
         lifetimes.push(Lifetimes::of(element).map_err(SpecialResult::Invalid)?);
@@ -103,12 +104,12 @@ fn decide(ops: &[SetOp]) -> Result<(), SpecialResult> {
     Ok(())
 }
 
-/// What one element's execution can look like.
+/// The possible lifetimes of one element.
 #[derive(Clone, Copy, Debug)]
 struct Lifetimes {
     /// `X` and `Y`: added, then removed.
     removed: Option<(u32, u32)>,
-    /// `X`: added, and there ever since.
+    /// `X`: added and never removed.
     stays: Option<u32>,
     /// Never added.
     absent: bool,
@@ -120,7 +121,7 @@ impl Lifetimes {
         let (Some(add), found) = (element.add, element.found) else {
             return match element.found {
                 Some((first, _)) => Err(Contradiction::new(
-                    Sentence::new("{} found an element that nothing had added", &[first.call]),
+                    Sentence::new("{} found an element that was never added", &[first.call]),
                     Vec::new(),
                 )),
                 None => Ok(Lifetimes { absent: true, ..none }),
@@ -161,7 +162,7 @@ impl Lifetimes {
                 Sentence::new("{} found an element that {} had removed", &[last.call, remove.call]),
                 vec![
                     Sentence::new(
-                        "it was in before {} returned, which was before {} was invoked",
+                        "it was present before {} returned, which was before {} was invoked",
                         &[in_before.call, remove.call],
                     ),
                     Sentence::new("{} had returned before {} was invoked", &[remove.call, last.call]),
@@ -172,7 +173,7 @@ impl Lifetimes {
         Ok(lifetimes)
     }
 
-    /// Leaves only the ways in which somebody missed the element; false if there is none.
+    /// Keeps the lifetimes that allow a miss during `span`. Returns false if none is left.
     fn miss(&mut self, span: Span) -> bool {
         self.removed = self.removed.filter(|(x, y)| span.call < *x || span.ret > *y);
         self.stays = self.stays.filter(|x| span.call < *x);
@@ -190,7 +191,7 @@ fn missed(element: &Element, by: Span) -> Contradiction {
     let mut steps = vec![
         Sentence::new("{} adds the element", &[add.call]),
         Sentence::new(
-            "it was in before {} returned, which was before {} was invoked",
+            "it was present before {} returned, which was before {} was invoked",
             &[in_before.call, by.call],
         ),
     ];
@@ -198,15 +199,15 @@ fn missed(element: &Element, by: Span) -> Contradiction {
         (None, _) => steps.push(Sentence::new("nothing removes it", &[])),
         (Some(remove), Some((_, last))) if last.call > remove.call && last.call > by.ret => {
             steps.push(Sentence::new(
-                "it was still in when {} was invoked, after {} had returned",
+                "it was still present when {} was invoked, after {} had returned",
                 &[last.call, by.call],
             ));
             steps.push(Sentence::new("only {} removes it, and nothing adds it again", &[remove.call]));
         }
         (Some(remove), _) => steps.push(Sentence::new(
-            "only {} removes it, and no order of that with what others found leaves a moment for {}",
+            "only {} removes it, and no position of that remove explains both {} and the other lookups",
             &[remove.call, by.call],
         )),
     }
-    Contradiction::new(Sentence::new("{} did not find an element that was there", &[by.call]), steps)
+    Contradiction::new(Sentence::new("{} did not find an element that was present", &[by.call]), steps)
 }

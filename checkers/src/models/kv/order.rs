@@ -1,11 +1,9 @@
-//! What the gets of a key say of the order of its appends.
+//! Infers the order of a key's appends from its gets.
 //!
-//! Let every put and append of text have an argument of its own, none of which begins another one,
-//! and let there be no cas and no increment. What a get answers is then one argument after the other
-//! in one way only, and each was written there by its one operation: from the last put, delete or
-//! the beginning on, in that order. So of each append but the first the get says exactly what the key
-//! held before it. And since an operation takes effect once, a text that was there does not come back
-//! once it is left.
+//! This applies if there is no cas or increment and no put or append argument is a prefix of another.
+//! The result of a get then splits uniquely into arguments, which identifies the updates since the last
+//! put or delete, in order. That gives the exact state before each append but the first. Each operation
+//! takes effect once, so a string cannot recur.
 
 use std::collections::HashMap;
 
@@ -17,20 +15,20 @@ use crate::value::Value;
 
 type KvCall = Call<KvInput, KvOutput>;
 
-/// What is known of each call.
+/// Facts inferred about each call.
 struct Known {
-    /// The only thing that the key can have held when it took effect.
+    /// The only state in which the call can take effect.
     only_from: Vec<Option<KvValue>>,
-    /// Whether what it wrote is part of what some get answered.
+    /// Whether some get returned the call's argument.
     seen: Vec<bool>,
 }
 
-/// `None` if nothing can be said.
+/// Returns `None` if the inference does not apply.
 fn known(calls: &[KvCall]) -> Option<Known> {
     let arguments = Arguments::new(calls)?;
     let mut only_from: Vec<Option<KvValue>> = vec![None; calls.len()];
     let mut seen = vec![false; calls.len()];
-    // How far the last text was read: a get mostly answers what an earlier one did, and more.
+    // The prefix parsed so far. A get usually extends the previous result.
     let mut known: &str = "";
     let mut built = Text::new("".into());
     for call in calls {
@@ -41,7 +39,7 @@ fn known(calls: &[KvCall]) -> Option<Known> {
         }
         let mut at = known.len();
         while at < text.len() {
-            // Not made of what was written: the search will say so.
+            // If the text does not split into arguments, the search will report it.
             let Some((length, writer, argument)) = arguments.at(&text[at..]) else { break };
             seen[writer] = true;
             if at > 0 && matches!(calls[writer].input, KvInput::Append(_)) && only_from[writer].is_none() {
@@ -55,9 +53,8 @@ fn known(calls: &[KvCall]) -> Option<Known> {
     Some(Known { only_from, seen })
 }
 
-/// A get that was answered what nobody can have written by then, whatever the order: a thing that is neither
-/// text nor made by increments and that no put or cas before its end leaves; or a text that is not made of
-/// arguments, where it can only be.
+/// Finds a get whose result is impossible in any order: a string that does not split into arguments, or
+/// another value that no put, cas or increment can have produced in time.
 pub(super) fn unwritten_value(calls: &[KvCall]) -> Option<&KvCall> {
     let mut left: HashMap<&KvValue, usize, FastHash> = HashMap::default();
     let mut increments = false;
@@ -89,7 +86,7 @@ pub(super) fn unwritten_value(calls: &[KvCall]) -> Option<&KvCall> {
         }
         (Some(KvOutput::Holds(KvValue::Text(text))), _) => {
             let Some(text) = text.as_str() else { return false };
-            // A get mostly answers what an earlier one did, and more.
+            // A get usually extends the previous result.
             let rest = text.strip_prefix(known).unwrap_or(text);
             let made = made_of_arguments(rest);
             if made {
@@ -119,10 +116,11 @@ pub(super) fn search_hints(calls: &[KvCall]) -> SearchHints<KvValue> {
     }
 }
 
-/// Puts and deletes are blind, if no delete was told whether there was something. What is part of no answer is idle:
-/// in the state after it, and after whatever is appended to it, only gets that answer it, and appends
-/// that such gets show, could tell; there are none. That needs every append to be possible in every
-/// state, so that the key must never hold anything but text.
+/// Classifies puts and deletes as blind, provided that no delete reports whether the key existed.
+///
+/// An update that appears in no result is idle: only a get that contains it, or an append that such a
+/// get shows, could observe it. This requires appends to be always possible, so the key must hold only
+/// strings.
 fn blind_and_idle(calls: &[KvCall], known: &Known) -> Vec<StateDependence> {
     let only_text = calls.iter().all(|call| !matches!(call.input, KvInput::Put(KvValue::Other(_))));
     let counted = calls.iter().any(|call| matches!(call.output, Some(KvOutput::Existed(_))));
@@ -137,8 +135,8 @@ fn blind_and_idle(calls: &[KvCall], known: &Known) -> Vec<StateDependence> {
     blindness.collect()
 }
 
-/// Texts that cannot come back, with the latest invocation of a call that certainly takes effect and
-/// needs the key to hold that text.
+/// Returns the strings that cannot recur, each with the last invocation of a completed call that needs
+/// it.
 fn last_needs(calls: &[KvCall], known: &Known) -> Vec<(KvValue, usize)> {
     let mut needs: HashMap<&KvValue, usize, FastHash> = HashMap::default();
     for (call, before) in calls.iter().zip(&known.only_from) {
@@ -155,11 +153,11 @@ fn last_needs(calls: &[KvCall], known: &Known) -> Vec<(KvValue, usize)> {
     needs.into_iter().map(|(value, last)| (value.clone(), last)).collect()
 }
 
-/// The arguments of puts and appends, sorted, with the number of the call and the text again.
+/// The sorted arguments of puts and appends, each with its call index.
 struct Arguments<'c>(Vec<(&'c str, usize, &'c Text)>);
 
 impl<'c> Arguments<'c> {
-    /// `None` if they are not as the module says.
+    /// Returns `None` unless the conditions in the module documentation hold.
     fn new(calls: &'c [KvCall]) -> Option<Self> {
         let mut arguments = Vec::new();
         for (at, call) in calls.iter().enumerate() {
@@ -172,12 +170,12 @@ impl<'c> Arguments<'c> {
             }
         }
         arguments.sort_unstable_by_key(|&(text, at, _)| (text, at));
-        // One that begins another one begins the next in this order.
+        // In sorted order, a prefix of any string is also a prefix of its successor.
         let apart = arguments.windows(2).all(|pair| !pair[1].0.starts_with(pair[0].0));
         apart.then_some(Arguments(arguments))
     }
 
-    /// The argument with which `text` begins: the last one that is not greater, or none.
+    /// Finds the argument that `text` starts with. Only the greatest one not above `text` can match.
     fn at(&self, text: &str) -> Option<(usize, usize, &'c Text)> {
         let after = self.0.partition_point(|&(argument, ..)| argument <= text);
         let (argument, at, whole) = self.0[after.checked_sub(1)?];

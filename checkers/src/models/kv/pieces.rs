@@ -1,4 +1,4 @@
-//! Finds a text that no sequence of puts and appends produces, also where arguments repeat.
+//! Finds strings that no sequence of puts and appends can produce, even if arguments repeat.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -9,7 +9,8 @@ use crate::model::Call;
 /// The search takes over after this many look-ups.
 const MAX_LOOKUPS: usize = 20_000_000;
 
-/// The index of the first answered call that found a text which cannot be cut into written texts.
+/// Returns the index of the first completed call that observed a string that cannot be split into
+/// written strings.
 pub(super) fn first_unwritten(calls: &[Call<KvInput, KvOutput>]) -> Option<usize> {
     let mut pieces: HashSet<&str, FastHash> = HashSet::default();
     for call in calls {

@@ -1,7 +1,7 @@
-//! Which operation made which revision, and the contradictions that follow without a search.
+//! Attributes revisions to operations and finds contradictions that need no search.
 //!
-//! An operation made revision `r` if it certainly changed the store and answered `r`, or if it is the
-//! only writer of a value that was read with the modification revision `r`.
+//! An operation made revision `r` if it definitely changed the store and returned `r`, or if it is the
+//! only writer of a value that was read with modification revision `r`.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -10,14 +10,14 @@ use crate::hash::FastHash;
 use crate::linearizability::special::{Contradiction, Sentence};
 use crate::value::Value;
 
-/// A revision's operation and the operation whose answer proves it, as indices of calls.
+/// The call that made a revision and the call whose result proves it, as indices.
 #[derive(Clone, Copy)]
 pub(super) struct Claim {
     pub(super) writer: usize,
     witness: usize,
 }
 
-/// What holds in every execution of the calls.
+/// Facts that hold in every execution of the calls.
 pub(super) struct Claims<'c> {
     pub(super) calls: &'c [StoreCall],
     pub(super) by_revision: HashMap<i64, Claim, FastHash>,
@@ -84,7 +84,7 @@ impl<'c> Claims<'c> {
     fn add(&mut self, key: &'c Value, revision: i64, claim: Claim) -> Result<(), Contradiction> {
         if let Some(other) = self.revision_after(claim.writer).filter(|other| *other != revision) {
             let text =
-                format!("{{}} dates a value to revision {revision}, but its only write has revision {other}");
+                format!("{{}} found a value at revision {revision}, but its only write has revision {other}");
             let mut steps = vec![self.reason(revision, claim)];
             steps.extend(self.made[claim.writer].and_then(|made| self.reason_for(made)));
             return Err(Contradiction::new(self.sentence(&text, &[claim.witness]), steps));
@@ -105,7 +105,7 @@ impl<'c> Claims<'c> {
         self.made[at].or(answered_revision(&self.calls[at]))
     }
 
-    /// Revisions never go back, and no operation finds a version that was already replaced.
+    /// Checks that revisions never decrease and that no operation observes a replaced version.
     fn check_real_time(&self) -> Result<(), Contradiction> {
         let shown = self.calls.iter().enumerate();
         let mut shown: Vec<(usize, i64, usize)> =
@@ -198,7 +198,7 @@ impl<'c> Claims<'c> {
         compared.chain(read).filter(|(key, version)| *version != 0 || !self.deleted.contains(key)).collect()
     }
 
-    /// The last known change of `key` up to `revision`, as a step of an argument.
+    /// Describes the last known change of `key` up to `revision`.
     pub(super) fn last_change(&self, key: &Value, revision: i64) -> Option<Sentence> {
         let (revision, claim) = self.changes.get(key)?.range(..=revision).next_back()?;
         Some(self.reason(*revision, *claim))
@@ -228,7 +228,7 @@ fn answered_revision(call: &StoreCall) -> Option<i64> {
     call.output.as_ref()?.revision
 }
 
-/// The newest revision in a call's answer.
+/// Returns the newest revision in a call's result.
 pub(super) fn newest_shown(call: &StoreCall) -> Option<i64> {
     let read = call.input.results(call.output.as_ref()).filter_map(|result| match result {
         (Action::Get(_), ActionResult::Holds(seen)) => seen.modified,

@@ -1,4 +1,4 @@
-//! From recorded operations to transactions.
+//! Decodes recorded operations into transactions.
 
 use super::{Action, ActionResult, Compare, Relation, Response, Seen, Target, Transaction, VersionedKv};
 use crate::encoding::ValueRef;
@@ -51,7 +51,9 @@ pub(super) fn decode(operation: &Recorded<'_>) -> Result<Option<Decoded<Versione
     };
     let puts = input.then.iter().chain(&input.otherwise);
     if puts.into_iter().any(|action| matches!(action, Action::Put(_, Value::Nil))) {
-        return Err(operation.bad_call("a key that holds null reads as if it were absent; put another value"));
+        return Err(
+            operation.bad_call("a null value cannot be distinguished from an absent key; put another value")
+        );
     }
     if operation.fate == OpStatus::Fail {
         return Ok(None);
@@ -63,7 +65,7 @@ pub(super) fn decode(operation: &Recorded<'_>) -> Result<Option<Decoded<Versione
     Ok(decoded(input, output))
 }
 
-/// `k`, or `[k, null]`.
+/// Decodes `k` or `[k, null]`.
 fn key(argument: ValueRef<'_>) -> Value {
     match argument.as_pair() {
         Some((key, nothing)) if nothing.is_nil() => key.to_value(),
@@ -95,7 +97,7 @@ fn transaction(value: ValueRef<'_>) -> Result<Transaction, &'static str> {
         for part in list.as_list().ok_or("`then` and `else` must be lists")? {
             actions.push(
                 action(part)
-                    .ok_or("an act must be [\"get\", key], [\"put\", key, value] or [\"delete\", key]")?,
+                    .ok_or("an action must be [\"get\", key], [\"put\", key, value] or [\"delete\", key]")?,
             );
         }
     }
@@ -141,13 +143,13 @@ fn answered(
     input: &Transaction,
     answer: ValueRef<'_>,
 ) -> Result<Response, DecodeError> {
-    // An ok of anything but a transaction of its own says that it succeeded.
+    // Except for `txn`, an `ok` implies that the comparison held.
     let mut answered = Response { succeeded: (operation.f != "txn").then_some(true), ..Response::default() };
     let is_acknowledgement = answer.is_nil() || answer == operation.argument;
     match operation.f {
         "get" | "read" => {
             let Action::Get(key) = &input.then[0] else { return Ok(answered) };
-            // A read without an argument's key in it cannot be told from one of a value that is a pair.
+            // The result must repeat the key, or a value that is a pair would be ambiguous.
             let Some((_, reported)) = answer.as_pair().filter(|(reported, _)| *reported == *key) else {
                 return Err(shape::bad_answer(operation, "[key, value], or [key, null] if it is absent"));
             };
@@ -181,10 +183,10 @@ fn action_results(
     let actions = match succeeded {
         Some(true) => &input.then,
         Some(false) => &input.otherwise,
-        None => return Err(shape::bad_answer(operation, "`succeeded` beside `results`")),
+        None => return Err(shape::bad_answer(operation, "`succeeded` together with `results`")),
     };
     if actions.len() != results.len() {
-        return Err(shape::bad_answer(operation, "a result for each act of its branch"));
+        return Err(shape::bad_answer(operation, "a result for each action of its branch"));
     }
     let reported = actions.iter().zip(results).map(|(action, result)| match action {
         Action::Get(_) => holds(result),
@@ -194,7 +196,7 @@ fn action_results(
     Ok(reported.collect())
 }
 
-/// What a get says: null, a value, or a map with `value` and the numbers.
+/// Decodes a get's result: null, a value, or a map with `value` and revision fields.
 fn holds(reported: ValueRef<'_>) -> ActionResult {
     if reported.is_nil() {
         return ActionResult::Absent;

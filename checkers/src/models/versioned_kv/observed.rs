@@ -1,4 +1,4 @@
-//! What the calls of a history can distinguish. Erasing the rest lets a search merge states.
+//! Tracks the values and fields that a history observes. Erasing the rest lets the search merge states.
 
 use std::collections::HashSet;
 
@@ -39,7 +39,7 @@ impl<'c> Observed<'c> {
         observed
     }
 
-    /// An unanswered transaction without its gets, and with nil for each value that is never observed.
+    /// Returns an indeterminate transaction without its gets, and with nil for each unobserved value.
     pub(super) fn effect_of(&self, input: &Transaction) -> Transaction {
         let matters = |key: &Value, value: &Value| {
             self.values.contains(&(key, value)) || self.fields.contains(&(key, Target::Value))

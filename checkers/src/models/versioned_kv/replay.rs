@@ -1,8 +1,9 @@
 //! Decides a history by replaying it in the order of its revisions.
 //!
 //! Most revisions have a known operation ([`Claims`]), and reads are placed as soon as the state allows.
-//! A choice remains only at a gap: a revision that one of the unanswered operations must have made.
-//! Unanswered operations with the same observable effect form a class, and a gap tries each class once.
+//! A choice remains only at a gap: a revision that an indeterminate operation must have made.
+//! Indeterminate operations with the same observable effect form a class, and a gap tries each class
+//! once.
 //!
 //! Remembering which of them were used would multiply the states at every gap. So the replay first lets
 //! a class be used more often than it has members. If that finds no execution, there is none. If the
@@ -24,7 +25,7 @@ use crate::models::persistent_map::PersistentMap;
 const ALGORITHM: &str = "order of revisions";
 /// The general search is fast on fewer calls, and its evidence lists the possible states.
 const MIN_CALLS: usize = 16;
-/// Steps between two questions whether to stop.
+/// The number of steps between polls for cancellation.
 const POLL_INTERVAL: u64 = 4096;
 
 /// See [`Model::special_within`].
@@ -56,11 +57,11 @@ fn only_reads(call: &StoreCall) -> bool {
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Node {
     state: StoreState,
-    /// How many calls real time allows so far.
+    /// The number of calls that real-time order has admitted so far.
     begun: usize,
-    /// The answered ones among them that are not placed.
+    /// The admitted, completed calls that are not yet placed.
     pending: Vec<usize>,
-    /// How many more unanswered changes can be placed, whatever their classes.
+    /// The number of indeterminate updates still available, across all classes.
     spare: usize,
     /// How often each counted class was used.
     uses: PersistentMap<usize, usize>,
@@ -94,7 +95,7 @@ struct Replay<'c> {
     claims: &'c Claims<'c>,
     calls: &'c [StoreCall],
     observed: Observed<'c>,
-    /// The unanswered calls that may change the store.
+    /// The indeterminate calls that may change the store.
     unanswered: Vec<usize>,
     /// For each of those calls its class, named by its first member, and its observable effect.
     classes: HashMap<usize, (usize, Transaction), FastHash>,
@@ -122,7 +123,8 @@ impl<'c> Replay<'c> {
         Replay { claims, calls, observed, unanswered, classes, counted, in_use, budget, steps: 0, ask_at: 0 }
     }
 
-    /// `None` if the budget ends first. Each round counts at least one more class.
+    /// Returns `None` if the budget runs out. Each round counts at least one more class, so the loop
+    /// ends.
     fn run(&mut self) -> Option<SpecialResult> {
         loop {
             match self.search()? {
@@ -133,7 +135,7 @@ impl<'c> Replay<'c> {
         }
     }
 
-    /// The classes that the first execution found overuses, or the furthest dead end.
+    /// Finds an execution and returns the classes that it overuses, or else the furthest dead end.
     fn search(&mut self) -> Option<Result<Vec<usize>, DeadEnd>> {
         self.in_use.fill(false);
         let mut visited: HashSet<Rc<Node>, FastHash> = HashSet::default();
@@ -294,7 +296,7 @@ impl<'c> Replay<'c> {
     /// The states after a call that agree with the claims.
     fn after(&self, state: &StoreState, at: usize) -> Vec<StoreState> {
         let (call, revision) = (&self.calls[at], self.claims.revision_after(at));
-        // `place_reads` has tried whatever stays at a known revision.
+        // `place_reads` has already tried the calls that do not advance the revision.
         if state.revision().is_some_and(|now| only_reads(call) || revision.is_some_and(|r| r != now + 1)) {
             return Vec::new();
         }
@@ -325,9 +327,9 @@ impl<'c> Replay<'c> {
         steps.dedup();
         let next = revision + 1;
         let unclaimed =
-            || claims.sentence(&format!("no answer shows an operation that made revision {next}"), &[]);
+            || claims.sentence(&format!("no result shows an operation that made revision {next}"), &[]);
         steps.push(claims.reason_for(next).unwrap_or_else(unclaimed));
-        steps.push(claims.sentence("no choice among the unanswered operations gets further", &[]));
+        steps.push(claims.sentence("no choice among the indeterminate operations gets further", &[]));
         let text = format!("the longest valid order ends at revision {revision} and cannot explain {{}}");
         Contradiction::new(claims.sentence(&text, &[blocked]), steps)
     }

@@ -1,17 +1,17 @@
-//! What is known of a revision that nobody wrote down: the one of the store when the history began.
+//! Constraints on the store's unrecorded initial revision.
 
-/// A set of revisions: an interval without some of its points. Never empty.
+/// A non-empty set of revisions: an interval minus some points.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Base {
     least: i64,
     most: i64,
-    /// Sorted, and strictly inside.
+    /// The excluded points, sorted and strictly inside the interval.
     without: Vec<i64>,
 }
 
 impl Base {
     pub(super) fn any() -> Self {
-        // So far from the ends that sums with the number of operations stay inside.
+        // Leave room to add the number of operations without overflow.
         Base { least: 0, most: i64::MAX / 4, without: Vec::new() }
     }
 
@@ -54,7 +54,7 @@ impl Base {
         self.narrowed(n.saturating_add(1), self.most, None)
     }
 
-    /// A revision so many changes later, in words.
+    /// Formats the revision that is `changes` after the base.
     pub(super) fn describe(&self, changes: i64) -> String {
         if self.least == self.most {
             (self.least + changes).to_string()
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_known_narrows_until_nothing_is_left() {
+    fn constraints_narrow_the_set_until_empty() {
         let base = Base::any().above(2).unwrap().below(6).unwrap();
         assert_eq!(base, Base { least: 3, most: 5, without: vec![] });
         let base = base.is_not(4).unwrap();
