@@ -50,6 +50,7 @@ pub mod invariants;
 #[cfg(feature = "jsonl")]
 pub mod jsonl;
 pub mod linearizability;
+mod meter;
 pub mod model;
 pub mod models;
 pub mod registry;

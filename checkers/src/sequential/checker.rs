@@ -1,7 +1,6 @@
 //! The sequential consistency checker.
 
 use super::explain::Explainer;
-use super::meter::{Meter, Spent};
 use super::program::{Entries, EntriesOf, Program};
 use super::rows::{Effect, EffectFn, Rows, RowsError};
 use super::saturate::{Cycle, Saturated, fits, saturate};
@@ -16,6 +15,7 @@ use crate::history::{History, OpStatus};
 use crate::initial::State;
 use crate::linearizability::special::{Special, register};
 use crate::linearizability::{Answer, check_operations};
+use crate::meter::{BudgetMeter, StopReason};
 use crate::model::{Calls, DecodeError, Model};
 use crate::models::{AnyModel, RegisterInput, RegisterOutput, Thing};
 use crate::verdict::{CheckResult, Verdict};
@@ -139,7 +139,7 @@ impl<M: Model> Checker for Sequential<M> {
             Scope::Whole => vec![all],
             Scope::PerKey => all.per_object(),
         };
-        let mut meter = Meter::new(budget, budget.max_steps);
+        let mut meter = BudgetMeter::for_sequential(budget, budget.max_steps);
         let mut stopped = None;
         let mut evidence = Vec::new();
         let mut open = None;
@@ -148,17 +148,16 @@ impl<M: Model> Checker for Sequential<M> {
         let mut left = parts.len() as u64;
         for part in parts {
             // Steps that one key does not use go to the remaining keys.
-            let fair = budget.max_steps.saturating_sub(meter.steps()) / left.max(1);
+            let fair = meter.steps_left() / left.max(1);
             left -= 1;
-            let mut sub_meter = Meter::new(budget, fair);
+            let sub_budget = meter.sub_budget(fair);
+            let mut sub_meter = BudgetMeter::for_sequential(&sub_budget, fair);
             let known = match &stopped {
-                Some(Spent(reason)) => Outcome::Unknown(SEARCH, String::clone(reason), 0),
-                None => {
-                    self.check_part(history, &part, &Budget { max_steps: fair, ..*budget }, &mut sub_meter)
-                }
+                Some(reason) => Outcome::Unknown(SEARCH, String::clone(reason), 0),
+                None => self.check_part(history, &part, &sub_budget, &mut sub_meter),
             };
             // Poll for cancellation here, because every key may be too small to poll on its own.
-            stopped = stopped.or(meter.step(sub_meter.steps().min(fair)).err());
+            stopped = stopped.or(meter.spend_steps(sub_meter.steps().min(fair)).err());
             match known {
                 Outcome::Valid(by) => {
                     valid += 1;
@@ -214,14 +213,14 @@ impl<M: Model> Sequential<M> {
         history: &History,
         part: &EntriesOf<M>,
         budget: &Budget<'_>,
-        meter: &mut Meter<'_>,
+        meter: &mut BudgetMeter<'_>,
     ) -> Outcome {
         let explainer = Explainer { model: &self.model, history, part };
         match self.registers.map(|effect_of| Rows::new(part, effect_of)) {
             Some(Ok(rows)) => {
                 let mut placed = 0;
                 let known = self.check_registers(&explainer, &rows, budget, meter, &mut placed);
-                known.unwrap_or_else(|Spent(reason)| Outcome::Unknown(SATURATION, reason, placed))
+                known.unwrap_or_else(|reason| Outcome::Unknown(SATURATION, reason, placed))
             }
             Some(Err(RowsError::Unwritten(op))) => {
                 Outcome::Invalid(SATURATION, Box::new(explainer.unwritten_value(op)))
@@ -237,9 +236,9 @@ impl<M: Model> Sequential<M> {
         explainer: &Explainer<'_, M>,
         rows: &Rows,
         budget: &Budget<'_>,
-        meter: &mut Meter<'_>,
+        meter: &mut BudgetMeter<'_>,
         placed: &mut usize,
-    ) -> Result<Outcome, Spent> {
+    ) -> Result<Outcome, StopReason> {
         let invalid = |cycle: &Cycle| Outcome::Invalid(SATURATION, Box::new(explainer.cycle(rows, cycle)));
         let suspects = match suspects(rows, meter)? {
             None => return Ok(Outcome::Valid(ZONES)),
@@ -255,7 +254,7 @@ impl<M: Model> Sequential<M> {
         let members: Vec<u32> = rows.certain().collect();
         let chains = windows::chains(rows, &members);
         let cheap = members.len().saturating_mul(chains) <= FEW_CLOCK_ENTRIES;
-        let all_at_once = cheap || chains <= FEW_CHAINS && fits(members.len(), chains, meter.bytes);
+        let all_at_once = cheap || chains <= FEW_CHAINS && fits(members.len(), chains, meter.max_bytes());
         if members.len() > SMALL_HISTORY {
             for suspects in [suspects, ends_of(&stuck)] {
                 if let Some(cycle) = windows::around(rows, &suspects, meter)? {
@@ -290,11 +289,11 @@ impl<M: Model> Sequential<M> {
             }
         }
         let program = Program::of_rows(explainer.part, rows, &forced);
-        let searched = search(&self.model, &program, budget.max_bytes, meter);
+        let searched = search(&self.model, &program, meter);
         Ok(match searched.found {
             SearchOutcome::Order => Outcome::Valid(SEARCH),
             SearchOutcome::None => Outcome::Invalid(SEARCH, Box::new(explainer.searched(&searched, budget))),
-            SearchOutcome::Spent(Spent(reason)) => {
+            SearchOutcome::Stopped(reason) => {
                 Outcome::Unknown(SEARCH, reason, searched.furthest.max(*placed))
             }
         })
@@ -307,7 +306,7 @@ impl<M: Model> Sequential<M> {
         &self,
         explainer: &Explainer<'_, M>,
         budget: &Budget<'_>,
-        meter: &mut Meter<'_>,
+        meter: &mut BudgetMeter<'_>,
     ) -> Outcome {
         let part = explainer.part;
         let mut by = LINEARIZABLE;
@@ -330,17 +329,17 @@ impl<M: Model> Sequential<M> {
         let mut turn = part.entries.len() as u64 * each + more;
         let mut first_turn = true;
         loop {
-            turn = turn.min(budget.max_steps.saturating_sub(meter.steps()));
+            turn = turn.min(meter.steps_left());
             if may_be_linearizable {
                 may_be_linearizable = self.drop_linearizable(&mut open, turn, budget, meter);
                 if open.is_empty() {
                     return Outcome::Valid(by);
                 }
             }
-            let rest = budget.max_steps.saturating_sub(meter.steps());
-            let mut sub_meter = Meter::new(budget, turn.min(rest));
-            let searched = search(&self.model, &program, budget.max_bytes, &mut sub_meter);
-            let spent = meter.step(sub_meter.steps());
+            let rest = meter.steps_left();
+            let mut sub_meter = BudgetMeter::for_sequential(budget, turn.min(rest));
+            let searched = search(&self.model, &program, &mut sub_meter);
+            let spent = meter.spend_steps(sub_meter.steps());
             if std::mem::take(&mut first_turn)
                 && !matches!(searched.found, SearchOutcome::Order)
                 && let Some(op) = self.unwritten(part)
@@ -352,10 +351,9 @@ impl<M: Model> Sequential<M> {
                 SearchOutcome::None => {
                     return Outcome::Invalid(SEARCH, Box::new(explainer.searched(&searched, budget)));
                 }
-                SearchOutcome::Spent(Spent(reason)) => {
-                    let out_of_steps = reason == Spent::steps().0;
-                    if !out_of_steps || turn >= rest || spent.is_err() {
-                        let reason = spent.err().map_or(reason, |Spent(reason)| reason);
+                SearchOutcome::Stopped(reason) => {
+                    if !sub_meter.is_exhausted() || turn >= rest || spent.is_err() {
+                        let reason = spent.err().unwrap_or(reason);
                         return Outcome::Unknown(SEARCH, reason, searched.furthest);
                     }
                 }
@@ -381,7 +379,7 @@ impl<M: Model> Sequential<M> {
         open: &mut Vec<Calls<M>>,
         steps: u64,
         budget: &Budget<'_>,
-        meter: &mut Meter<'_>,
+        meter: &mut BudgetMeter<'_>,
     ) -> bool {
         let share = steps / open.len().max(1) as u64;
         let budget = Budget { max_steps: share, threads: 1, ..*budget };
@@ -400,7 +398,7 @@ impl<M: Model> Sequential<M> {
                 Answer::Unknown { .. } => (share, true),
             };
             // The search that follows polls for cancellation too, and reports the reason.
-            may_be &= meter.step(taken).is_ok();
+            may_be &= meter.spend_steps(taken).is_ok();
             stays
         });
         may_be
@@ -414,7 +412,7 @@ fn cost(algorithm: &str) -> usize {
 }
 
 /// Returns the rows that violate linearizability, or `None` if all registers are linearizable.
-fn suspects(rows: &Rows, meter: &mut Meter<'_>) -> Result<Option<Vec<u32>>, Spent> {
+fn suspects(rows: &Rows, meter: &mut BudgetMeter<'_>) -> Result<Option<Vec<u32>>, StopReason> {
     let mut linearizable = true;
     let mut suspects: Vec<u32> = Vec::new();
     for register in rows.registers() {

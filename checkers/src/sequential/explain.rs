@@ -1,6 +1,5 @@
 //! Evidence text for sequential consistency violations.
 
-use super::meter::Meter;
 use super::program::{EntriesOf, Entry, Program};
 use super::rows::Rows;
 use super::saturate::{Cycle, Edge, EdgeKind};
@@ -9,6 +8,7 @@ use crate::checker::Budget;
 use crate::evidence::Finding;
 use crate::history::History;
 use crate::initial::HINT;
+use crate::meter::BudgetMeter;
 use crate::model::Model;
 use crate::value::Value;
 
@@ -187,10 +187,10 @@ impl<M: Model> Explainer<'_, M> {
         // All attempts together get the same step budget as the check itself.
         let mut left = budget.max_steps;
         let mut fails = |part: &EntriesOf<M>| {
-            let mut meter = Meter::new(budget, left.min(SHRINK_STEPS));
-            let searched = search(self.model, &Program::new(part), budget.max_bytes, &mut meter);
+            let mut meter = BudgetMeter::for_sequential(budget, left.min(SHRINK_STEPS));
+            let searched = search(self.model, &Program::new(part), &mut meter);
             left = left.saturating_sub(meter.steps());
-            if meter.ask().is_err() {
+            if meter.poll().is_err() {
                 left = 0;
             }
             searched.found == SearchOutcome::None

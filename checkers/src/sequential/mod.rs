@@ -29,7 +29,6 @@
 
 mod checker;
 mod explain;
-mod meter;
 mod program;
 mod rows;
 mod saturate;

@@ -14,10 +14,10 @@
 
 use std::collections::HashMap;
 
-use super::meter::{Meter, Spent};
 use super::program::After;
 use super::rows::{INITIAL_VALUE, NOTHING, Rows};
 use crate::hash::FastHash;
+use crate::meter::{BudgetMeter, StopReason};
 
 /// The maximum number of vector clock entries, regardless of the budget.
 const MAX_CLOCKS: usize = 1 << 27;
@@ -85,7 +85,11 @@ pub(super) fn fits(operations: usize, chains: usize, bytes: usize) -> bool {
 }
 
 /// Saturates `members`, which must have taken effect and be in invocation order.
-pub(super) fn saturate(rows: &Rows, members: &[u32], meter: &mut Meter<'_>) -> Result<Saturated, Spent> {
+pub(super) fn saturate(
+    rows: &Rows,
+    members: &[u32],
+    meter: &mut BudgetMeter<'_>,
+) -> Result<Saturated, StopReason> {
     Graph::new(rows, members, meter)?.saturate(meter)
 }
 
@@ -141,7 +145,7 @@ struct Graph<'r> {
 }
 
 impl<'r> Graph<'r> {
-    fn new(rows: &'r Rows, members: &[u32], meter: &mut Meter<'_>) -> Result<Self, Spent> {
+    fn new(rows: &'r Rows, members: &[u32], meter: &mut BudgetMeter<'_>) -> Result<Self, StopReason> {
         let count = members.len();
         meter.spend(8 * count as u64)?;
         let mut graph = Graph {
@@ -264,8 +268,8 @@ impl<'r> Graph<'r> {
         ops
     }
 
-    fn saturate(mut self, meter: &mut Meter<'_>) -> Result<Saturated, Spent> {
-        let fits = fits(self.members.len(), self.chains.len(), meter.bytes);
+    fn saturate(mut self, meter: &mut BudgetMeter<'_>) -> Result<Saturated, StopReason> {
+        let fits = fits(self.members.len(), self.chains.len(), meter.max_bytes());
         loop {
             meter.spend(4 * (self.members.len() + self.edges.len()) as u64)?;
             self.out = Out::new(self.members.len(), &self.edges);
@@ -319,7 +323,7 @@ impl<'r> Graph<'r> {
         &self.clocks[op as usize * chains..][..chains]
     }
 
-    fn compute_clocks(&mut self, order: &[u32], meter: &mut Meter<'_>) -> Result<(), Spent> {
+    fn compute_clocks(&mut self, order: &[u32], meter: &mut BudgetMeter<'_>) -> Result<(), StopReason> {
         let chains = self.chains.len();
         self.clocks.clear();
         self.clocks.resize(self.members.len() * chains, 0);
@@ -364,7 +368,7 @@ impl<'r> Graph<'r> {
     }
 
     /// Applies both saturation rules once.
-    fn follow(&mut self, meter: &mut Meter<'_>) -> Result<(), Spent> {
+    fn follow(&mut self, meter: &mut BudgetMeter<'_>) -> Result<(), StopReason> {
         let mut new: Vec<Edge> = Vec::new();
         for &(reader, source) in &self.reads {
             let mut cost = 4;
@@ -399,7 +403,7 @@ impl<'r> Graph<'r> {
     }
 
     /// See [`Forced::after`].
-    fn prerequisites(&self, meter: &mut Meter<'_>) -> Result<Vec<Vec<After>>, Spent> {
+    fn prerequisites(&self, meter: &mut BudgetMeter<'_>) -> Result<Vec<Vec<After>>, StopReason> {
         let mut all = vec![Vec::new(); self.members.len()];
         for (chain, ops) in self.chains.iter().enumerate() {
             let mut known = vec![0; self.chains.len()];
@@ -417,7 +421,7 @@ impl<'r> Graph<'r> {
     }
 
     /// See [`Forced::rank`].
-    fn ranks(&self, meter: &mut Meter<'_>) -> Result<Vec<u32>, Spent> {
+    fn ranks(&self, meter: &mut BudgetMeter<'_>) -> Result<Vec<u32>, StopReason> {
         let count = self.members.len();
         meter.spend((count * self.chains.len()) as u64)?;
         let mut ranks: Vec<i64> =
@@ -440,7 +444,7 @@ impl<'r> Graph<'r> {
     }
 
     /// Returns a short cycle and as many of its premises as the budget allows.
-    fn cycle(&self, order: &[u32], meter: &mut Meter<'_>) -> Cycle {
+    fn cycle(&self, order: &[u32], meter: &mut BudgetMeter<'_>) -> Cycle {
         let mut paths = PathFinder::new(self);
         let mut cycle = paths.shortest(self.on_a_cycle(order));
         let starts: Vec<u32> =

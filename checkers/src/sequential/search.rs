@@ -16,9 +16,9 @@ use std::collections::HashSet;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 
-use super::meter::{Meter, Spent};
 use super::program::{After, Op, ProgramOf};
 use crate::hash::FastHash;
+use crate::meter::{BudgetMeter, StopReason};
 use crate::model::Model;
 use crate::models::Shared;
 
@@ -32,7 +32,7 @@ pub(super) enum SearchOutcome {
     /// No legal order exists.
     None,
     /// The budget ran out.
-    Spent(Spent),
+    Stopped(StopReason),
 }
 
 /// The outcome of a search and how far it got.
@@ -97,31 +97,26 @@ struct Search<'p, M: Model> {
     waits: bool,
 }
 
-/// Searches for a legal order of `program`, using at most `max_bytes` of memory.
+/// Searches for a legal order of `program` within the budget.
 pub(super) fn search<M: Model>(
     model: &M,
     program: &ProgramOf<M>,
-    max_bytes: usize,
-    meter: &mut Meter<'_>,
+
+    meter: &mut BudgetMeter<'_>,
 ) -> SearchResult {
     let waits = program.after.iter().any(|after| !after.is_empty());
     let search = Search { model, program, initial: model.initial(), positions: program.positions(), waits };
     let mut searched = SearchResult { found: SearchOutcome::None, furthest: 0, blocked: Vec::new() };
-    searched.found = match search.run(max_bytes, meter, &mut searched) {
+    searched.found = match search.run(meter, &mut searched) {
         Ok(true) => SearchOutcome::Order,
         Ok(false) => SearchOutcome::None,
-        Err(spent) => SearchOutcome::Spent(spent),
+        Err(reason) => SearchOutcome::Stopped(reason),
     };
     searched
 }
 
 impl<M: Model> Search<'_, M> {
-    fn run(
-        &self,
-        max_bytes: usize,
-        meter: &mut Meter<'_>,
-        progress: &mut SearchResult,
-    ) -> Result<bool, Spent> {
+    fn run(&self, meter: &mut BudgetMeter<'_>, progress: &mut SearchResult) -> Result<bool, StopReason> {
         let program = self.program;
         let total: usize = program.chains.iter().map(Vec::len).sum();
         let mut visited: HashSet<Rc<Configuration<M::State>>, FastHash> = HashSet::default();
@@ -152,15 +147,14 @@ impl<M: Model> Search<'_, M> {
                 if visited.insert(configuration.clone()) {
                     let transitions = self.transitions_from(&configuration);
                     waiting += transitions.len();
-                    meter.step(1)?;
+                    meter.spend_steps(1)?;
                     meter.spend(
                         (program.chains.len() + program.optional_ops.len() + 4 * transitions.len()) as u64,
                     )?;
                     stack.push(Frame { configuration, transitions });
                 }
-                if visited.capacity() * each + waiting * size_of::<Transition<M::State>>() > max_bytes {
-                    return Err(Spent::memory());
-                }
+                meter
+                    .check_memory(visited.capacity() * each + waiting * size_of::<Transition<M::State>>())?;
             }
             let Some(frame) = stack.last_mut() else { return Ok(false) };
             match frame.transitions.pop() {
@@ -212,8 +206,8 @@ impl<M: Model> Search<'_, M> {
     fn place_reads(
         &self,
         configuration: &mut Configuration<M::State>,
-        meter: &mut Meter<'_>,
-    ) -> Result<usize, Spent> {
+        meter: &mut BudgetMeter<'_>,
+    ) -> Result<usize, StopReason> {
         loop {
             let mut placed = 0;
             for at in 0..self.program.chains.len() {

@@ -7,9 +7,9 @@
 //! A window includes the writes that its operations read, so every edge or cycle found in it holds for
 //! the whole history (see [`saturate`](super::saturate)).
 
-use super::meter::{Meter, Spent};
 use super::rows::Rows;
 use super::saturate::{Cycle, Forced, Saturated, fits, saturate};
+use crate::meter::{BudgetMeter, StopReason};
 
 /// The window sizes to try around each suspect, in operations.
 const SIZES: [u32; 4] = [48, 384, 3_072, 24_576];
@@ -17,7 +17,11 @@ const SIZES: [u32; 4] = [48, 384, 3_072, 24_576];
 const WINDOW: u32 = 2_048;
 
 /// Looks for a contradiction in growing windows around `suspects`.
-pub(super) fn around(rows: &Rows, suspects: &[u32], meter: &mut Meter<'_>) -> Result<Option<Cycle>, Spent> {
+pub(super) fn around(
+    rows: &Rows,
+    suspects: &[u32],
+    meter: &mut BudgetMeter<'_>,
+) -> Result<Option<Cycle>, StopReason> {
     let all = rows.all.len() as u32;
     for size in SIZES {
         let near = |suspect: &u32| (suspect.saturating_sub(size / 2), (suspect + size / 2).min(all));
@@ -32,7 +36,7 @@ pub(super) fn around(rows: &Rows, suspects: &[u32], meter: &mut Meter<'_>) -> Re
 }
 
 /// Slides a window across the history. Returns the first contradiction, or else all forced pairs.
-pub(super) fn anywhere(rows: &Rows, meter: &mut Meter<'_>) -> Result<Saturated, Spent> {
+pub(super) fn anywhere(rows: &Rows, meter: &mut BudgetMeter<'_>) -> Result<Saturated, StopReason> {
     let all = rows.all.len() as u32;
     let mut pairs: Vec<(u32, u32)> = Vec::new();
     let mut from = 0;
@@ -50,7 +54,11 @@ pub(super) fn anywhere(rows: &Rows, meter: &mut Meter<'_>) -> Result<Saturated, 
     Ok(Saturated::Open(Forced { pairs, after: Vec::new(), rank: Vec::new() }))
 }
 
-fn among(rows: &Rows, ranges: &[(u32, u32)], meter: &mut Meter<'_>) -> Result<Option<Cycle>, Spent> {
+fn among(
+    rows: &Rows,
+    ranges: &[(u32, u32)],
+    meter: &mut BudgetMeter<'_>,
+) -> Result<Option<Cycle>, StopReason> {
     Ok(match saturated(rows, ranges, meter)? {
         Some(Saturated::Contradiction(cycle)) => Some(cycle),
         _ => None,
@@ -59,7 +67,11 @@ fn among(rows: &Rows, ranges: &[(u32, u32)], meter: &mut Meter<'_>) -> Result<Op
 
 /// Saturates the operations in `ranges` and the writes that they read. Returns `None` if they do not fit
 /// in memory.
-fn saturated(rows: &Rows, ranges: &[(u32, u32)], meter: &mut Meter<'_>) -> Result<Option<Saturated>, Spent> {
+fn saturated(
+    rows: &Rows,
+    ranges: &[(u32, u32)],
+    meter: &mut BudgetMeter<'_>,
+) -> Result<Option<Saturated>, StopReason> {
     let mut members: Vec<u32> = Vec::new();
     for row in ranges.iter().flat_map(|&(from, to)| from..to) {
         if rows.all[row as usize].certain {
@@ -69,7 +81,7 @@ fn saturated(rows: &Rows, ranges: &[(u32, u32)], meter: &mut Meter<'_>) -> Resul
     }
     members.sort_unstable();
     members.dedup();
-    match fits(members.len(), chains(rows, &members), meter.bytes) {
+    match fits(members.len(), chains(rows, &members), meter.max_bytes()) {
         true => saturate(rows, &members, meter).map(Some),
         false => Ok(None),
     }

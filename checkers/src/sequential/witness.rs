@@ -17,8 +17,8 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::meter::{Meter, Spent};
 use super::rows::{INITIAL_VALUE, NOTHING, Row, Rows};
+use crate::meter::{BudgetMeter, StopReason};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum GreedyOutcome {
@@ -34,8 +34,8 @@ pub(super) fn try_order(
     rows: &Rows,
     pairs: &[(u32, u32)],
     rank: &[u32],
-    meter: &mut Meter<'_>,
-) -> Result<GreedyOutcome, Spent> {
+    meter: &mut BudgetMeter<'_>,
+) -> Result<GreedyOutcome, StopReason> {
     let mut witness = Witness::new(rows, pairs, rank, meter)?;
     let order = witness.order(meter)?;
     let certain = rows.certain().count();
@@ -108,7 +108,12 @@ struct Witness<'r> {
 }
 
 impl<'r> Witness<'r> {
-    fn new(rows: &'r Rows, pairs: &[(u32, u32)], rank: &[u32], meter: &mut Meter<'_>) -> Result<Self, Spent> {
+    fn new(
+        rows: &'r Rows,
+        pairs: &[(u32, u32)],
+        rank: &[u32],
+        meter: &mut BudgetMeter<'_>,
+    ) -> Result<Self, StopReason> {
         let count = rows.all.len();
         meter.spend(16 * count as u64 + 4 * pairs.len() as u64)?;
         let before = process_predecessors(rows);
@@ -186,7 +191,7 @@ impl<'r> Witness<'r> {
         (self.reader_starts, self.readers) = (starts, readers);
     }
 
-    fn order(&mut self, meter: &mut Meter<'_>) -> Result<Vec<u32>, Spent> {
+    fn order(&mut self, meter: &mut BudgetMeter<'_>) -> Result<Vec<u32>, StopReason> {
         let mut order = Vec::new();
         for row in self.rows.certain() {
             if self.waits_for[row as usize] == 0 {
@@ -269,7 +274,7 @@ impl<'r> Witness<'r> {
     }
 
     /// Marks the readers of `writer`, and everything they depend on, as needed.
-    fn mark_needed(&mut self, writer: u32, meter: &mut Meter<'_>) -> Result<(), Spent> {
+    fn mark_needed(&mut self, writer: u32, meter: &mut BudgetMeter<'_>) -> Result<(), StopReason> {
         let range =
             self.reader_starts[writer as usize] as usize..self.reader_starts[writer as usize + 1] as usize;
         let mut open: Vec<u32> = self.readers[range].to_vec();
@@ -377,7 +382,13 @@ mod tests {
     }
 
     fn tried(all: Vec<Row>) -> GreedyOutcome {
-        try_order(&Rows { all, objects: 1 }, &[], &[], &mut Meter::new(&Budget::default(), 1_000)).unwrap()
+        try_order(
+            &Rows { all, objects: 1 },
+            &[],
+            &[],
+            &mut BudgetMeter::for_sequential(&Budget::default(), 1_000),
+        )
+        .unwrap()
     }
 
     #[test]

@@ -8,8 +8,9 @@ use super::consistency::{Anomaly, AnomalySet, ruled_out};
 use super::graph::{Component, Digraph, Graph, NONE, PASS, PROCESS, REALTIME};
 use super::kinds::{ACYCLIC, KINDS, classify};
 use super::scc::components;
-use super::search::{Effort, Search, Step, has_cycle, simple_cycles};
+use super::search::{Search, Step, has_cycle, simple_cycles};
 use crate::checker::Budget;
+use crate::meter::BudgetMeter;
 
 /// A cycle and the anomaly that it shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,26 +51,25 @@ pub(super) fn find(graph: &Graph, budget: &Budget<'_>) -> Found {
     }
     // Search the components in history order.
     parts.sort_unstable_by_key(|members| members.iter().copied().min());
-    let stop = || budget.stop.is_some_and(|stop| stop().is_some());
-    let mut effort = Effort::new(budget.max_steps, &stop);
+    let mut meter = BudgetMeter::for_cycle_search(budget);
     let mut numbers = vec![NONE; graph.vertices()];
     let mut found = Found { components: parts.len(), ..Found::default() };
     for members in parts {
         let component = Component::new(graph, &members, &mut numbers);
         found.largest = found.largest.max(component.txns.len());
-        in_component(&component, &mut effort, &mut found);
+        in_component(&component, &mut meter, &mut found);
     }
     found
 }
 
-fn in_component(component: &Component, effort: &mut Effort<'_>, found: &mut Found) {
+fn in_component(component: &Component, meter: &mut BudgetMeter<'_>, found: &mut Found) {
     let mut search = Search::new(component);
     let mut here = AnomalySet::default();
     for kind in &KINDS {
         if here.closed().contains(kind.anomaly) || !kind.possible(component.labels) {
             continue;
         }
-        let cycle = search.shortest(kind, effort, |walk| {
+        let cycle = search.shortest(kind, meter, |walk| {
             simple_cycles(walk)
                 .into_iter()
                 .filter_map(|steps| classify_cycle(component, steps))

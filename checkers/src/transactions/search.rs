@@ -11,6 +11,7 @@
 use super::graph::{Component, Digraph, NONE, PASS};
 use super::kinds::{Acyclic, Kind, Mode};
 use super::scc::components;
+use crate::meter::BudgetMeter;
 
 /// A transaction on a cycle and the label of its outgoing edge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,38 +28,6 @@ const STATES: u32 = 4;
 
 /// The number of edge visits allowed for finding a shorter cycle after the first.
 const SHORTENING_EDGES: u64 = 1 << 22;
-
-/// What bounds the search over all components.
-pub(super) struct Effort<'s> {
-    /// Edges that may still be looked at.
-    left: u64,
-    /// Edges looked at since `stop` was asked.
-    unasked: u64,
-    stop: &'s dyn Fn() -> bool,
-}
-
-/// After how many edges it is asked whether to stop.
-const ASK_EVERY: u64 = 1 << 16;
-
-impl<'s> Effort<'s> {
-    /// At most `edges` edges are looked at, and none after `stop` says so.
-    pub(super) fn new(edges: u64, stop: &'s dyn Fn() -> bool) -> Self {
-        Effort { left: edges, unasked: 0, stop }
-    }
-
-    fn spend(&mut self, edges: u64) -> bool {
-        self.unasked += edges;
-        if self.unasked >= ASK_EVERY {
-            self.unasked = 0;
-            if (self.stop)() {
-                self.left = 0;
-            }
-        }
-        let enough = self.left >= edges;
-        self.left = if enough { self.left - edges } else { 0 };
-        enough
-    }
-}
 
 /// A component restricted to certain labels. If anti-dependencies must not be adjacent, each vertex has
 /// two copies that track the last edge.
@@ -130,7 +99,7 @@ impl<'c> Search<'c> {
     pub(super) fn shortest<T>(
         &mut self,
         kind: &Kind,
-        effort: &mut Effort<'_>,
+        meter: &mut BudgetMeter<'_>,
         accept: impl Fn(&[Step]) -> Option<(usize, T)>,
     ) -> Option<T> {
         let starts = self.starts(kind);
@@ -151,12 +120,14 @@ impl<'c> Search<'c> {
                 break;
             }
             let mut visited = 0;
-            let bound = if best.is_some() { shortening_edges } else { effort.left };
+            let bound = if best.is_some() { shortening_edges } else { meter.steps_left() };
             let walk = self.walk(kind, &start, order.as_deref(), limit, bound, &mut visited);
             if best.is_some() {
                 shortening_edges = shortening_edges.saturating_sub(visited);
             }
-            if !effort.spend(visited + 1) {
+            if meter.spend(visited + 1).is_err() {
+                // After cancellation, the searches for the remaining kinds must stop at once too.
+                meter.exhaust();
                 self.incomplete |= best.is_none();
                 break;
             }

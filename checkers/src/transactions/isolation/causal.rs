@@ -15,9 +15,9 @@ use std::collections::{HashMap, VecDeque};
 use super::super::history::NONE;
 use super::clocks::{ClockArena, Stamp, VectorClock};
 use super::committed::{Committed, INIT};
-use super::meter::Meter;
 use super::order::{Forced, Sink, read_from};
 use crate::hash::FastHash;
+use crate::meter::BudgetMeter;
 
 /// The reason the forced pairs could not be computed.
 #[derive(Debug)]
@@ -173,7 +173,7 @@ struct Chains<'c, 'a> {
 pub(crate) fn force(
     committed: &Committed<'_>,
     sink: &mut impl Sink,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
 ) -> Result<(), Stop> {
     run(committed, sink, meter, false, None)
 }
@@ -190,7 +190,7 @@ pub(crate) fn force(
 pub(crate) fn force_and_flag_sessions(
     committed: &Committed<'_>,
     sink: &mut impl Sink,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
 ) -> Result<Vec<bool>, Stop> {
     let mut flagged = vec![false; committed.sessions() as usize];
     run(committed, sink, meter, false, Some(&mut flagged))?;
@@ -204,7 +204,7 @@ pub(crate) fn force_and_flag_sessions(
 pub(crate) fn force_weak(
     committed: &Committed<'_>,
     sink: &mut impl Sink,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
 ) -> Result<(), Stop> {
     run(committed, sink, meter, true, None)
 }
@@ -212,7 +212,7 @@ pub(crate) fn force_weak(
 fn run<'c>(
     committed: &'c Committed<'_>,
     sink: &mut impl Sink,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
     weak: bool,
     flagged: Option<&'c mut Vec<bool>>,
 ) -> Result<(), Stop> {
@@ -247,7 +247,7 @@ fn run<'c>(
     let (total, mut done) = (order.len(), 0);
     for node in order {
         let steps = chains.node(node, sink);
-        meter.take(steps).and_then(|()| meter.may_hold(chains.bytes())).map_err(|reason| {
+        meter.spend(steps).and_then(|()| meter.check_memory(chains.bytes())).map_err(|reason| {
             Stop::Budget(format!("{reason} after checking the reads of {done} of {total} transactions"))
         })?;
         done += 1;

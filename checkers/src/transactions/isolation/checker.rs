@@ -7,7 +7,6 @@ use super::build::{Built, build};
 use super::committed::Committed;
 use super::describe::Describer;
 use super::level::Level;
-use super::meter::Meter;
 use super::serial::{ExtraOrder, Kind};
 use super::{Decision, observers, saturated, serial, sessions, views};
 use crate::answers::Mismatch;
@@ -16,6 +15,7 @@ use crate::encoding::ValueRef;
 use crate::evidence::Evidence;
 use crate::history::History;
 use crate::initial::State;
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -82,7 +82,7 @@ impl Isolation {
         if committed.len() == 0 {
             return CheckResult::unknown(algorithm, "no transaction is known to have committed");
         }
-        let mut meter = Meter::new(budget);
+        let mut meter = BudgetMeter::for_isolation(budget);
         let mut stats = Vec::new();
         let decision = decide(&describe, &committed, self.level, &mut meter, &mut stats);
         let (decision, shown_by) = simplest(&describe, &committed, self.level, decision, budget);
@@ -142,7 +142,7 @@ fn simplest(
         if algorithm(weaker) == SEARCH {
             continue;
         }
-        let mut meter = Meter::new(budget);
+        let mut meter = BudgetMeter::for_isolation(budget);
         let other = decide(describe, committed, weaker, &mut meter, &mut Vec::new());
         if matches!(other, Decision::Invalid(_)) && size(&other) < size(&best) {
             (best, shown_by) = (other, weaker);
@@ -168,7 +168,7 @@ fn decide(
     describe: &Describer<'_>,
     committed: &Committed<'_>,
     level: Level,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
     stats: &mut Vec<(&'static str, u64)>,
 ) -> Decision {
     let (kind, extra_order) = match level {

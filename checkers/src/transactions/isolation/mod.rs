@@ -29,7 +29,6 @@ mod describe;
 mod explain;
 mod level;
 mod lists;
-mod meter;
 mod observers;
 mod order;
 mod read_atomic;

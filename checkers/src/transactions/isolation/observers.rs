@@ -14,8 +14,8 @@ use super::cycle::{Predecessors, components, shortest};
 use super::describe::Describer;
 use super::explain::Explain;
 use super::level::Level;
-use super::meter::Meter;
 use super::serial::Dag;
+use crate::meter::BudgetMeter;
 
 /// A write that a session performs or observes at a given position.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,7 +48,7 @@ pub(crate) fn decide(
     describe: &Describer<'_>,
     committed: &Committed<'_>,
     level: Level,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
 ) -> Decision {
     let explain = Explain { describe, committed, level };
     let mut observers = Observers { committed, level, explain, entries: Vec::new() };
@@ -56,7 +56,7 @@ pub(crate) fn decide(
 }
 
 impl Observers<'_, '_> {
-    fn decide(&mut self, meter: &mut Meter<'_>) -> Result<Decision, String> {
+    fn decide(&mut self, meter: &mut BudgetMeter<'_>) -> Result<Decision, String> {
         self.collect(meter)?;
         let committed = self.committed;
         // Group the reads by key, then by session.
@@ -68,7 +68,7 @@ impl Observers<'_, '_> {
             }
         }
         reads.sort_unstable();
-        meter.take(reads.len() as u64)?;
+        meter.spend(reads.len() as u64)?;
         let sees: Vec<Vec<(u32, u32)>> =
             (0..committed.len() as u32).map(|node| self.sessions_seen(node)).collect();
         let mut at = 0;
@@ -87,7 +87,7 @@ impl Observers<'_, '_> {
                 for (_, _, node, from) in &reads[at..next] {
                     for (other, position) in &sees[*node as usize] {
                         let range = self.prefix(key, *other, *position);
-                        meter.take(1 + range.len() as u64)?;
+                        meter.spend(1 + range.len() as u64)?;
                         for entry in &self.entries[range] {
                             if entry.writer == *node || entry.writer == *from {
                                 continue;
@@ -101,7 +101,7 @@ impl Observers<'_, '_> {
                 }
                 pairs.sort_unstable();
                 pairs.dedup_by_key(|pair| (pair.before, pair.after));
-                meter.may_hold((pairs.len() + base.len() * 3) * size_of::<Pair>())?;
+                meter.check_memory((pairs.len() + base.len() * 3) * size_of::<Pair>())?;
                 let before = order.steps();
                 if (committed.lists() || !order.allows(&pairs, &base))
                     && let Some(finding) =
@@ -109,7 +109,7 @@ impl Observers<'_, '_> {
                 {
                     return Ok(finding);
                 }
-                meter.take(pairs.len() as u64 + order.steps() - before)?;
+                meter.spend(pairs.len() as u64 + order.steps() - before)?;
                 at = next;
             }
         }
@@ -117,7 +117,7 @@ impl Observers<'_, '_> {
     }
 
     /// Collects each session's writes (monotonic writes) or first observations (writes follow reads).
-    fn collect(&mut self, meter: &mut Meter<'_>) -> Result<(), String> {
+    fn collect(&mut self, meter: &mut BudgetMeter<'_>) -> Result<(), String> {
         let committed = self.committed;
         let mut seen_by = vec![NO_READER; committed.len()];
         for session in 0..committed.sessions() {
@@ -139,7 +139,7 @@ impl Observers<'_, '_> {
                             continue;
                         }
                         let writes = committed.writes_of(*seen);
-                        meter.take(1 + writes.len() as u64)?;
+                        meter.spend(1 + writes.len() as u64)?;
                         self.entries.extend(writes.iter().map(|write| Entry {
                             key: write.key,
                             session,
@@ -148,7 +148,7 @@ impl Observers<'_, '_> {
                         }));
                     }
                 }
-                meter.may_hold(self.entries.len() * 16)?;
+                meter.check_memory(self.entries.len() * 16)?;
             }
         }
         self.entries.sort_unstable();
@@ -186,7 +186,7 @@ impl Observers<'_, '_> {
     }
 
     /// Returns the pairs for `key` that apply to every session.
-    fn base(&self, key: u32, meter: &mut Meter<'_>) -> Result<Vec<Pair>, String> {
+    fn base(&self, key: u32, meter: &mut BudgetMeter<'_>) -> Result<Vec<Pair>, String> {
         let committed = self.committed;
         let start = self.entries.partition_point(|entry| entry.key < key);
         let end = self.entries.partition_point(|entry| entry.key <= key);
@@ -206,13 +206,13 @@ impl Observers<'_, '_> {
             let (session, position) =
                 (committed.session[writer as usize], committed.position[writer as usize]);
             let range = self.prefix(key, session, position);
-            meter.take(1 + range.len() as u64)?;
+            meter.spend(1 + range.len() as u64)?;
             for entry in &self.entries[range] {
                 if entry.writer != writer {
                     pairs.push(Pair { before: entry.writer, after: writer, reader: NO_READER });
                 }
             }
-            meter.may_hold(pairs.len() * 2 * size_of::<Pair>())?;
+            meter.check_memory(pairs.len() * 2 * size_of::<Pair>())?;
         }
         Ok(pairs)
     }

@@ -4,8 +4,8 @@
 
 use super::super::history::NONE;
 use super::committed::Committed;
-use super::meter::Meter;
 use super::order::{Forced, Sink};
+use crate::meter::BudgetMeter;
 
 /// Emits the pairs that read atomic forces, except for some that the others imply.
 ///
@@ -14,7 +14,7 @@ use super::order::{Forced, Sink};
 pub(crate) fn force(
     committed: &Committed<'_>,
     sink: &mut impl Sink,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
 ) -> Result<(), String> {
     own_session(committed, sink, meter)?;
     fractured(committed, sink, meter)
@@ -22,12 +22,16 @@ pub(crate) fn force(
 
 /// Emits the pairs for the session's own writes. The last write to a key suffices, because it follows
 /// the others.
-fn own_session(committed: &Committed<'_>, sink: &mut impl Sink, meter: &mut Meter<'_>) -> Result<(), String> {
+fn own_session(
+    committed: &Committed<'_>,
+    sink: &mut impl Sink,
+    meter: &mut BudgetMeter<'_>,
+) -> Result<(), String> {
     // For each key, the session and node that last wrote it.
     let mut latest: Vec<(u32, u32)> = vec![(NONE, NONE); committed.history.keys.len()];
     for session in 0..committed.sessions() {
         for t3 in committed.session(session) {
-            meter.take(committed.read_range(*t3).len() as u64 + 1)?;
+            meter.spend(committed.read_range(*t3).len() as u64 + 1)?;
             for read in committed.reads_of(*t3) {
                 let (by, t2) = latest[read.key as usize];
                 if by == session && t2 != read.from && !committed.known_before(t2, read.from, read.key) {
@@ -43,13 +47,17 @@ fn own_session(committed: &Committed<'_>, sink: &mut impl Sink, meter: &mut Mete
 }
 
 /// Emits the pairs for the other writes of each transaction that was read from.
-fn fractured(committed: &Committed<'_>, sink: &mut impl Sink, meter: &mut Meter<'_>) -> Result<(), String> {
+fn fractured(
+    committed: &Committed<'_>,
+    sink: &mut impl Sink,
+    meter: &mut BudgetMeter<'_>,
+) -> Result<(), String> {
     // For each key, the node that last read it and the index of that node's first read.
     let mut read_by: Vec<(u32, u32)> = vec![(NONE, NONE); committed.history.keys.len()];
     let mut met: Vec<u32> = vec![NONE; committed.len()];
     for t3 in 0..committed.len() as u32 {
         let reads = committed.read_range(t3);
-        meter.take(reads.len() as u64 + 1)?;
+        meter.spend(reads.len() as u64 + 1)?;
         if reads.len() < 2 {
             continue;
         }

@@ -3,8 +3,8 @@
 
 use super::super::history::NONE;
 use super::committed::Committed;
-use super::meter::Meter;
 use super::order::{Forced, Sink};
+use crate::meter::BudgetMeter;
 
 /// A node's reads of one key after the current read.
 #[derive(Clone, Copy)]
@@ -29,7 +29,7 @@ const NO_READ: u32 = NONE - 1;
 pub(crate) fn force(
     committed: &Committed<'_>,
     sink: &mut impl Sink,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
 ) -> Result<(), String> {
     let keys = committed.history.keys.len();
     let mut ahead = vec![LaterReads { reader: NONE, nearest: NO_READ, other: NO_READ }; keys];
@@ -37,7 +37,7 @@ pub(crate) fn force(
     let mut first_met: Vec<(u32, u32)> = vec![(NONE, 0); committed.len()];
     for t3 in 0..committed.len() as u32 {
         let reads = committed.read_range(t3);
-        meter.take(reads.len() as u64 + 1)?;
+        meter.spend(reads.len() as u64 + 1)?;
         if reads.len() < 2 {
             continue;
         }

@@ -7,15 +7,15 @@ use super::cycle::{components, shortest};
 use super::describe::Describer;
 use super::explain::Explain;
 use super::level::Level;
-use super::meter::Meter;
 use super::order::{Order, Pairs, Reasons, Sink};
 use super::{Decision, read_atomic, read_committed};
+use crate::meter::BudgetMeter;
 
 pub(crate) fn decide(
     describe: &Describer<'_>,
     committed: &Committed<'_>,
     level: Level,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
 ) -> Decision {
     let mut pairs = Pairs::default();
     let mut cyclic = false;
@@ -33,7 +33,7 @@ pub(crate) fn decide(
         return Decision::Invalid(explain.stale_initial(problem, forced));
     }
     let count = pairs.pairs.len();
-    if let Err(reason) = meter.take((committed.len() + count) as u64 / 16) {
+    if let Err(reason) = meter.spend((committed.len() + count) as u64 / 16) {
         return Decision::Unknown(reason);
     }
     let order = Order::new(committed, &pairs.pairs);
@@ -63,7 +63,7 @@ fn force(
     committed: &Committed<'_>,
     level: Level,
     sink: &mut impl Sink,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
 ) -> Result<(), Stop> {
     match level {
         Level::ReadCommitted => read_committed::force(committed, sink, meter).map_err(Stop::Budget),
@@ -77,7 +77,7 @@ fn cycle_finding(
     explain: &Explain<'_, '_>,
     cycle: &[u32],
     problem: &str,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
 ) -> crate::evidence::Finding {
     let committed = explain.committed;
     let wanted = (0..cycle.len())

@@ -11,7 +11,7 @@ use super::committed::{Committed, INIT};
 use super::describe::Describer;
 use super::explain::Explain;
 use super::level::Level;
-use super::meter::Meter;
+use crate::meter::BudgetMeter;
 
 /// Decides read your writes.
 ///
@@ -84,7 +84,7 @@ struct LastRead {
 pub(crate) fn monotonic_reads(
     describe: &Describer<'_>,
     committed: &Committed<'_>,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
 ) -> Decision {
     let explain = Explain { describe, committed, level: Level::MonotonicReads };
     let empty = LastRead { session: NONE, time: 0, reader: NONE, from: NONE, seen: NONE, rank: 0 };
@@ -127,7 +127,7 @@ pub(crate) fn monotonic_reads(
                     }
                     *known = (session, time, *node);
                     let range = committed.write_range(*seen);
-                    if let Err(reason) = meter.take(1 + range.len() as u64) {
+                    if let Err(reason) = meter.spend(1 + range.len() as u64) {
                         return Decision::Unknown(reason);
                     }
                     for write in range {

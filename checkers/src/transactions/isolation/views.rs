@@ -19,16 +19,16 @@ use super::cycle::{Predecessors, components, shortest};
 use super::describe::Describer;
 use super::explain::Explain;
 use super::level::Level;
-use super::meter::Meter;
 use super::order::{Order, Pairs, read_from};
 use super::serial::is_trivially_serializable;
+use crate::meter::BudgetMeter;
 
 /// Decides PRAM or causal memory.
 pub(crate) fn decide(
     describe: &Describer<'_>,
     committed: &Committed<'_>,
     level: Level,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
 ) -> Decision {
     let explain = Explain { describe, committed, level };
     if level == Level::CausalMemory && causal_order(committed).is_none() {
@@ -65,7 +65,11 @@ pub(crate) fn decide(
 
 /// Returns whether each session needs its own check. A session without reads can use the common order.
 /// For causal memory, see also [`force_and_flag_sessions`].
-fn needs_search(committed: &Committed<'_>, level: Level, meter: &mut Meter<'_>) -> Result<Vec<bool>, String> {
+fn needs_search(
+    committed: &Committed<'_>,
+    level: Level,
+    meter: &mut BudgetMeter<'_>,
+) -> Result<Vec<bool>, String> {
     let reads = |session: u32| {
         let nodes = committed.session(session);
         nodes.iter().any(|node| !committed.read_range(*node).is_empty())
@@ -229,18 +233,18 @@ impl<'v, 'a> Views<'v, 'a> {
         (lock.session == session && lock.holder != NONE).then_some(lock)
     }
 
-    fn session(&mut self, session: u32, meter: &mut Meter<'_>) -> Result<(), Stop> {
+    fn session(&mut self, session: u32, meter: &mut BudgetMeter<'_>) -> Result<(), Stop> {
         let committed = self.committed;
         let own = committed.session(session);
         let Some(last) = own.last() else { return Ok(()) };
         self.collect(session, *last);
-        meter.take(self.members.len() as u64 + 1).map_err(Stop::Budget)?;
+        meter.spend(self.members.len() as u64 + 1).map_err(Stop::Budget)?;
         self.ready.clear();
         self.ready.extend(self.members.iter().filter(|node| self.followers[**node as usize] == 0));
         for t3 in own.iter().rev() {
             let mut reached = false;
             while let Some(node) = self.ready.pop() {
-                meter.take(1).map_err(Stop::Budget)?;
+                meter.spend(1).map_err(Stop::Budget)?;
                 if node == *t3 {
                     reached = true;
                 } else if let Some(key) = self.blocked(session, node) {
@@ -522,7 +526,7 @@ impl Predecessors for Remaining<'_, '_, '_> {
 pub(crate) fn weak_causal(
     describe: &Describer<'_>,
     committed: &Committed<'_>,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
 ) -> Decision {
     use super::causal::{Stop, force_weak};
     use super::order::{Forced, Sink};

@@ -229,9 +229,9 @@ mod tests {
     use crate::checker::Budget;
     use crate::event::{Event, EventType, Process};
     use crate::history::History;
+    use crate::meter::BudgetMeter;
     use crate::transactions::history::{Holds, TxnHistory};
     use crate::transactions::isolation::build::{Built, build};
-    use crate::transactions::isolation::meter::Meter;
     use crate::value::Value;
 
     struct Random(u64);
@@ -356,7 +356,7 @@ mod tests {
                 &committed,
                 kind,
                 ExtraOrder::None,
-                &mut Meter::new(&budget),
+                &mut BudgetMeter::for_isolation(&budget),
                 &mut SearchStats::default(),
             );
             let proof = prove(&graph);

@@ -6,9 +6,9 @@
 
 use super::super::super::history::NONE;
 use super::super::cycle::{Predecessors, components};
-use super::super::meter::Meter;
 use super::dag::Dag;
 use super::search::{Choice, SearchOutcome, search};
+use crate::meter::BudgetMeter;
 
 /// The outcome of searching all groups.
 pub(super) enum GroupsOutcome {
@@ -93,22 +93,22 @@ fn groups(dag: &Dag, choices: &[Choice]) -> Vec<Vec<u32>> {
 pub(super) fn search_all(
     choices: &[Choice],
     dag: &mut Dag,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
     conflicts: &mut u64,
     groups_found: &mut Groups,
 ) -> GroupsOutcome {
     if choices.is_empty() {
         return GroupsOutcome::Found;
     }
-    if let Err(reason) = meter.may_hold(choices.len() * 48 + dag.position.len() * 40) {
+    if let Err(reason) = meter.check_memory(choices.len() * 48 + dag.position.len() * 40) {
         return GroupsOutcome::Open(reason);
     }
     let mut left = groups(dag, choices);
     groups_found.total = left.len() as u64;
     let mut given = 0;
-    let mut why = meter.ended();
+    let mut why = meter.out_of_steps();
     while !left.is_empty() {
-        let share = meter.left() / left.len() as u64;
+        let share = meter.steps_left() / left.len() as u64;
         if share <= given {
             break;
         }
@@ -116,19 +116,19 @@ pub(super) fn search_all(
         let mut open = Vec::new();
         let mut queue = left.into_iter();
         while let Some(group) = queue.next() {
-            let budget = meter.part(meter.left() / (queue.len() as u64 + 1));
-            let mut own = Meter::new(&budget);
+            let budget = meter.sub_budget(meter.steps_left() / (queue.len() as u64 + 1));
+            let mut own = BudgetMeter::for_isolation(&budget);
             let these: Vec<Choice> = group.iter().map(|at| choices[*at as usize]).collect();
             match search(&these, dag, &mut own, conflicts) {
                 SearchOutcome::Found => {}
                 SearchOutcome::None(nodes) => return GroupsOutcome::None(nodes),
                 SearchOutcome::Stopped(reason) => {
                     // Report the caller's step limit rather than this group's share.
-                    why = if own.left() == 0 { meter.ended() } else { reason };
+                    why = if own.is_exhausted() { meter.out_of_steps() } else { reason };
                     open.push(group);
                 }
             }
-            if let Err(reason) = meter.take(own.steps).and_then(|()| meter.ask()) {
+            if let Err(reason) = meter.spend(own.steps()).and_then(|()| meter.poll()) {
                 open.extend(queue);
                 if open.is_empty() {
                     return GroupsOutcome::Found;

@@ -5,13 +5,13 @@ use super::super::committed::{Committed, INIT};
 use super::super::describe::Describer;
 use super::super::explain::Explain;
 use super::super::level::Level;
-use super::super::meter::Meter;
 use super::cases::{Case, End, Proof, Step, prove};
 use super::polygraph::{Aux, Chain, DirectViolation, ExtraOrder, Kind, Polygraph};
 use super::shape::Shape;
 use super::solve::{Attempt, Forced, Refuted, SearchStats, attempt, needed};
 use crate::checker::Budget;
 use crate::evidence::Finding;
+use crate::meter::BudgetMeter;
 
 /// The step limit for one shrinking attempt, and the maximum number of attempts.
 const STEPS: u64 = 2_000_000;
@@ -27,10 +27,10 @@ pub(super) fn finding(
     kind: Kind,
     extra_order: ExtraOrder,
     refuted: Refuted,
-    meter: &Meter<'_>,
+    meter: &BudgetMeter<'_>,
 ) -> Finding {
     let involved = involved(committed, &refuted);
-    let shrinker = Shrinker { kind, extra_order, budget: meter.part(STEPS) };
+    let shrinker = Shrinker { kind, extra_order, budget: meter.sub_budget(STEPS) };
     if let Some((part, refuted)) = shrinker.search(committed, involved) {
         return to_finding(describe, &part, level, (kind, extra_order), &refuted);
     }
@@ -84,7 +84,7 @@ struct Shrinker<'b> {
 impl Shrinker<'_> {
     fn refutes<'a>(&self, committed: &Committed<'a>, nodes: &[u32]) -> Option<(Committed<'a>, Refuted)> {
         let part = committed.part(nodes);
-        let mut meter = Meter::new(&self.budget);
+        let mut meter = BudgetMeter::for_isolation(&self.budget);
         match attempt(&part, self.kind, self.extra_order, &mut meter, &mut SearchStats::default()) {
             Attempt::Refuted(refuted) => Some((part, *refuted)),
             _ => None,

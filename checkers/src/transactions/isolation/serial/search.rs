@@ -6,9 +6,9 @@
 //! close a cycle.
 
 use super::super::super::history::NONE;
-use super::super::meter::Meter;
 use super::FORCED;
 use super::dag::Dag;
+use crate::meter::BudgetMeter;
 
 /// An undecided pair, with the edges for each of its two orders.
 #[derive(Clone, Copy, Debug)]
@@ -58,11 +58,11 @@ struct Search<'s> {
 pub(crate) fn search(
     choices: &[Choice],
     dag: &mut Dag,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
     conflicts: &mut u64,
 ) -> SearchOutcome {
     let count = choices.len();
-    if let Err(reason) = meter.may_hold(count * 160) {
+    if let Err(reason) = meter.check_memory(count * 160) {
         return SearchOutcome::Stopped(reason);
     }
     let nodes = dag.position.len();
@@ -96,7 +96,7 @@ pub(crate) fn search(
 }
 
 impl Search<'_> {
-    fn run(&mut self, meter: &mut Meter<'_>) -> SearchOutcome {
+    fn run(&mut self, meter: &mut BudgetMeter<'_>) -> SearchOutcome {
         let mut restart_at = 200;
         let mut restart_interval = 200;
         let mut counted = self.dag.steps;
@@ -104,7 +104,7 @@ impl Search<'_> {
             let conflict = self.propagate();
             let steps = self.dag.steps - counted + 1;
             counted = self.dag.steps;
-            if let Err(reason) = meter.take(steps).and_then(|()| meter.may_hold(self.bytes)) {
+            if let Err(reason) = meter.spend(steps).and_then(|()| meter.check_memory(self.bytes)) {
                 return SearchOutcome::Stopped(reason);
             }
             if let Some(conflict) = conflict {

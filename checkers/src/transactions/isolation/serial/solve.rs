@@ -4,7 +4,6 @@ use super::super::super::history::NONE;
 use super::super::committed::Committed;
 use super::super::describe::Describer;
 use super::super::level::Level;
-use super::super::meter::Meter;
 use super::super::{Decision, cycle};
 use super::FORCED;
 use super::dag::Dag;
@@ -12,6 +11,7 @@ use super::groups::{Groups, GroupsOutcome, search_all};
 use super::polygraph::{Chain, DirectViolation, ExtraOrder, Kind, Polygraph};
 use super::refute;
 use super::search::Choice;
+use crate::meter::BudgetMeter;
 
 /// An order between two chains whose opposite would close a cycle.
 #[derive(Clone, Debug)]
@@ -122,7 +122,7 @@ pub(crate) fn decide(
     level: Level,
     kind: Kind,
     extra_order: ExtraOrder,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
 ) -> (Decision, SearchStats) {
     let mut stats = SearchStats::default();
     let decision = match attempt(committed, kind, extra_order, meter, &mut stats) {
@@ -157,7 +157,7 @@ pub(super) fn attempt(
     committed: &Committed<'_>,
     kind: Kind,
     extra_order: ExtraOrder,
-    meter: &mut Meter<'_>,
+    meter: &mut BudgetMeter<'_>,
     stats: &mut SearchStats,
 ) -> Attempt {
     let refuted = |refuted| Attempt::Refuted(Box::new(refuted));
@@ -165,7 +165,7 @@ pub(super) fn attempt(
         Ok(graph) => graph,
         Err(violation) => return refuted(Refuted::Direct(violation)),
     };
-    if let Err(reason) = meter.may_hold(graph.nodes * 80 + graph.edges.len() * 24) {
+    if let Err(reason) = meter.check_memory(graph.nodes * 80 + graph.edges.len() * 24) {
         return Attempt::Stopped(reason);
     }
     let Some(mut dag) = Dag::new(graph.nodes, &graph.edges, &graph.hint) else {
@@ -296,7 +296,7 @@ struct Forcing {
 }
 
 impl Forcing {
-    fn run(&mut self, meter: &mut Meter<'_>) -> Result<(), Stop> {
+    fn run(&mut self, meter: &mut BudgetMeter<'_>) -> Result<(), Stop> {
         let keys = std::mem::take(&mut self.graph.keys);
         let mut tables: Vec<Vec<bool>> = Vec::with_capacity(keys.len());
         let mut result = Ok(());
@@ -306,7 +306,7 @@ impl Forcing {
                 let count = range.len();
                 if round == 0 {
                     // An undecided pair needs much more memory than its table entry.
-                    match meter.may_hold(self.bytes + count * count * BYTES_PER_PAIR / 2) {
+                    match meter.check_memory(self.bytes + count * count * BYTES_PER_PAIR / 2) {
                         Ok(()) => {
                             self.bytes += count * count;
                             tables.push(vec![false; count * count]);
@@ -341,7 +341,7 @@ impl Forcing {
                     }
                 }
                 let held = self.bytes + self.undecided.len() * BYTES_PER_PAIR;
-                meter.may_hold(held).map_err(Stop::Budget)?;
+                meter.check_memory(held).map_err(Stop::Budget)?;
             }
         }
         self.graph.keys = keys;
@@ -355,7 +355,7 @@ impl Forcing {
         start: usize,
         count: usize,
         table: &mut [bool],
-        meter: &mut Meter<'_>,
+        meter: &mut BudgetMeter<'_>,
     ) -> Result<(), Stop> {
         let mut order: Vec<usize> = (0..count).collect();
         let position = |forcing: &Forcing, at: usize| {
@@ -368,7 +368,7 @@ impl Forcing {
                 if table[a * count + b] || table[b * count + a] {
                     continue;
                 }
-                meter.take(1).map_err(Stop::Budget)?;
+                meter.spend(1).map_err(Stop::Budget)?;
                 if distance > 1 {
                     let (after, under) = (order[low + 1], order[low + distance - 1]);
                     let through = |middle: usize| table[a * count + middle] && table[middle * count + b];
@@ -386,7 +386,7 @@ impl Forcing {
                     table[b * count + a] = true;
                     self.force(Forced { key, before: other, after: one, path, uses })?;
                 }
-                meter.take(self.dag.steps - steps).map_err(Stop::Budget)?;
+                meter.spend(self.dag.steps - steps).map_err(Stop::Budget)?;
             }
         }
         Ok(())
