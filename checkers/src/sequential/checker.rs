@@ -1,7 +1,8 @@
 //! The sequential consistency checker.
 
+use super::entries::{Entries, EntriesOf};
 use super::explain::Explainer;
-use super::program::{Entries, EntriesOf, Program};
+use super::program::Program;
 use super::rows::{Effect, EffectFn, Rows, RowsError};
 use super::saturate::{Cycle, Saturated, fits, saturate};
 use super::search::{SearchOutcome, search};

@@ -1,6 +1,7 @@
 //! Evidence text for sequential consistency violations.
 
-use super::program::{EntriesOf, Entry, Program};
+use super::entries::{EntriesOf, Entry};
+use super::program::Program;
 use super::rows::Rows;
 use super::saturate::{Cycle, Edge, EdgeKind};
 use super::search::{SearchOutcome, SearchResult, search};

@@ -22,12 +22,14 @@
 //! | file | contents |
 //! |---|---|
 //! | `checker.rs` | **start here**: the sequence of algorithms |
+//! | `entries.rs` | the decoded operations |
 //! | `program.rs` | the operations of each process |
 //! | `rows.rs` | register operations and their reads-from relation |
 //! | `witness.rs`, `saturate.rs`, `windows.rs`, `search.rs` | see above |
 //! | `explain.rs` | evidence text |
 
 mod checker;
+mod entries;
 mod explain;
 mod program;
 mod rows;

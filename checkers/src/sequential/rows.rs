@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use super::program::Entries;
+use super::entries::Entries;
 use crate::event::Process;
 use crate::hash::FastHash;
 use crate::linearizability::special::register::{Act, INITIAL, RegisterOp};

@@ -14,7 +14,6 @@
 
 use std::collections::HashMap;
 
-use super::program::After;
 use super::rows::{INITIAL_VALUE, NOTHING, Rows};
 use crate::hash::FastHash;
 use crate::meter::{BudgetMeter, StopReason};
@@ -65,6 +64,13 @@ pub(super) enum Saturated {
 pub(super) struct Cycle {
     pub(super) edges: Vec<Edge>,
     pub(super) premises: Vec<Edge>,
+}
+
+/// A prerequisite: the first `count` operations of `chain` must have been placed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct After {
+    pub(super) chain: u32,
+    pub(super) count: u32,
 }
 
 /// The constraints that every legal order satisfies.

@@ -16,7 +16,9 @@ use std::collections::HashSet;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 
-use super::program::{After, Op, ProgramOf};
+use super::entries::Op;
+use super::program::ProgramOf;
+use super::saturate::After;
 use crate::hash::FastHash;
 use crate::meter::{BudgetMeter, StopReason};
 use crate::model::Model;

@@ -11,8 +11,8 @@ use std::ops::Range;
 
 use super::super::history::{Mop, NONE, TxnHistory};
 use super::bad_reads::{BadRead, BadReadKind, BadReads};
-use super::build::{SEVERAL, Sources};
 use super::committed::{Committed, KnownOrder};
+use super::sources::{SEVERAL, Sources};
 use crate::history::OpStatus;
 
 /// The classification of a list read.

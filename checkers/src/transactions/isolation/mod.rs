@@ -25,6 +25,7 @@ mod checker;
 mod clocks;
 mod committed;
 mod cycle;
+mod decision;
 mod describe;
 mod explain;
 mod level;
@@ -36,17 +37,8 @@ mod read_committed;
 mod saturated;
 mod serial;
 mod sessions;
+mod sources;
 mod views;
 
 pub use checker::Isolation;
 pub use level::Level;
-
-use crate::evidence::Finding;
-
-/// The outcome of checking one level.
-pub(crate) enum Decision {
-    Valid,
-    Invalid(Finding),
-    /// The check stopped for this reason.
-    Unknown(String),
-}

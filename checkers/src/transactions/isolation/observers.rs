@@ -8,9 +8,9 @@
 
 use std::cmp::Reverse;
 
-use super::Decision;
 use super::committed::{Committed, INIT};
 use super::cycle::{Predecessors, components, shortest};
+use super::decision::Decision;
 use super::describe::Describer;
 use super::explain::Explain;
 use super::level::Level;

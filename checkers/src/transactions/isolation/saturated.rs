@@ -4,11 +4,12 @@
 use super::causal::{self, Stop};
 use super::committed::Committed;
 use super::cycle::{components, shortest};
+use super::decision::Decision;
 use super::describe::Describer;
 use super::explain::Explain;
 use super::level::Level;
 use super::order::{Order, Pairs, Reasons, Sink};
-use super::{Decision, read_atomic, read_committed};
+use super::{read_atomic, read_committed};
 use crate::meter::BudgetMeter;
 
 pub(crate) fn decide(

@@ -6,8 +6,8 @@
 //! of micro-operations within a transaction.
 
 use super::super::history::NONE;
-use super::Decision;
 use super::committed::{Committed, INIT};
+use super::decision::Decision;
 use super::describe::Describer;
 use super::explain::Explain;
 use super::level::Level;

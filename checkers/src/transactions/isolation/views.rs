@@ -12,10 +12,10 @@
 //! cycle. The cost for a session is proportional to the part of the history that it sees.
 
 use super::super::history::NONE;
-use super::Decision;
 use super::causal::{self, causal_order, force_and_flag_sessions};
 use super::committed::{Committed, INIT};
 use super::cycle::{Predecessors, components, shortest};
+use super::decision::Decision;
 use super::describe::Describer;
 use super::explain::Explain;
 use super::level::Level;

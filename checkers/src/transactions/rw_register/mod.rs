@@ -9,7 +9,7 @@
 //! version order cyclic (`cyclic-versions`) is dropped only for the affected key.
 
 use super::anomaly_log::AnomalyLog;
-use super::guarantee::{Guarantee, Inferred, check_guarantee};
+use super::guarantee::{Inferred, check_guarantee};
 use super::history::{Holds, TxnHistory};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
@@ -22,29 +22,15 @@ use crate::verdict::CheckResult;
 mod accesses;
 mod anomalies;
 mod edges;
+mod options;
 mod versions;
 
 use accesses::Accesses;
 use anomalies::Detector;
 use edges::Dependencies;
+pub use options::RwRegister;
 
 const ALGORITHM: &str = "rw-register";
-
-/// Checks transactions that read and write registers.
-#[derive(Clone, Debug, Default)]
-pub struct RwRegister {
-    /// The guarantee to check.
-    pub promise: Guarantee,
-    /// Assumes that writes follow reads: a transaction's write to a key follows the version that it
-    /// read.
-    pub wfr_keys: bool,
-    /// Assumes that each key is sequentially consistent, so process order implies version order.
-    pub sequential_keys: bool,
-    /// Assumes that each key is linearizable, so real-time order implies version order.
-    pub linearizable_keys: bool,
-    /// A commit order reported by the database, as pairs of completion position and rank.
-    pub transaction_order: Vec<(usize, i64)>,
-}
 
 impl Checker for RwRegister {
     fn name(&self) -> &str {

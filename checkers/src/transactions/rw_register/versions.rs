@@ -3,8 +3,8 @@
 //! The sources are merged one at a time. If a source makes a key's order cyclic, the cycle is reported
 //! as an anomaly and the source is ignored for that key.
 
-use super::RwRegister;
 use super::accesses::Accesses;
+use super::options::RwRegister;
 use crate::history::OpStatus;
 use crate::transactions::anomaly_log::{AnomalyLog, quoted_value};
 use crate::transactions::consistency::Anomaly;

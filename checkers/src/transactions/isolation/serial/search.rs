@@ -6,7 +6,6 @@
 //! close a cycle.
 
 use super::super::super::history::NONE;
-use super::FORCED;
 use super::dag::Dag;
 use crate::meter::BudgetMeter;
 
@@ -28,6 +27,9 @@ pub(crate) enum SearchOutcome {
 
 /// A literal: twice the index of the choice, plus one if it is negated.
 type Lit = u32;
+
+/// The first edge label for forced pairs. Smaller labels are literals of the search.
+pub(super) const FORCED: u32 = 1 << 31;
 
 struct Search<'s> {
     choices: &'s [Choice],

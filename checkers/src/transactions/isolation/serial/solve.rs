@@ -2,15 +2,12 @@
 
 use super::super::super::history::NONE;
 use super::super::committed::Committed;
+use super::super::cycle;
 use super::super::describe::Describer;
-use super::super::level::Level;
-use super::super::{Decision, cycle};
-use super::FORCED;
 use super::dag::Dag;
 use super::groups::{Groups, GroupsOutcome, search_all};
 use super::polygraph::{Chain, DirectViolation, ExtraOrder, Kind, Polygraph};
-use super::refute;
-use super::search::Choice;
+use super::search::{Choice, FORCED};
 use crate::meter::BudgetMeter;
 
 /// An order between two chains whose opposite would close a cycle.
@@ -71,7 +68,7 @@ pub(crate) struct SearchStats {
 
 impl SearchStats {
     /// Describes the progress made before the budget ran out.
-    fn summary(&self, describe: &Describer<'_>, committed: &Committed<'_>) -> String {
+    pub(super) fn summary(&self, describe: &Describer<'_>, committed: &Committed<'_>) -> String {
         let mut text = format!(
             "sessions, reads and {} forced pairs of writes have no cycle; the search over the remaining \
              {} pairs hit {} conflicts",
@@ -114,28 +111,6 @@ impl SearchStats {
 
 /// The maximum number of keys and transactions listed for an undecided group.
 const MAX_NAMED: usize = 4;
-
-/// Decides a variant of snapshot isolation or serializability.
-pub(crate) fn decide(
-    describe: &Describer<'_>,
-    committed: &Committed<'_>,
-    level: Level,
-    kind: Kind,
-    extra_order: ExtraOrder,
-    meter: &mut BudgetMeter<'_>,
-) -> (Decision, SearchStats) {
-    let mut stats = SearchStats::default();
-    let decision = match attempt(committed, kind, extra_order, meter, &mut stats) {
-        Attempt::Proved => Decision::Valid,
-        Attempt::Stopped(reason) => {
-            Decision::Unknown(format!("{reason}; {}", stats.summary(describe, committed)))
-        }
-        Attempt::Refuted(refuted) => {
-            Decision::Invalid(refute::finding(describe, committed, level, kind, extra_order, *refuted, meter))
-        }
-    };
-    (decision, stats)
-}
 
 /// Returns whether the known edges alone give a serial order that respects sessions. This is common for
 /// lists, whose reads reveal the version order.
