@@ -8,12 +8,9 @@ use checkers::{Budget, CheckResult, Checker, Verdict};
 use crate::corpus_path::corpus;
 use crate::isolation_oracle;
 use crate::isolation_text::{Op, Shape, Txn, history, parse_sessions, random};
+use crate::models::cases;
 use crate::simulate::Random;
 use crate::text::lines;
-
-fn cases() -> u64 {
-    if std::env::var_os("STORMGLASS_NIGHTLY").is_some() { 100_000 } else { 5_000 }
-}
 
 fn check(txns: &[Txn], holds: Holds, level: Level) -> CheckResult {
     Isolation::new(level, holds).check(&history(txns, holds), &Budget::default())
@@ -21,7 +18,7 @@ fn check(txns: &[Txn], holds: Holds, level: Level) -> CheckResult {
 
 fn against_brute_force(holds: Holds, levels: &[Level], shapes: &[Shape]) {
     let mut seen = vec![[0u64; 2]; levels.len()];
-    for seed in 0..cases() {
+    for seed in 0..cases(5_000) {
         let shape = shapes[seed as usize % shapes.len()];
         let txns = random(&mut Random(seed), shape);
         // Without a successful read, no level may be reported valid.
@@ -51,7 +48,7 @@ fn against_brute_force(holds: Holds, levels: &[Level], shapes: &[Shape]) {
         }
     }
     for (level, [broken, kept]) in levels.iter().zip(&seen) {
-        let few = cases() / 100;
+        let few = cases(5_000) / 100;
         assert!(*broken > few && *kept > few, "{level:?}: {broken} invalid, {kept} valid");
     }
 }
@@ -116,7 +113,7 @@ fn session_guarantees_agree_with_brute_force_on_lists() {
 #[test]
 fn valid_level_implies_weaker_levels() {
     for holds in [Holds::Registers, Holds::Lists] {
-        for seed in 0..cases() / 5 {
+        for seed in 0..cases(5_000) / 5 {
             let shape = Shape { sessions: 3, txns: 8, ops: 3, keys: 3, holds };
             let txns = random(&mut Random(1_000_000 + seed), shape);
             if txns.iter().all(|txn| txn.status != checkers::OpStatus::Ok) {

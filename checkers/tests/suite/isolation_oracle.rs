@@ -442,7 +442,7 @@ fn respects(order: &[usize], before: &[u32]) -> bool {
 }
 
 /// Returns whether `test` passes for some permutation of `items`.
-fn some_order(items: &[usize], test: &mut dyn FnMut(&[usize]) -> bool) -> bool {
+pub fn some_order(items: &[usize], test: &mut dyn FnMut(&[usize]) -> bool) -> bool {
     fn go(items: &mut Vec<usize>, from: usize, test: &mut dyn FnMut(&[usize]) -> bool) -> bool {
         if from == items.len() {
             return test(items);

@@ -14,11 +14,9 @@ use std::collections::BTreeMap;
 use checkers::transactions::{ClosedPredicate, Guarantee};
 use checkers::{Budget, Checker, Event, EventType, History, OpStatus, Process, Value, Verdict};
 
+use crate::isolation_oracle::some_order;
+use crate::models::cases;
 use crate::simulate::Random;
-
-fn cases() -> u64 {
-    if std::env::var_os("STORMGLASS_NIGHTLY").is_some() { 100_000 } else { 5_000 }
-}
 
 #[derive(Clone, Copy, Debug)]
 enum Predicate {
@@ -222,22 +220,6 @@ fn record(initial: &State, txns: &[Txn], events: &[(usize, u64, bool)]) -> Histo
     History::new(begin.into_iter().chain(events)).unwrap()
 }
 
-/// Returns whether `test` passes for some permutation of `items`.
-fn some_order(items: &[usize], test: &mut dyn FnMut(&[usize]) -> bool) -> bool {
-    fn go(items: &mut Vec<usize>, from: usize, test: &mut dyn FnMut(&[usize]) -> bool) -> bool {
-        if from == items.len() {
-            return test(items);
-        }
-        (from..items.len()).any(|at| {
-            items.swap(from, at);
-            let found = go(items, from + 1, test);
-            items.swap(from, at);
-            found
-        })
-    }
-    go(&mut items.to_vec(), 0, test)
-}
-
 fn some_subset(txns: &[Txn], test: &mut dyn FnMut(&[usize]) -> bool) -> bool {
     let unanswered: Vec<usize> = (0..txns.len()).filter(|at| txns[*at].status == OpStatus::Info).collect();
     (0..1u32 << unanswered.len()).any(|chosen| {
@@ -423,7 +405,7 @@ fn invalid_verdicts_agree_with_brute_force() {
     let models =
         ["read-uncommitted", "read-committed", "snapshot-isolation", "serializable", "strict-serializable"];
     let (mut caught, mut wrong) = ([0u64; 5], [0u64; 5]);
-    for case in 0..cases() {
+    for case in 0..cases(5_000) {
         let (initial, txns, history) = simulate(&mut random);
         for (at, model) in models.into_iter().enumerate() {
             let promise = Guarantee::models(&[model]).unwrap();

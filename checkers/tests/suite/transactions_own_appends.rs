@@ -7,11 +7,8 @@ use checkers::{Budget, CheckResult, Checker, History, Verdict};
 
 use crate::isolation_oracle;
 use crate::isolation_text::{Shape, history, parse_sessions, random};
+use crate::models::cases;
 use crate::simulate::Random;
-
-fn cases() -> u64 {
-    if std::env::var_os("STORMGLASS_NIGHTLY").is_some() { 100_000 } else { 5_000 }
-}
 
 fn check(history: &History, model: &str) -> CheckResult {
     ListAppend { promise: Guarantee::models(&[model]).unwrap() }.check(history, &Budget::default())
@@ -64,7 +61,7 @@ fn list_append_violations_agree_with_brute_force() {
         ("strong-session-serializable", Level::StrongSessionSerializable),
     ];
     let (mut caught, mut wrong) = ([0u64; 5], [0u64; 5]);
-    for seed in 0..cases() {
+    for seed in 0..cases(5_000) {
         let (sessions, txns, ops, keys) = [(2, 5, 3, 2), (3, 5, 4, 1), (3, 6, 3, 2)][seed as usize % 3];
         let shape = Shape { sessions, txns, ops, keys, holds: Holds::Lists };
         let txns = random(&mut Random(7_000_000 + seed), shape);

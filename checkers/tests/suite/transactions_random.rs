@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 use checkers::transactions::{Guarantee, ListAppend, RwRegister};
 use checkers::{Budget, Checker, Event, EventType, History, Process, Value, Verdict};
 
-fn cases() -> u64 {
-    if std::env::var_os("STORMGLASS_NIGHTLY").is_some() { 100_000 } else { 5_000 }
-}
+use crate::models::cases;
 
 struct Random(u64);
 
@@ -201,7 +199,7 @@ fn list_append_agrees_with_brute_force() {
     let shape = Shape { lists: true, repeats: false };
     let mut random = Random(11);
     let (mut valid, mut invalid, mut unknown) = (0, 0, 0);
-    for case in 0..cases() {
+    for case in 0..cases(5_000) {
         let (txns, history) = simulate(&mut random, shape);
         for real_time in [false, true] {
             let result = ListAppend { promise: guarantee(real_time) }.check(&history, &Budget::default());
@@ -216,7 +214,10 @@ fn list_append_agrees_with_brute_force() {
             invalid += u64::from(result.verdict == Verdict::Invalid);
         }
     }
-    assert!(valid > cases() / 4 && invalid > cases() / 4 && unknown < cases(), "{valid} {invalid} {unknown}");
+    assert!(
+        valid > cases(5_000) / 4 && invalid > cases(5_000) / 4 && unknown < cases(5_000),
+        "{valid} {invalid} {unknown}"
+    );
 }
 
 #[test]
@@ -224,7 +225,7 @@ fn list_append_is_sound_with_duplicate_elements() {
     let shape = Shape { lists: true, repeats: true };
     let mut random = Random(12);
     let mut invalid = 0;
-    for case in 0..cases() {
+    for case in 0..cases(5_000) {
         let (txns, history) = simulate(&mut random, shape);
         let result = ListAppend::default().check(&history, &Budget::default());
         let right = serializable(&txns, shape, true);
@@ -236,7 +237,7 @@ fn list_append_is_sound_with_duplicate_elements() {
         }
         invalid += u64::from(result.verdict == Verdict::Invalid);
     }
-    assert!(invalid > cases() / 10, "{invalid}");
+    assert!(invalid > cases(5_000) / 10, "{invalid}");
 }
 
 #[test]
@@ -245,7 +246,7 @@ fn rw_register_violations_agree_with_brute_force() {
         let shape = Shape { lists: false, repeats };
         let mut random = Random(13);
         let (mut caught, mut wrong) = (0, 0);
-        for case in 0..cases() {
+        for case in 0..cases(5_000) {
             let (txns, history) = simulate(&mut random, shape);
             for real_time in [false, true] {
                 let checker = RwRegister {

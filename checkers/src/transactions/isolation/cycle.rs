@@ -12,6 +12,26 @@ pub(crate) trait Predecessors {
     fn next_before(&self, node: u32, cursor: &mut u32) -> Option<u32>;
 }
 
+/// A list of predecessors for each node.
+impl Predecessors for Vec<Vec<u32>> {
+    fn nodes(&self) -> usize {
+        self.len()
+    }
+
+    fn next_before(&self, node: u32, cursor: &mut u32) -> Option<u32> {
+        *cursor += 1;
+        self[node as usize].get(*cursor as usize - 1).copied()
+    }
+}
+
+/// Returns a short cycle from the smallest cyclic component, if there is one. Ignores lone self-loops.
+pub(crate) fn find_cycle(graph: &impl Predecessors) -> Option<Vec<u32>> {
+    components(graph)
+        .iter()
+        .min_by_key(|component| component.len())
+        .map(|component| shortest(graph, component))
+}
+
 /// Returns the strongly connected components with more than one node, using an iterative form of
 /// Tarjan's algorithm (SIAM J. Comput. 1972).
 pub(crate) fn components(graph: &impl Predecessors) -> Vec<Vec<u32>> {
@@ -69,7 +89,7 @@ const MAX_VISITS: usize = 4_000_000;
 
 /// Returns the shortest cycle in a component, with each node preceding the next. In a large component,
 /// returns the shortest cycle through the start nodes that were tried.
-pub(crate) fn shortest(graph: &impl Predecessors, component: &[u32]) -> Vec<u32> {
+fn shortest(graph: &impl Predecessors, component: &[u32]) -> Vec<u32> {
     let mut local = vec![NONE; graph.nodes()];
     for (at, node) in component.iter().enumerate() {
         local[*node as usize] = at as u32;
@@ -126,21 +146,9 @@ pub(crate) fn shortest(graph: &impl Predecessors, component: &[u32]) -> Vec<u32>
 mod tests {
     use super::*;
 
-    struct Lists(Vec<Vec<u32>>);
-
-    impl Predecessors for Lists {
-        fn nodes(&self) -> usize {
-            self.0.len()
-        }
-        fn next_before(&self, node: u32, cursor: &mut u32) -> Option<u32> {
-            *cursor += 1;
-            self.0[node as usize].get(*cursor as usize - 1).copied()
-        }
-    }
-
     #[test]
     fn finds_components_and_shortest_cycle() {
-        let graph = Lists(vec![vec![1], vec![2], vec![3, 4], vec![0], vec![2], vec![0]]);
+        let graph: Vec<Vec<u32>> = vec![vec![1], vec![2], vec![3, 4], vec![0], vec![2], vec![0]];
         let found = components(&graph);
         assert_eq!(found.len(), 1);
         let mut members = found[0].clone();
@@ -149,17 +157,17 @@ mod tests {
         let mut cycle = shortest(&graph, &found[0]);
         cycle.sort_unstable();
         assert_eq!(cycle, [2, 4]);
-        assert!(components(&Lists(vec![vec![1], vec![2], vec![]])).is_empty());
+        assert!(components(&vec![vec![1], vec![2], vec![]]).is_empty());
     }
 
     #[test]
     fn cycle_is_in_edge_order() {
-        let graph = Lists(vec![vec![2], vec![0], vec![1]]);
+        let graph: Vec<Vec<u32>> = vec![vec![2], vec![0], vec![1]];
         let cycle = shortest(&graph, &components(&graph)[0]);
         assert_eq!(cycle.len(), 3);
         for (at, node) in cycle.iter().enumerate() {
             let next = cycle[(at + 1) % cycle.len()];
-            assert!(graph.0[next as usize].contains(node), "{cycle:?}");
+            assert!(graph[next as usize].contains(node), "{cycle:?}");
         }
     }
 }

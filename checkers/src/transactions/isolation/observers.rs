@@ -9,7 +9,7 @@
 use std::cmp::Reverse;
 
 use super::committed::{Committed, INIT};
-use super::cycle::{Predecessors, components, shortest};
+use super::cycle::find_cycle;
 use super::decision::Decision;
 use super::describe::Describer;
 use super::explain::Explain;
@@ -233,13 +233,11 @@ impl Observers<'_, '_> {
         nodes.sort_unstable();
         nodes.dedup();
         let local = |node: u32| nodes.partition_point(|other| *other < node) as u32;
-        let mut graph = Local(vec![Vec::new(); nodes.len()]);
+        let mut graph = vec![Vec::new(); nodes.len()];
         for pair in all() {
-            graph.0[local(pair.after) as usize].push(local(pair.before));
+            graph[local(pair.after) as usize].push(local(pair.before));
         }
-        let found = components(&graph);
-        let smallest = found.iter().min_by_key(|component| component.len())?;
-        let cycle: Vec<u32> = shortest(&graph, smallest).into_iter().map(|at| nodes[at as usize]).collect();
+        let cycle: Vec<u32> = find_cycle(&graph)?.into_iter().map(|at| nodes[at as usize]).collect();
         let finding = self.explain.cycle(self.problem(), &cycle, |first, second, about| {
             let pair = all().find(|pair| (pair.before, pair.after) == (first, second));
             match pair {
@@ -371,17 +369,5 @@ impl KeyOrder {
             dag.undo(before, after);
         }
         acyclic
-    }
-}
-
-struct Local(Vec<Vec<u32>>);
-
-impl Predecessors for Local {
-    fn nodes(&self) -> usize {
-        self.0.len()
-    }
-    fn next_before(&self, node: u32, cursor: &mut u32) -> Option<u32> {
-        *cursor += 1;
-        self.0[node as usize].get(*cursor as usize - 1).copied()
     }
 }

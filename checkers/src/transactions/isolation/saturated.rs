@@ -3,7 +3,7 @@
 
 use super::causal::{self, Stop};
 use super::committed::Committed;
-use super::cycle::{components, shortest};
+use super::cycle::find_cycle;
 use super::decision::Decision;
 use super::describe::Describer;
 use super::explain::Explain;
@@ -39,11 +39,7 @@ pub(crate) fn decide(
     }
     let order = Order::new(committed, &pairs.pairs);
     drop(pairs);
-    let cycles = components(&order);
-    let Some(smallest) = cycles.iter().min_by_key(|component| component.len()) else {
-        return Decision::Valid;
-    };
-    let cycle = shortest(&order, smallest);
+    let Some(cycle) = find_cycle(&order) else { return Decision::Valid };
     Decision::Invalid(cycle_finding(
         &explain,
         &cycle,

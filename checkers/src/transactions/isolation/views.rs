@@ -14,7 +14,7 @@
 use super::super::history::NONE;
 use super::causal::{self, causal_order, force_and_flag_sessions};
 use super::committed::{Committed, INIT};
-use super::cycle::{Predecessors, components, shortest};
+use super::cycle::{Predecessors, components, find_cycle};
 use super::decision::Decision;
 use super::describe::Describer;
 use super::explain::Explain;
@@ -94,10 +94,7 @@ fn needs_search(
 /// Builds the finding for a cycle of session order and reads-from.
 pub(super) fn cyclic(explain: &Explain<'_, '_>) -> Decision {
     let order = Order::new(explain.committed, &[]);
-    let found = components(&order);
-    let cycle =
-        found.iter().min_by_key(|component| component.len()).map(|component| shortest(&order, component));
-    let cycle = cycle.unwrap_or_default();
+    let cycle = find_cycle(&order).unwrap_or_default();
     Decision::Invalid(explain.cycle("cyclic-co", &cycle, |first, second, _| {
         explain.cause(first, second).or_else(|| explain.known(first, second)).unwrap_or_default()
     }))
@@ -220,9 +217,7 @@ impl<'v, 'a> Views<'v, 'a> {
         if !self.committed.lists() {
             return None;
         }
-        let graph = Common(self);
-        let found = components(&graph);
-        let cycle = shortest(&graph, found.iter().min_by_key(|component| component.len())?);
+        let cycle = find_cycle(&Common(self))?;
         Some(Decision::Invalid(explain.cycle("cyclic-hb", &cycle, |first, second, _| {
             explain.cause(first, second).or_else(|| explain.known(first, second)).unwrap_or_default()
         })))
@@ -392,9 +387,7 @@ impl<'v, 'a> Views<'v, 'a> {
             }
             Violation::Stuck => {
                 let graph = Remaining { views: self, session };
-                let found = components(&graph);
-                let smallest = found.iter().min_by_key(|component| component.len());
-                let cycle = smallest.map(|component| shortest(&graph, component)).unwrap_or_default();
+                let cycle = find_cycle(&graph).unwrap_or_default();
                 explain.cycle("cyclic-hb", &cycle, |first, second, about| {
                     self.step(explain, session, first, second, about)
                 })

@@ -227,27 +227,14 @@ fn largest(graph: &Polygraph, undecided: &[(u32, u32)], groups: &Groups) -> (Vec
 
 /// Returns a short cycle among the known edges.
 fn known_cycle(graph: &Polygraph) -> Vec<u32> {
-    struct Known(Vec<Vec<u32>>);
-    impl cycle::Predecessors for Known {
-        fn nodes(&self) -> usize {
-            self.0.len()
-        }
-        fn next_before(&self, node: u32, cursor: &mut u32) -> Option<u32> {
-            *cursor += 1;
-            self.0[node as usize].get(*cursor as usize - 1).copied()
-        }
-    }
     let mut before = vec![Vec::new(); graph.nodes];
     for (first, second) in &graph.edges {
         before[*second as usize].push(*first);
     }
-    let known = Known(before);
-    let found = cycle::components(&known);
-    match found.iter().min_by_key(|component| component.len()) {
-        Some(component) => cycle::shortest(&known, component),
+    cycle::find_cycle(&before).unwrap_or_else(|| {
         // The only remaining possibility is a self-loop.
-        None => graph.edges.iter().find(|(a, b)| a == b).map(|(a, _)| vec![*a]).unwrap_or_default(),
-    }
+        graph.edges.iter().find(|(a, b)| a == b).map(|(a, _)| vec![*a]).unwrap_or_default()
+    })
 }
 
 enum Stop {
