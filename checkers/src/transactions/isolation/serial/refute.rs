@@ -165,6 +165,33 @@ fn to_finding(
     let text = ProofText { explain: &explain, kind, extra_order };
     let all: Vec<u32> = (0..committed.len() as u32).collect();
     let level = level.name();
+    if matches!(refuted, Refuted::Forced { .. } | Refuted::Searched { .. })
+        && committed.len() <= MAX_TXNS_FOR_CASES
+        && let Some((graph, proof)) = text.proof()
+    {
+        let mut steps = Vec::new();
+        text.case(&graph, &proof, &proof.all, "", &mut steps);
+        let (key, pair) = first_pair(&proof);
+        let what = match &proof.all.end {
+            End::Neither(one, other) => text.neither(&graph, [one, other]),
+            End::Cases(_) => {
+                format!("neither can be first, as {} cases show", cases(&proof.all))
+            }
+        };
+        let sentence = format!(
+            "not {level}: {} and {} both wrote key {}, and {what}",
+            explain.name(pair[0]),
+            explain.name(pair[1]),
+            describe.key(key)
+        );
+        return explain.finding(
+            "no-order-of-writes",
+            sentence,
+            &all,
+            Some(key),
+            shortened(steps, MAX_CASE_STEPS_SHOWN),
+        );
+    }
     match refuted {
         Refuted::Direct(violation) => text.violation(violation),
         Refuted::Known { graph, cycle } => {
@@ -179,33 +206,6 @@ fn to_finding(
                 Shape::of(&explain, extra_order, graph, cycle)
             );
             explain.finding("cycle", sentence, &about, None, steps)
-        }
-        Refuted::Forced { .. } | Refuted::Searched { .. }
-            if committed.len() <= MAX_TXNS_FOR_CASES
-                && let Some((graph, proof)) = text.proof() =>
-        {
-            let mut steps = Vec::new();
-            text.case(&graph, &proof, &proof.all, "", &mut steps);
-            let (key, pair) = first_pair(&proof);
-            let what = match &proof.all.end {
-                End::Neither(one, other) => text.neither(&graph, [one, other]),
-                End::Cases(_) => {
-                    format!("neither can be first, as {} cases show", cases(&proof.all))
-                }
-            };
-            let sentence = format!(
-                "not {level}: {} and {} both wrote key {}, and {what}",
-                explain.name(pair[0]),
-                explain.name(pair[1]),
-                describe.key(key)
-            );
-            explain.finding(
-                "no-order-of-writes",
-                sentence,
-                &all,
-                Some(key),
-                shortened(steps, MAX_CASE_STEPS_SHOWN),
-            )
         }
         Refuted::Forced { graph, forced, last } => {
             let mut roots = last.uses.clone();
