@@ -106,7 +106,7 @@ fn resumed_suite_keeps_finished_runs_and_classifies_each_failure() {
     }
     let summary = fs::read_to_string(stored.join("summary.md")).unwrap();
     let line =
-        "the harness failed (100 runs): 96 as expected, 1 violated a promise, 1 unknown, 2 harness failures";
+        "the harness failed (100 runs): 96 as expected, 1 found a violation, 1 unknown, 2 harness failures";
     assert!(summary.contains(line), "{summary}");
     assert!(fs::read_to_string(stored.join("index.html")).unwrap().contains("A hundred"));
 }

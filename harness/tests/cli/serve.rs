@@ -129,7 +129,7 @@ fn the_page_shows_runs_and_compares_two_in_a_browser() {
     let compare = format!("#compare={}", paths.join(","));
     for (view, texts) in [
         ("", ["raft-kv · register", "2 runs", "✓ valid"]),
-        (compare.as_str(), ["Two runs side by side", "read p99", "checker linearizable"]),
+        (compare.as_str(), ["Run comparison", "read p99", "checker linearizable"]),
     ] {
         let Some(dom) = browsed(&dir, &format!("http://{}/{view}", server.address)) else { return };
         let root = dom.split('>').find(|tag| tag.contains("<html")).unwrap_or_default();

@@ -46,7 +46,7 @@ fn assert_partial_run_can_be_checked(dir: &TestDir) {
     let why = ended.json()["reason"].to_string();
     assert!(why.contains("did not finish; it ended in the phase `load`"), "{why}");
     assert!(ended.stderr.contains("results.json is missing"), "{}", ended.stderr);
-    assert!(ended.stderr.contains("was never finished"), "{}", ended.stderr);
+    assert!(ended.stderr.contains("history.jsonl is truncated"), "{}", ended.stderr);
     let _ = finish(stormglass(["report", &run])).with_code(0);
 }
 

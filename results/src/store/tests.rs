@@ -90,7 +90,7 @@ fn atomic_writes_leave_no_temporary_files() {
     run.write_file("a.txt", b"one").unwrap();
     run.write_file("a.txt", b"two").unwrap();
     assert_eq!(fs::read(run.join("a.txt")).unwrap(), b"two");
-    let error = run.write_file("nodes", b"a folder is in the way").unwrap_err();
+    let error = run.write_file("nodes", b"a directory is in the way").unwrap_err();
     assert!(matches!(error, StoreError::Io { action: "write", .. }), "{error}");
     let mut names: Vec<_> =
         fs::read_dir(run.path()).unwrap().map(|e| e.unwrap().file_name().into_string().unwrap()).collect();

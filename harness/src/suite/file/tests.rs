@@ -25,7 +25,7 @@ fn errors_name_their_line() {
     let known = |lines: &str| format!("{valid}[[known]]\nlink = \"x\"\n{lines}");
     for (text, expected) in [
         (case(&format!("{run}\nexpect = \"invald\"")), "s.toml:5: `invald`"),
-        (case(&format!("{run}\nexpect = \"invalid:lots\"")), "s.toml:5: no checker ever finds `lots`"),
+        (case(&format!("{run}\nexpect = \"invalid:lots\"")), "s.toml:5: unknown anomaly `lots`"),
         (
             case("run = \"raft-vk\"\nexpect = \"valid\""),
             "s.toml:4: unknown target `raft-vk` (did you mean `raft-kv`?)",
@@ -39,11 +39,8 @@ fn errors_name_their_line() {
         ("title = \"t\"".to_owned(), "s.toml:1: the suite has no cases"),
         ("title = \"t\"\n[[bugs]]\nnames = [\"rift.*\"]".to_owned(), "s.toml:3: no bug matches `rift.*`"),
         (known("case = \"b\"\nanomaly = \"lost\"\nuntil = \"2027-01-01\""), "s.toml:8: no case matches `b`"),
-        (
-            known("case = \"a\"\nanomaly = \"lots\"\nuntil = \"2027-01-01\""),
-            "s.toml:9: no checker ever finds",
-        ),
-        (known("case = \"a\"\nanomaly = \"lost\"\nuntil = \"soon\""), "s.toml:10: `soon` is no day"),
+        (known("case = \"a\"\nanomaly = \"lots\"\nuntil = \"2027-01-01\""), "s.toml:9: unknown anomaly"),
+        (known("case = \"a\"\nanomaly = \"lost\"\nuntil = \"soon\""), "s.toml:10: `soon` is not a date"),
     ] {
         let error = suite(&text).unwrap_err();
         assert!(error.contains(expected), "{error}\nshould say\n{expected}");
