@@ -14,11 +14,11 @@ use std::time::Duration;
 use checkers::evidence::Finding;
 use checkers::initial::Initial;
 use checkers::{CheckResult, Checker, Evidence, History, Verdict};
-use results::compose::{Trouble, compose};
+use results::compose::Trouble;
 use results::coverage::{Coverage, Demands};
 use results::headline::Headline;
 use results::nemesis::{NemesisLog, Outcome};
-use results::run_results::{CheckerResult, CheckerResults, HARNESS, Recovery, RunFindings, RunResults};
+use results::run_results::{CheckerResult, CheckerResults, Recovery, RunResults};
 use results::service::{SERVICE, Service};
 use results::stats::Stats;
 use serde_json::Value as Json;
@@ -107,21 +107,13 @@ pub(crate) fn check_history_with(options: &Options, input: CheckInput<'_>) -> Ch
         unfinished::retract_unproven(&mut checker_results);
     }
     check_run(&input, &log, &mut checker_results, &mut coverage);
-    if let Trouble::Failed(reason) = &input.trouble {
-        note_failure(&mut checker_results, reason);
-    }
-    let recovery = recovery(&log);
-    let overall = compose(&checker_results, &coverage, &recovery, &input.trouble);
-    let results = RunResults::from(RunFindings {
-        overall,
+    let results = RunResults {
         headline: Headline::of(&checker_results, input.history, &log),
-        checkers: checker_results,
-        coverage,
         stats: Stats::of(input.history),
-        recovery,
         seed: input.seed,
         plan: input.plan,
-    });
+        ..RunResults::new(checker_results, coverage, recovery(&log), &input.trouble)
+    };
     CheckOutput { results, counterexample }
 }
 
@@ -154,15 +146,6 @@ fn check_run(
     let first_unknown = checker_results.0.iter().position(|(_, result)| result.verdict == Verdict::Unknown);
     let at = first_unknown.unwrap_or(checker_results.0.len());
     checker_results.0.splice(at..at, found);
-}
-
-/// Records a harness failure next to a violation, which would otherwise hide it by determining the
-/// verdict.
-pub(crate) fn note_failure(checker_results: &mut CheckerResults, reason: &str) {
-    let is_invalid = checker_results.0.iter().any(|(_, result)| result.verdict == Verdict::Invalid);
-    if is_invalid && checker_results.0.iter().all(|(name, _)| name != HARNESS) {
-        checker_results.0.push(entry(HARNESS, CheckResult::unknown("none", reason)));
-    }
 }
 
 /// Returns why the run is too incomplete to be `valid`, or `None` if it is complete.

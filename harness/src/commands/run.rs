@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use checkers::History;
-use results::compose::{Trouble, compose};
+use results::compose::Trouble;
 use results::coverage::Demands;
 use results::run_results::RunResults;
 use results::store::{RunDir, RunName};
 use results::summary::{Color, Summary};
 use serde_json::Value as Json;
 
-use crate::check::{CheckInput, CheckOutput, Options, check_history_with, note_failure};
+use crate::check::{CheckInput, CheckOutput, Options, check_history_with};
 use crate::cli::args::RunArgs;
 use crate::cli::options::RunOptions;
 use crate::commands::convert::write_lines;
@@ -183,11 +183,7 @@ fn write_plan(dir: &RunDir, plan: &Plan, record: &Json) -> Result<(), AnyError> 
 
 /// Handles a failure to write a result file. A violation is still reported; any other verdict is quoted
 /// in the error.
-fn handle_write_error(
-    dir: &RunDir,
-    mut results: RunResults,
-    error: &AnyError,
-) -> Result<RunResults, AnyError> {
+fn handle_write_error(dir: &RunDir, results: RunResults, error: &AnyError) -> Result<RunResults, AnyError> {
     let failure = if dir.join(results::store::file::RESULTS).exists() {
         format!("results.json is complete, but other result files are missing: {error}")
     } else {
@@ -197,10 +193,9 @@ fn handle_write_error(
         return Err(format!("{failure}\nthe verdict was {}: {}", results.verdict, results.reason).into());
     }
     output::err(format_args!("error: {failure}"));
-    note_failure(&mut results.checkers, &failure);
-    results.reason =
-        compose(&results.checkers, &results.coverage, &results.recovery, &Trouble::Failed(failure)).reason;
-    Ok(results)
+    let RunResults { reason, checkers, coverage, recovery, .. } =
+        RunResults::new(results.checkers, results.coverage, results.recovery, &Trouble::Failed(failure));
+    Ok(RunResults { reason, checkers, coverage, recovery, ..results })
 }
 
 /// Writes `results.json`, the counterexample, the report and the summary.
