@@ -71,9 +71,7 @@ impl Workload for Append {
             return Err(format!("the workload `append` has no option `{name}`"));
         }
         let models: Vec<&str> = value.split('+').collect();
-        self.promise = Promise::models(&models).map_err(|unknown| {
-            format!("{name}={unknown}: unknown consistency model; see `stormglass list consistency`")
-        })?;
+        self.promise = Promise::models(&models).map_err(|error| format!("{name}={value}: {error}"))?;
         Ok(())
     }
 

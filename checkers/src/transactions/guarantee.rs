@@ -2,7 +2,7 @@
 
 use super::anomaly_log::AnomalyLog;
 use super::consistency::{
-    Anomaly, AnomalySet, Boundary, ConsistencyModel, all_that_imply, boundary, ruled_out,
+    Anomaly, AnomalySet, Boundary, ConsistencyModel, ModelSet, all_that_imply, boundary, ruled_out,
 };
 use super::cycles::{Found, find};
 use super::explain::{Explain, cycle_evidence};
@@ -43,7 +43,12 @@ impl Guarantee {
     /// # Errors
     /// Returns a message with the first unknown name and the valid names.
     pub fn models(names: &[&str]) -> Result<Self, String> {
-        let named = |name: &&str| ConsistencyModel::by_name(name).ok_or_else(|| (*name).to_owned());
+        let named = |name: &&str| {
+            ConsistencyModel::by_name(name).ok_or_else(|| {
+                let known = ConsistencyModel::all().collect::<ModelSet>().names().join(", ");
+                format!("unknown consistency model `{name}`; use one of: {known}")
+            })
+        };
         Ok(Guarantee { models: names.iter().map(named).collect::<Result<_, _>>()?, anomalies: Vec::new() })
     }
 
@@ -231,4 +236,16 @@ fn drop_redundant(found: &mut Found, others: AnomalySet) {
         .cycles
         .retain(|cycle| !cycle.doubly_ordered || unambiguous.contains(cycle.anomaly) || adds(cycle.anomaly));
     found.without_witness = found.without_witness.iter().filter(|anomaly| adds(*anomaly)).collect();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_model_error_lists_valid_names() {
+        let error = Guarantee::models(&["serializable", "snapshot isolation"]).unwrap_err();
+        assert!(error.starts_with("unknown consistency model `snapshot isolation`"), "{error}");
+        assert!(error.contains(", snapshot-isolation, "), "{error}");
+    }
 }
