@@ -2,7 +2,12 @@
 
 /// Truncates `text` to 40 characters, adding an ellipsis if anything was removed.
 pub(crate) fn shortened(text: &str) -> String {
-    match text.char_indices().nth(40) {
+    truncated(text, 40)
+}
+
+/// Truncates `text` to `max_chars` characters, adding an ellipsis if anything was removed.
+pub(crate) fn truncated(text: &str, max_chars: usize) -> String {
+    match text.char_indices().nth(max_chars) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
     }

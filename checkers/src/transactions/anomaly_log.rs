@@ -4,6 +4,7 @@ use super::consistency::{Anomaly, AnomalySet};
 use crate::encoding::ValueRef;
 use crate::evidence::Finding;
 use crate::history::History;
+use crate::text::truncated;
 use crate::value::Value;
 
 /// The maximum number of findings per kind of anomaly. Further occurrences are only counted.
@@ -76,18 +77,11 @@ pub(super) fn quoted(value: ValueRef<'_>) -> String {
             let rest: Vec<String> = list.clone().skip(list.len() - 8).map(quoted).collect();
             format!("[… {} more …, {}]", list.len() - 8, rest.join(","))
         }
-        _ => shortened(value.to_string()),
+        _ => truncated(&value.to_string(), MAX_QUOTED),
     }
 }
 
 /// Formats an owned value for evidence, truncating it if it is long.
 pub(super) fn quoted_value(value: &Value) -> String {
-    shortened(value.to_string())
-}
-
-fn shortened(text: String) -> String {
-    match text.char_indices().nth(MAX_QUOTED) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
-    }
+    truncated(&value.to_string(), MAX_QUOTED)
 }

@@ -12,6 +12,7 @@ use crate::encoding::{Items, ValueRef};
 use crate::event::{EventType, Process};
 use crate::history::{History, OpStatus};
 use crate::model::DecodeError;
+use crate::text::truncated;
 use crate::value::Value;
 
 /// The sentinel for a missing transaction, position or version.
@@ -181,11 +182,7 @@ impl Mop {
 
 /// Formats a value for an error message, truncating it if it is long.
 fn shown(value: ValueRef<'_>) -> String {
-    let text = value.to_string();
-    match text.char_indices().nth(80) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
-    }
+    truncated(&value.to_string(), 80)
 }
 
 fn bad(position: usize, problem: String) -> DecodeError {

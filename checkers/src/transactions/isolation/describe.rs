@@ -3,6 +3,7 @@
 use super::super::history::{NONE, TxnHistory};
 use crate::evidence::Finding;
 use crate::history::History;
+use crate::text::truncated;
 use crate::value::Value;
 
 /// The original and the decoded history, from which evidence quotes.
@@ -62,9 +63,5 @@ impl Describer<'_> {
 
 /// Formats a value, truncating it if it is long.
 fn short(value: &Value) -> String {
-    let text = value.to_string();
-    match text.char_indices().nth(60) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
-    }
+    truncated(&value.to_string(), 60)
 }
