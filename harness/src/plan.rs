@@ -15,17 +15,17 @@ use targets::{Target, TargetOptions};
 use thiserror::Error;
 use workloads::{Workload, WorkloadOptions};
 
-use crate::cli::args::{Concurrency, Place, RunArgs};
+use crate::backend::docker;
+use crate::backend::local::LocalOptions;
+use crate::backend::ssh::SshOptions;
+use crate::backend::{Backend, BackendKind};
+use crate::cli::args::{Concurrency, RunArgs};
 use crate::disk::NameRule;
 use crate::nearest::did_you_mean;
 use crate::nemesis::grudge::GrudgeError;
 use crate::nemesis::schedule::ScheduleError;
 use crate::nemesis::spec::FaultError;
 use crate::nemesis::{FaultClass, Schedule};
-use crate::world::Backend;
-use crate::world::docker;
-use crate::world::local::LocalOptions;
-use crate::world::ssh::SshOptions;
 
 /// The version of `plan.json` that this program writes.
 pub const FORMAT: u32 = 1;
@@ -205,16 +205,21 @@ impl Plan {
         let SplitOptions { options, settings } = split_options(target.as_ref(), workload.as_mut(), args)?;
         let options = target_options(target.as_ref(), args, options, node_count, seed)?;
         let seed = options.seed;
-        let place = place(args);
-        if let Some(missing) = target.missing(&options).filter(|_| place == Place::Local) {
+        let backend_kind = backend_kind(args);
+        if let Some(missing) = target.missing(&options).filter(|_| backend_kind == BackendKind::Local) {
             return Err(PlanError::Missing(missing));
         }
-        let cluster =
-            faults::ClusterInfo { target: target.as_ref(), nodes: &nodes, place, clients: concurrency, seed };
+        let cluster = faults::ClusterInfo {
+            target: target.as_ref(),
+            nodes: &nodes,
+            backend_kind,
+            clients: concurrency,
+            seed,
+        };
         let fault_plan = faults::plan(args, &cluster)?;
         let partitioned_clients =
             faults::partitioned_clients(target.as_ref(), &fault_plan.classes, concurrency);
-        let backend = backend(args, place, &fault_plan, partitioned_clients, seed)?;
+        let backend = backend(args, backend_kind, &fault_plan, partitioned_clients, seed)?;
         let rerun = rerun(args, target.as_ref(), program, node_count, seed);
         Ok(Plan {
             backend,
@@ -315,48 +320,48 @@ fn at_endpoints(target: &dyn Target, addresses: &[String], seed: u64) -> Result<
 }
 
 /// Returns the selected backend. `--endpoint`, `--node` and `--image` each imply one.
-fn place(args: &RunArgs) -> Place {
+fn backend_kind(args: &RunArgs) -> BackendKind {
     if !args.endpoint.is_empty() {
-        return Place::Endpoints;
+        return BackendKind::Endpoints;
     }
     args.backend.unwrap_or(match (args.hosts.is_empty(), &args.image) {
-        (false, _) => Place::Ssh,
-        (true, Some(_)) => Place::Docker,
-        (true, None) => Place::Local,
+        (false, _) => BackendKind::Ssh,
+        (true, Some(_)) => BackendKind::Docker,
+        (true, None) => BackendKind::Local,
     })
 }
 
 /// Validates the backend's flags and builds its configuration.
 fn backend(
     args: &RunArgs,
-    place: Place,
+    backend_kind: BackendKind,
     fault_plan: &faults::FaultPlan,
     partitioned_clients: u32,
     seed: u64,
 ) -> Result<Backend, PlanError> {
     let bad = |message: &str| Err(PlanError::Bad(message.to_owned()));
-    match place {
-        Place::Ssh if args.hosts.is_empty() => {
+    match backend_kind {
+        BackendKind::Ssh if args.hosts.is_empty() => {
             return bad(
                 "--backend ssh: specify a host for each node, such as `--node root@db1 --node root@db2`",
             );
         }
-        Place::Local | Place::Docker if !args.hosts.is_empty() => {
+        BackendKind::Local | BackendKind::Docker if !args.hosts.is_empty() => {
             return bad("--node requires `--backend ssh`; remove --node or change the backend");
         }
-        Place::Local | Place::Ssh if args.image.is_some() => {
+        BackendKind::Local | BackendKind::Ssh if args.image.is_some() => {
             return bad("--image requires `--backend docker`; remove --image or change the backend");
         }
-        Place::Docker | Place::Ssh if args.pcap.is_some() || args.mtu.is_some() => {
+        BackendKind::Docker | BackendKind::Ssh if args.pcap.is_some() || args.mtu.is_some() => {
             return bad("--pcap and --mtu require `--backend local`");
         }
-        Place::Endpoints => return Ok(Backend::Endpoints),
-        Place::Docker => return Ok(Backend::Docker(docker::Options { image: args.image.clone() })),
-        Place::Ssh => {
+        BackendKind::Endpoints => return Ok(Backend::Endpoints),
+        BackendKind::Docker => return Ok(Backend::Docker(docker::Options { image: args.image.clone() })),
+        BackendKind::Ssh => {
             let options = SshOptions { host_clock: args.allow_host_clock, ..SshOptions::from(&args.login) };
             return Ok(Backend::Ssh { hosts: args.hosts.clone(), options });
         }
-        Place::Local => {}
+        BackendKind::Local => {}
     }
     let mut lone_clients = fault_plan.schedule.lone_clients();
     if partitioned_clients > 0 {
@@ -482,7 +487,7 @@ fn rerun(args: &RunArgs, target: &dyn Target, program: &str, nodes: usize, seed:
     if let Some(folder) = &args.login.remote_dir {
         option("--remote-dir", folder.clone());
     }
-    if args.backend == Some(Place::Docker) {
+    if args.backend == Some(BackendKind::Docker) {
         option("--backend", "docker".to_owned());
     }
     if let Some(image) = &args.image {

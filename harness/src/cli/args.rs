@@ -6,12 +6,13 @@ mod suites;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{Args, Parser, Subcommand};
 
 use crate::agent::HostClockUse;
+use crate::backend::BackendKind;
+use crate::backend::ssh::SshHost;
 use crate::nemesis::profile::Profile;
 use crate::nemesis::{Grudge, Trigger};
-use crate::world::ssh::SshHost;
 
 pub use histories::{CheckArgs, ConvertArgs, ListArgs, Listing, OutputFormat, ReportArgs};
 pub use suites::{MergeArgs, ServeArgs, SuiteArgs, shard};
@@ -174,7 +175,7 @@ pub struct RunArgs {
     pub opt: Vec<String>,
     /// Where to run the nodes [default: ssh with --node, docker with --image, otherwise local]
     #[arg(long, value_enum)]
-    pub backend: Option<Place>,
+    pub backend: Option<BackendKind>,
     /// Run a node on this SSH host (repeat for each node)
     ///
     /// Write `user@host`, `user@host:2222`, or `user@host,peer=10.0.0.1` if the other nodes reach the
@@ -416,20 +417,6 @@ pub enum Bench {
     /// Compare the FUSE disk with its backing directory
     #[command(hide = true)]
     Disk,
-}
-
-/// The backend that runs the nodes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Place {
-    /// Sandboxed processes on this machine
-    Local,
-    /// Docker containers
-    Docker,
-    /// Remote hosts, given with --node
-    Ssh,
-    /// Running servers, given with --endpoint
-    #[value(skip)]
-    Endpoints,
 }
 
 /// The number of clients.

@@ -1,12 +1,12 @@
 //! `stormglass clean`: removes the Docker resources of aborted runs.
 
+use crate::backend::docker::DockerError;
+use crate::backend::docker::leftovers::{self, Belongings};
+use crate::backend::docker::owner::Life;
 use crate::cli::args::CleanArgs;
 use crate::commands::print_error;
 use crate::exit::Exit;
 use crate::output;
-use crate::world::docker::DockerError;
-use crate::world::docker::leftovers::{self, Belongings};
-use crate::world::docker::owner::Life;
 
 /// Removes leftover resources and prints the outcome for each run and image.
 pub fn clean(args: &CleanArgs) -> Exit {

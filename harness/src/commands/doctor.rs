@@ -2,13 +2,13 @@
 
 use serde_json::{Value as Json, json};
 
+use crate::backend::ssh::{self, SshError, SshOptions};
 use crate::cli::args::DoctorArgs;
 use crate::commands::{print_error, print_json};
 use crate::doctor;
 use crate::exit::Exit;
 use crate::nodes::cluster::futures_all;
 use crate::output;
-use crate::world::ssh::{self, SshError, SshOptions};
 
 /// Probes the capabilities and prints the findings.
 pub fn doctor(args: &DoctorArgs) -> Exit {

@@ -10,7 +10,7 @@ use serde_json::{Map, Value as Json, json};
 use crate::cli::args::{ListArgs, Listing};
 use crate::commands::print_json;
 use crate::exit::Exit;
-use crate::nemesis::{Aim, FaultClass, PartitionKind, Pattern};
+use crate::nemesis::{FaultClass, NodeSelector, PartitionKind, Pattern};
 use crate::output;
 
 /// All topics, in the order in which they are printed.
@@ -126,7 +126,7 @@ fn entries(listing: Listing) -> Vec<Entry> {
 
 /// Lists the fault classes with their varieties, then the patterns.
 fn faults() -> Vec<Entry> {
-    let selectors: Vec<&str> = Aim::ALL.iter().map(|aim| aim.name()).collect();
+    let selectors: Vec<&str> = NodeSelector::ALL.iter().map(|aim| aim.name()).collect();
     let class = |class: FaultClass| {
         let entry = Entry::new(class.name(), class.summary());
         if class == FaultClass::Partition {

@@ -30,6 +30,8 @@ pub(crate) mod run {
 }
 
 pub(crate) mod args {
+    #[deprecated(note = "use `harness::backend::BackendKind`")]
+    pub use crate::backend::BackendKind as Place;
     #[deprecated(note = "use `AgentStartArgs`")]
     pub type AgentLife = crate::cli::args::AgentStartArgs;
     #[deprecated(note = "use `OutputFormat`")]

@@ -5,9 +5,8 @@ use std::fmt::Write;
 use serde::Serialize;
 
 use super::{Finding, missing_reason};
+use crate::backend::BackendKind;
 use crate::nemesis::FaultClass;
-
-const ONLY_LOCAL_DISKS: &str = "disk faults need the local backend";
 
 /// The fault kinds that need the user-space switch, which only local nodes have.
 pub(crate) const SWITCH_ONLY_FAULTS: &[(FaultClass, &str)] = &[
@@ -16,49 +15,59 @@ pub(crate) const SWITCH_ONLY_FAULTS: &[(FaultClass, &str)] = &[
     (FaultClass::Network, "foul"),
 ];
 
-/// A kind of node.
+/// A column of the fault table: each [`BackendKind`] that can inject faults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Backend {
     /// Sandboxed processes on this machine.
     Local,
-    /// Containers.
+    /// Docker containers.
     Docker,
-    /// Hosts behind SSH.
+    /// Remote hosts.
     Ssh,
 }
 
 impl Backend {
     const ALL: [Backend; 3] = [Backend::Local, Backend::Docker, Backend::Ssh];
 
-    const fn name(self) -> &'static str {
+    const fn kind(self) -> BackendKind {
         match self {
-            Backend::Local => "local",
-            Backend::Docker => "docker",
-            Backend::Ssh => "ssh",
+            Backend::Local => BackendKind::Local,
+            Backend::Docker => BackendKind::Docker,
+            Backend::Ssh => BackendKind::Ssh,
         }
     }
+}
 
-    /// Returns the capabilities that a fault class needs on this backend. At least one from each inner
-    /// list must work.
-    const fn needs(self, class: FaultClass) -> &'static [&'static [&'static str]] {
-        match (self, class) {
-            (Backend::Local, FaultClass::Clock) => &[&["sandbox"], &["ptrace"]],
-            (Backend::Local, FaultClass::Disk) => &[&["sandbox"], &["FUSE"]],
-            (Backend::Local, FaultClass::Network) => &[&["sandbox"], &["TAP", "AF_PACKET"]],
-            // A kernel bridge supports partitions, though not link conditions.
-            (Backend::Local, FaultClass::Partition) => &[&["sandbox"], &["TAP", "AF_PACKET", "nftables"]],
-            (Backend::Local, _) => &[&["sandbox"]],
-            (Backend::Docker, FaultClass::Partition) => &[&["Docker"], &["nftables"]],
-            (Backend::Docker, FaultClass::Network) => &[&["Docker"], &["nftables"], &["packet queue"]],
-            (Backend::Docker, FaultClass::Clock) => &[&["Docker"], &["ptrace"]],
-            (Backend::Docker, _) => &[&["Docker"]],
-            (Backend::Ssh, FaultClass::Partition) => &[&["root"], &["nftables", "iptables"]],
-            (Backend::Ssh, FaultClass::Network) => &[&["root"], &["nftables", "iptables"], &["packet queue"]],
-            (Backend::Ssh, FaultClass::Clock) => &[&["ptrace"]],
-            (Backend::Ssh, _) => &[],
+/// A list of requirements, each satisfied by any one of the capabilities that it names.
+type Needs = &'static [&'static [&'static str]];
+
+/// Returns the capabilities that a fault class needs on a backend, or why the backend never supports it.
+const fn needs(backend: BackendKind, class: FaultClass) -> Result<Needs, &'static str> {
+    use BackendKind::{Docker, Endpoints, Local, Ssh};
+    use FaultClass::*;
+    Ok(match (class, backend) {
+        // A kernel bridge supports partitions, though not link conditions.
+        (Partition, Local) => &[&["sandbox"], &["TAP", "AF_PACKET", "nftables"]],
+        (Partition, Docker) => &[&["Docker"], &["nftables"]],
+        (Partition, Ssh) => &[&["root"], &["nftables", "iptables"]],
+        (Network, Local) => &[&["sandbox"], &["TAP", "AF_PACKET"]],
+        (Network, Docker) => &[&["Docker"], &["nftables"], &["packet queue"]],
+        (Network, Ssh) => &[&["root"], &["nftables", "iptables"], &["packet queue"]],
+        (Clock, Local) => &[&["sandbox"], &["ptrace"]],
+        (Clock, Docker) => &[&["Docker"], &["ptrace"]],
+        (Clock, Ssh) => &[&["ptrace"]],
+        (Disk, Local) => &[&["sandbox"], &["FUSE"]],
+        (Disk, Docker | Ssh) => return Err("disk faults need the local backend"),
+        (Kill | Pause | Slow | Terminate | CrashLoop | Limit | Failpoint | Membership, Local) => {
+            &[&["sandbox"]]
         }
-    }
+        (Kill | Pause | Slow | Terminate | CrashLoop | Limit | Failpoint | Membership, Docker) => {
+            &[&["Docker"]]
+        }
+        (Kill | Pause | Slow | Terminate | CrashLoop | Limit | Failpoint | Membership, Ssh) => &[],
+        (_, Endpoints) => return Err("faults need nodes that Stormglass controls"),
+    })
 }
 
 /// Whether a backend supports a fault class.
@@ -82,7 +91,7 @@ pub fn faults(findings: &[Finding]) -> Vec<FaultFinding> {
     let found = pairs.map(|(fault, backend)| {
         let found = find(findings, fault, backend);
         // Local findings do not apply to remote hosts.
-        let is_known = backend != Backend::Ssh || fault == FaultClass::Disk;
+        let is_known = backend != Backend::Ssh || needs(backend.kind(), fault).is_err();
         if is_known { found } else { FaultFinding { works: None, missing: None, ..found } }
     });
     found.collect()
@@ -95,19 +104,22 @@ pub fn faults_on_host(findings: &[Finding]) -> Vec<FaultFinding> {
 
 /// Probes the capabilities that a fault needs and returns why it is unavailable, as far as this machine
 /// can determine. Without `kind`, one available kind of the class is enough.
-pub(crate) fn unavailable_reason(class: FaultClass, kind: Option<&str>, backend: Backend) -> Option<String> {
-    if backend != Backend::Local {
-        if class == FaultClass::Disk {
-            return Some(ONLY_LOCAL_DISKS.to_owned());
-        }
-        if kind.is_some_and(|kind| SWITCH_ONLY_FAULTS.contains(&(class, kind))) {
-            return Some("it needs the local backend".to_owned());
-        }
+pub(crate) fn unavailable_reason(
+    class: FaultClass,
+    kind: Option<&str>,
+    backend: BackendKind,
+) -> Option<String> {
+    let needs = match needs(backend, class) {
+        Ok(needs) => needs,
+        Err(reason) => return Some(reason.to_owned()),
+    };
+    if backend != BackendKind::Local && kind.is_some_and(|kind| SWITCH_ONLY_FAULTS.contains(&(class, kind))) {
+        return Some("it needs the local backend".to_owned());
     }
     // SSH hosts probe themselves. A missing sandbox or Docker fails the run with a separate error.
-    let needs = backend.needs(class).iter().filter(|_| backend != Backend::Ssh);
+    let needs = needs.iter().filter(|_| backend != BackendKind::Ssh);
     // Containers may have privileges that an ordinary user lacks.
-    let is_conclusive = backend != Backend::Docker || nix::unistd::geteuid().is_root();
+    let is_conclusive = backend != BackendKind::Docker || nix::unistd::geteuid().is_root();
     let needs = needs.filter(|any| is_conclusive || matches!(any, ["ptrace"]));
     needs.filter(|any| !matches!(any, ["sandbox"] | ["Docker"])).find_map(|any| {
         let lacking: Option<Vec<String>> = any.iter().map(|name| missing_reason(name)).collect();
@@ -117,10 +129,10 @@ pub(crate) fn unavailable_reason(class: FaultClass, kind: Option<&str>, backend:
 
 fn find(findings: &[Finding], fault: FaultClass, backend: Backend) -> FaultFinding {
     let works = |name: &&str| findings.iter().any(|finding| finding.name == *name && finding.works);
-    let missing = match (backend, fault) {
-        (Backend::Docker | Backend::Ssh, FaultClass::Disk) => Some(ONLY_LOCAL_DISKS.to_owned()),
-        _ => {
-            let unmet = backend.needs(fault).iter().find(|any| !any.iter().any(works));
+    let missing = match needs(backend.kind(), fault) {
+        Err(reason) => Some(reason.to_owned()),
+        Ok(needs) => {
+            let unmet = needs.iter().find(|any| !any.iter().any(works));
             unmet.map(|any| format!("needs {}", any.join(" or ")))
         }
     };
@@ -131,7 +143,7 @@ fn find(findings: &[Finding], fault: FaultClass, backend: Backend) -> FaultFindi
 pub fn render_faults(findings: &[FaultFinding]) -> String {
     let mut table = format!("{:<12}", "fault");
     for backend in Backend::ALL {
-        let _ = write!(table, " {:<14}", backend.name());
+        let _ = write!(table, " {:<14}", backend.kind().name());
     }
     let mut table = table.trim_end().to_owned() + "\n";
     let mut reasons: Vec<&str> = Vec::new();

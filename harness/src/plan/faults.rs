@@ -8,13 +8,14 @@ use std::time::Duration;
 use targets::Target;
 
 use super::PlanError;
-use crate::cli::args::{Place, RunArgs};
-use crate::doctor::{self, Backend};
+use crate::backend::BackendKind;
+use crate::backend::endpoints::FAULTS_UNSUPPORTED;
+use crate::cli::args::RunArgs;
+use crate::doctor;
 use crate::nemesis::class::FaultClass;
 use crate::nemesis::profile::{Profile, every_class};
-use crate::nemesis::{FaultSpec, Schedule, ScheduleOptions, Strike};
+use crate::nemesis::{FaultSpec, NodeFaultSpec, Schedule, ScheduleOptions};
 use crate::net::address::MAX_LANES;
-use crate::world::endpoints::NOT_OURS;
 
 /// The default fault interval for runs that are long enough.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
@@ -63,15 +64,15 @@ pub(super) fn partitioned_clients(target: &dyn Target, classes: &[FaultClass], c
 pub(super) struct ClusterInfo<'a> {
     pub(super) target: &'a dyn Target,
     pub(super) nodes: &'a [String],
-    pub(super) place: Place,
+    pub(super) backend_kind: BackendKind,
     pub(super) clients: u32,
     pub(super) seed: u64,
 }
 
 /// Loads or generates the schedule that the arguments request.
 pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPlan, PlanError> {
-    let ClusterInfo { target, nodes, place, clients, .. } = *cluster;
-    if place == Place::Endpoints {
+    let ClusterInfo { target, nodes, backend_kind, clients, .. } = *cluster;
+    if backend_kind == BackendKind::Endpoints {
         return without_faults(args);
     }
     let planned = match &args.schedule {
@@ -83,7 +84,7 @@ pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPla
             let impossible = kinds.into_iter().filter_map(|(class, kind)| {
                 Some(unavailable_message(
                     &format!("{class}:{kind}"),
-                    &unavailable_reason(class, Some(kind), target, place)?,
+                    &unavailable_reason(class, Some(kind), target, backend_kind)?,
                 ))
             });
             let impossible = impossible.collect();
@@ -107,9 +108,9 @@ pub(super) fn plan(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPla
 /// Returns an empty schedule, because `--endpoint` does not support faults.
 fn without_faults(args: &RunArgs) -> Result<FaultPlan, PlanError> {
     if args.faults.as_deref().is_some_and(|faults| faults.trim() != "none") {
-        return Err(PlanError::Bad(format!("--faults: {NOT_OURS}")));
+        return Err(PlanError::Bad(format!("--faults: {FAULTS_UNSUPPORTED}")));
     }
-    let impossible = vec![format!("running without faults: {NOT_OURS}")];
+    let impossible = vec![format!("running without faults: {FAULTS_UNSUPPORTED}")];
     Ok(FaultPlan {
         classes: Vec::new(),
         kinds: Vec::new(),
@@ -128,7 +129,7 @@ pub(super) fn require_available(impossible: &[String], required: bool) -> Result
 }
 
 fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPlan, PlanError> {
-    let ClusterInfo { target, nodes, place, clients, seed } = *cluster;
+    let ClusterInfo { target, nodes, backend_kind, clients, seed } = *cluster;
     let FaultRequest { specs, strictness } = request(args, nodes)?;
     triggers::validate(&specs, args, target)?;
     let (mut faults, mut unavailable) = (Vec::new(), Vec::new());
@@ -143,7 +144,10 @@ fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPlan, PlanErr
         validate(&spec, target, nodes)?;
         let narrowed = spec.narrowed();
         let kind = narrowed.as_ref().map(|(_, kind)| kind.as_str());
-        let why = spec.classes().into_iter().find_map(|class| unavailable_reason(class, kind, target, place));
+        let why = spec
+            .classes()
+            .into_iter()
+            .find_map(|class| unavailable_reason(class, kind, target, backend_kind));
         if let Some(why) = &why {
             let kind = kind.map_or_else(String::new, |kind| format!(":{kind}"));
             unavailable.push(unavailable_message(&format!("{}{kind}", spec.classes()[0]), why));
@@ -161,18 +165,18 @@ fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPlan, PlanErr
     let profile = args.profile.unwrap_or(Profile::Default);
     let options = |interval: Duration| ScheduleOptions {
         faults: faults.clone(),
-        interval: interval.div_f64(profile.haste()),
+        interval: interval.div_f64(profile.frequency_factor()),
         time_limit: args.time_limit,
         after: triggers::trigger(args),
         most_at_once: args.max_faults.map(|most| most as usize).or(profile.most_at_once()),
         clients,
         has_primaries: target.elects_primary(),
-        impossible: match place {
-            Place::Local if is_profile && !target.restarts_after_fsync_error() => {
+        impossible: match backend_kind {
+            BackendKind::Local if is_profile && !target.restarts_after_fsync_error() => {
                 &[(FaultClass::Disk, "fsync-error")]
             }
-            Place::Local => &[],
-            _ => doctor::SWITCH_ONLY_FAULTS,
+            BackendKind::Local => &[],
+            BackendKind::Docker | BackendKind::Ssh | BackendKind::Endpoints => doctor::SWITCH_ONLY_FAULTS,
         },
         failpoints: target.failpoints().iter().map(|point| point.name.to_owned()).collect(),
     };
@@ -208,14 +212,15 @@ fn drawn(args: &RunArgs, cluster: &ClusterInfo<'_>) -> Result<FaultPlan, PlanErr
 /// Returns whether this class would have no effect. Profiles omit such classes, as they omit partitions
 /// for a single node.
 fn has_no_effect(class: FaultClass, args: &RunArgs, target: &dyn Target) -> bool {
+    use FaultClass::*;
     match class {
-        FaultClass::Network => target.has_independent_servers(),
+        Network => target.has_independent_servers(),
         // Servers reach failpoints only when they write.
-        FaultClass::Failpoint => {
+        Failpoint => {
             let workload = args.workload.as_deref().and_then(workloads::by_name);
             workload.is_some_and(|entry| !(entry.build)().stores_data())
         }
-        _ => false,
+        Partition | Kill | Pause | Slow | Terminate | CrashLoop | Limit | Clock | Disk | Membership => false,
     }
 }
 
@@ -260,7 +265,7 @@ enum Strictness {
 /// Returns the faults from `--faults` and `--partition`, defaulting to the profile's.
 fn request(args: &RunArgs, nodes: &[String]) -> Result<FaultRequest, PlanError> {
     let possible = |specs: Vec<FaultSpec>| -> Vec<FaultSpec> {
-        specs.into_iter().filter(|spec| nodes.len() >= spec.least_nodes()).collect()
+        specs.into_iter().filter(|spec| nodes.len() >= spec.min_nodes()).collect()
     };
     let mut request = match (args.faults.as_deref().map(str::trim), args.profile) {
         (None, None) if !args.grudge.is_empty() => {
@@ -303,7 +308,7 @@ fn request(args: &RunArgs, nodes: &[String]) -> Result<FaultRequest, PlanError> 
 
 /// Rejects a fault that needs more nodes or names an unknown failpoint.
 fn validate(spec: &FaultSpec, target: &dyn Target, nodes: &[String]) -> Result<(), PlanError> {
-    let least = spec.least_nodes();
+    let least = spec.min_nodes();
     if nodes.len() < least {
         let name = match spec {
             FaultSpec::Partition(kind) => format!("a partition ({})", kind.name()),
@@ -315,7 +320,7 @@ fn validate(spec: &FaultSpec, target: &dyn Target, nodes: &[String]) -> Result<(
             nodes.len()
         )));
     }
-    if let FaultSpec::Strike(Strike { class: FaultClass::Failpoint, kind: Some(point), .. }) = spec {
+    if let FaultSpec::Strike(NodeFaultSpec { class: FaultClass::Failpoint, kind: Some(point), .. }) = spec {
         let points = target.failpoints();
         let known: Vec<&str> = points.iter().map(|point| point.name).collect();
         if !known.contains(&point.as_str()) {
@@ -331,26 +336,18 @@ fn unavailable_reason(
     class: FaultClass,
     kind: Option<&str>,
     target: &dyn Target,
-    place: Place,
+    backend_kind: BackendKind,
 ) -> Option<String> {
-    match class {
-        FaultClass::Membership if target.membership().is_none() => {
-            Some(format!("{} does not support membership changes", target.name()))
-        }
-        FaultClass::Failpoint if target.failpoints().is_empty() => {
-            Some(format!("{} has no failpoints", target.name()))
-        }
-        FaultClass::Disk if !target.uses_disk() => Some(format!("{} keeps no data on disk", target.name())),
-        _ => doctor::unavailable_reason(class, kind, backend(place)),
-    }
-}
-
-const fn backend(place: Place) -> Backend {
-    match place {
-        Place::Local => Backend::Local,
-        Place::Docker => Backend::Docker,
-        // Nothing is asked of endpoints.
-        Place::Ssh | Place::Endpoints => Backend::Ssh,
+    use FaultClass::*;
+    let target_limitation = match class {
+        Membership => target.membership().is_none().then_some("does not support membership changes"),
+        Failpoint => target.failpoints().is_empty().then_some("has no failpoints"),
+        Disk => (!target.uses_disk()).then_some("keeps no data on disk"),
+        Partition | Kill | Pause | Network | Slow | Terminate | CrashLoop | Limit | Clock => None,
+    };
+    match target_limitation {
+        Some(limitation) => Some(format!("{} {limitation}", target.name())),
+        None => doctor::unavailable_reason(class, kind, backend_kind),
     }
 }
 

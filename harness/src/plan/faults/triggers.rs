@@ -3,7 +3,7 @@
 use targets::Target;
 
 use crate::cli::args::RunArgs;
-use crate::nemesis::{Aim, FaultClass, FaultSpec, Strike, Trigger};
+use crate::nemesis::{FaultClass, FaultSpec, NodeFaultSpec, NodeSelector, Trigger};
 use crate::plan::PlanError;
 
 /// Returns the event that faults wait for, if any.
@@ -54,30 +54,25 @@ pub(super) fn validate(specs: &[FaultSpec], args: &RunArgs, target: &dyn Target)
 fn selects_primaries(spec: &FaultSpec) -> bool {
     match spec {
         FaultSpec::Partition(kind) => kind.depends_on_primaries(),
-        FaultSpec::Strike(Strike { aim, .. }) => aim.is_some_and(Aim::asks_for_primaries),
+        FaultSpec::Strike(NodeFaultSpec { aim, .. }) => aim.is_some_and(NodeSelector::depends_on_primaries),
         FaultSpec::Pattern(pattern) => *pattern == crate::nemesis::Pattern::Coup,
         FaultSpec::AnyPartition | FaultSpec::Custom(_) => false,
     }
 }
 
 fn selects_recovering(spec: &FaultSpec) -> bool {
-    matches!(spec, FaultSpec::Strike(Strike { aim: Some(Aim::Recovering), .. }))
+    matches!(spec, FaultSpec::Strike(NodeFaultSpec { aim: Some(NodeSelector::Recovering), .. }))
 }
 
 /// Returns whether the fault stops and restarts servers.
 fn restarts_servers(spec: &FaultSpec) -> bool {
-    let FaultSpec::Strike(Strike { class, kind, .. }) = spec else { return false };
+    use FaultClass::*;
+    let FaultSpec::Strike(NodeFaultSpec { class, kind, .. }) = spec else { return false };
     match class {
-        FaultClass::Kill
-        | FaultClass::Terminate
-        | FaultClass::CrashLoop
-        | FaultClass::Failpoint
-        | FaultClass::Membership => true,
+        Kill | Terminate | CrashLoop | Failpoint | Membership => true,
         // `disk` without a variety includes power failures.
-        FaultClass::Disk => {
-            kind.as_deref().is_none_or(|kind| ["lose-unsynced", "torn", "reordered"].contains(&kind))
-        }
-        _ => false,
+        Disk => kind.as_deref().is_none_or(|kind| ["lose-unsynced", "torn", "reordered"].contains(&kind)),
+        Partition | Pause | Network | Slow | Limit | Clock => false,
     }
 }
 
