@@ -15,7 +15,8 @@ use crate::nemesis::profile::Profile;
 use crate::nemesis::{Grudge, Trigger};
 
 pub use histories::{CheckArgs, ConvertArgs, ListArgs, Listing, OutputFormat, ReportArgs};
-pub use suites::{MergeArgs, ServeArgs, SuiteArgs, shard};
+pub(crate) use suites::MAX_SHARDS;
+pub use suites::{Keep, MergeArgs, ServeArgs, SuiteArgs, shard};
 
 #[doc(hidden)]
 pub use crate::compat::commands::args::*;

@@ -5,11 +5,12 @@ use std::io::{self, BufWriter, Write};
 
 use checkers::formats::edn;
 use checkers::history::{HistoryBuilder, Rules};
-use checkers::{History, Value, jsonl};
+use checkers::{History, Value};
 
 use crate::cli::args::{ConvertArgs, OutputFormat};
 use crate::commands::check::file::{self, Input};
 use crate::commands::print_error;
+use crate::commands::result_files::write_lines;
 use crate::exit::Exit;
 
 /// Converts the history and writes it to a file or to standard output.
@@ -75,23 +76,6 @@ fn of_key(history: &History, key: &str) -> Result<History, Box<dyn std::error::E
         builder.push_event(&event)?;
     }
     Ok(builder.finish())
-}
-
-/// Writes the history as JSON lines.
-///
-/// Timestamps in imported histories may decrease slightly, which this format forbids, so each is raised
-/// to at least the previous one. Precedence depends only on the order of events.
-pub(crate) fn write_lines(out: &mut impl Write, history: &History) -> io::Result<()> {
-    let (mut line, mut latest) = (Vec::new(), 0);
-    for (index, event) in history.events().enumerate() {
-        let mut event = event.to_event();
-        latest = event.time.max(latest);
-        event.time = latest;
-        line.clear();
-        jsonl::write_event(&mut line, index as u64, &event)?;
-        out.write_all(&line)?;
-    }
-    Ok(())
 }
 
 fn write(out: &mut impl Write, history: &History, format: OutputFormat) -> io::Result<()> {

@@ -11,6 +11,7 @@ pub mod list;
 pub mod manual;
 pub mod node;
 pub mod report;
+mod result_files;
 pub mod run;
 pub mod serve;
 pub mod suite;

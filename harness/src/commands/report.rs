@@ -12,7 +12,7 @@ use serde_json::Value as Json;
 use crate::check::{CheckInput, check_history};
 use crate::cli::args::ReportArgs;
 use crate::commands::print_error;
-use crate::commands::run::write_pages;
+use crate::commands::result_files::write_pages;
 use crate::exit::Exit;
 use crate::output;
 

@@ -6,7 +6,6 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use checkers::History;
 use results::compose::Trouble;
 use results::coverage::Demands;
 use results::run_results::RunResults;
@@ -14,10 +13,10 @@ use results::store::{RunDir, RunName};
 use results::summary::{Color, Summary};
 use serde_json::Value as Json;
 
-use crate::check::{CheckInput, CheckOutput, Options, check_history_with};
+use crate::check::{CheckInput, Options, check_history_with};
 use crate::cli::args::RunArgs;
 use crate::cli::options::RunOptions;
-use crate::commands::convert::write_lines;
+use crate::commands::result_files::write_results;
 use crate::commands::{print_error, print_json};
 use crate::exit::Exit;
 use crate::interrupt::{Interrupt, Interrupted};
@@ -196,36 +195,6 @@ fn handle_write_error(dir: &RunDir, results: RunResults, error: &AnyError) -> Re
     let RunResults { reason, checkers, coverage, recovery, .. } =
         RunResults::new(results.checkers, results.coverage, results.recovery, &Trouble::Failed(failure));
     Ok(RunResults { reason, checkers, coverage, recovery, ..results })
-}
-
-/// Writes `results.json`, the counterexample, the report and the summary.
-pub(crate) fn write_results(dir: &RunDir, checked: &CheckOutput, history: &History) -> Result<(), AnyError> {
-    dir.write_results(&checked.results)?;
-    let name = results::store::file::COUNTEREXAMPLE;
-    match &checked.counterexample {
-        Some(part) => dir.write_file(name, &lines(part)?)?,
-        // A counterexample from an earlier check would contradict this result.
-        None => match std::fs::remove_file(dir.join(name)) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error.into()),
-            _ => {}
-        },
-    }
-    write_pages(dir, &checked.results, history)
-}
-
-/// Encodes a history as JSON lines.
-pub(crate) fn lines(history: &History) -> std::io::Result<Vec<u8>> {
-    let mut lines = Vec::new();
-    write_lines(&mut lines, history)?;
-    Ok(lines)
-}
-
-/// Writes `report.html` and `summary.md`.
-pub(crate) fn write_pages(dir: &RunDir, results: &RunResults, history: &History) -> Result<(), AnyError> {
-    results::report::write(dir, results, history)?;
-    let summary = Summary { results, report: Some(results::store::file::REPORT) };
-    dir.write_file(results::store::file::SUMMARY, summary.markdown().as_bytes())?;
-    Ok(())
 }
 
 /// Removes the data directories after a valid run. After any other result they are kept as evidence.

@@ -4,8 +4,6 @@
 pub(crate) const MAX_CASES: usize = 10_000;
 /// The maximum number of runs, including repetitions and controls.
 pub(crate) const MAX_RUNS: usize = 1_000_000;
-/// The maximum number of parallel runs. Each needs a thread and a cluster.
-pub(crate) const MAX_JOBS: usize = 1_024;
 /// The maximum number of `[[known]]` entries per suite and `but` entries per matrix. Each is matched
 /// against every case.
 pub(crate) const MAX_PATTERNS: usize = 1_000;

@@ -5,7 +5,7 @@ use results::suite::Expectation;
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::file::{Case, Estimate, Source, SuiteError, check, seeds_and_minimum};
+use super::case::{Case, Estimate, Source, SuiteError, seeds_and_minimum, validate_run};
 use super::limits::{MAX_PATTERNS, Size, within};
 use crate::plan::PlanError;
 
@@ -81,7 +81,7 @@ impl MatrixTable {
             if skipped {
                 continue;
             }
-            let Estimate { missing, seconds, longest } = match check(&words) {
+            let Estimate { missing, seconds, longest } = match validate_run(&words) {
                 Ok(estimate) => estimate,
                 Err(PlanError::Unknown { what: UNSUPPORTED_WORKLOAD, .. }) => {
                     unsupported.push(words);

@@ -2,13 +2,14 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | [`mod@file`], [`matrix`] | parse and validate suite files |
+//! | [`mod@file`], [`matrix`], `case` | parse and validate suite files |
 //! | `limits` | size limits |
 //! | [`order`] | ordering and sharding |
 //! | [`runner`] | executes each run in a child process |
 //! | [`stored`] | stores complete and partial results |
 //! | [`progress`] | the progress display |
 
+mod case;
 pub mod file;
 pub(crate) mod limits;
 pub mod matrix;

@@ -18,6 +18,7 @@ use serde_json::Value as Json;
 use super::order::{Job, by_case, by_priority};
 use super::stored::{self, Finished, FinishedRuns, StoredError};
 use super::{Case, Suite};
+pub use crate::cli::args::Keep;
 use crate::plan::{shell_words, without_secrets};
 
 #[doc(hidden)]
@@ -25,17 +26,6 @@ pub use crate::compat::commands::suite::*;
 
 /// How often a child process is polled for its exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-/// When to keep the files of a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Keep {
-    /// Keep runs with an unexpected result
-    OnFailure,
-    /// Keep every run
-    Always,
-    /// Keep no runs
-    Never,
-}
 
 /// A progress event of a running suite.
 pub enum SuiteEvent<'a> {

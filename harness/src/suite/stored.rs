@@ -16,6 +16,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use thiserror::Error;
 
+use super::limits::within;
+use crate::cli::args::MAX_SHARDS;
+
 const PLANNED: &str = "suite.json";
 const FINISHED: &str = "finished.jsonl";
 const RESULTS: &str = "results.json";
@@ -25,8 +28,6 @@ const PAGE: &str = "index.html";
 const TIMES: &str = "times.jsonl";
 /// The number of most recent executions that [`times`] returns.
 const MAX_TIMES: usize = 200;
-
-use super::limits::{MAX_CASES, within};
 
 #[doc(hidden)]
 pub use crate::compat::commands::stored::*;
@@ -219,7 +220,7 @@ fn parse(file: &Path) -> Result<SuiteResults, StoredError> {
         return Err(StoredError::new(file, reason));
     }
     let shards = results.shards.max(results.shard.map(|shard| shard.count)).unwrap_or(0);
-    within(shards, MAX_CASES, "shards").map_err(|reason| StoredError::new(file, reason))?;
+    within(shards, MAX_SHARDS, "shards").map_err(|reason| StoredError::new(file, reason))?;
     Ok(results)
 }
 

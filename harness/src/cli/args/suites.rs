@@ -9,8 +9,11 @@ use clap::builder::TypedValueParser as _;
 use results::suite::Shard;
 
 use super::duration;
-use crate::suite::Keep;
-use crate::suite::limits::{MAX_CASES, MAX_JOBS};
+
+/// The maximum number of parallel runs. Each needs a thread and a cluster.
+const MAX_JOBS: usize = 1_024;
+/// The maximum number of shards.
+pub(crate) const MAX_SHARDS: usize = 10_000;
 
 /// The arguments of `stormglass suite`.
 #[derive(Debug, Args)]
@@ -60,6 +63,17 @@ pub struct SuiteArgs {
     pub json: bool,
 }
 
+/// When to keep the files of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Keep {
+    /// Keep runs with an unexpected result
+    OnFailure,
+    /// Keep every run
+    Always,
+    /// Keep no runs
+    Never,
+}
+
 /// The arguments of `stormglass merge`.
 #[derive(Debug, Args)]
 pub struct MergeArgs {
@@ -93,7 +107,7 @@ pub fn shard(text: &str) -> Result<Shard, String> {
     let parts =
         text.split_once('/').and_then(|(index, count)| Some((index.parse().ok()?, count.parse().ok()?)));
     match parts {
-        Some((_, count)) if count > MAX_CASES => Err(format!("a suite has at most {MAX_CASES} shards")),
+        Some((_, count)) if count > MAX_SHARDS => Err(format!("a suite has at most {MAX_SHARDS} shards")),
         Some((index, count)) if 1 <= index && index <= count => Ok(Shard { index, count }),
         _ => Err(format!("`{text}` is not a shard; write `2/4` for the second of four")),
     }

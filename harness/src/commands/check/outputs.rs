@@ -14,7 +14,7 @@ use super::AnyError;
 use crate::check::CheckOutput;
 use crate::cli::args::CheckArgs;
 use crate::cli::options::CheckOptions;
-use crate::commands::run::lines;
+use crate::commands::result_files::lines;
 use crate::output;
 
 /// The files that a check produces.

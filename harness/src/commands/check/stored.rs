@@ -7,7 +7,7 @@ use results::run_results::RunResults;
 use results::store::{RunDir, file};
 
 use crate::check::CheckOutput;
-use crate::commands::run::write_results;
+use crate::commands::result_files::write_results;
 use crate::output;
 
 /// Stores the result of repeating the run's original check, unless a verdict or evidence would be lost.

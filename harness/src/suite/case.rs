@@ -1,0 +1,159 @@
+//! A case of a suite, and the validation shared by the tables that define cases.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Parser;
+use results::suite::{Expectation, KnownIssue};
+use thiserror::Error;
+
+use super::limits::{MAX_RUNS, within};
+use crate::cli::CommandLine;
+use crate::cli::args::{Command, RunArgs};
+use crate::plan::{Plan, PlanError};
+
+const DEFAULT_RUNS: usize = 1;
+/// The typical duration of a run excluding its load phase, in seconds.
+const OVERHEAD_SECONDS: f64 = 2.0;
+/// The time allowed for the parts of a run that have no limit flag.
+const MAX_OVERHEAD: Duration = Duration::from_secs(10 * 60);
+
+/// A command that is run with several seeds, and its expected result.
+#[derive(Clone, Debug)]
+pub struct Case {
+    /// The name, unique within the suite.
+    pub name: String,
+    /// A reference to a real incident or publication that the case reproduces.
+    pub precedent: String,
+    /// The arguments of `stormglass run`, without `--seed`.
+    pub run: Vec<String>,
+    /// The expected result of each run.
+    pub expected: Expectation,
+    /// The seeds to run with.
+    pub seeds: Vec<u64>,
+    /// The number of runs per seed.
+    pub repeat: usize,
+    /// The minimum number of runs that must have the expected result.
+    pub least: usize,
+    /// The arguments of the control, which lacks the cause of the violation and must be valid.
+    pub control: Vec<String>,
+    /// The number of control runs. They use the same seeds.
+    pub controls: usize,
+    /// The known issues that this case tolerates.
+    pub known: Vec<KnownIssue>,
+    /// The reason why the case cannot run on this machine, if any.
+    pub missing: Option<String>,
+    /// The estimated duration of one run, in seconds.
+    pub seconds: f64,
+    /// The timeout after which a run is killed.
+    pub longest: Duration,
+}
+
+impl Case {
+    /// Returns the number of runs, excluding controls.
+    pub fn runs(&self) -> usize {
+        self.seeds.len() * self.repeat
+    }
+
+    /// Replaces the seeds with `1..=runs` and scales `least` proportionally.
+    pub fn with_runs(&mut self, runs: usize) {
+        self.least = (self.least * runs).div_ceil(self.seeds.len().max(1));
+        self.seeds = (1..=runs as u64).collect();
+    }
+
+    /// Runs each seed `times` times and scales `least` proportionally.
+    pub fn repeated(&mut self, times: usize) {
+        self.least = (self.least * times).div_ceil(self.repeat);
+        self.repeat = times;
+    }
+}
+
+/// An error in a suite file.
+#[derive(Debug, Error)]
+#[error("{}:{line}: {reason}", .file.display())]
+pub struct SuiteError {
+    /// The path of the suite file.
+    pub file: PathBuf,
+    /// The 1-based line number, or 0 if the error concerns the whole file.
+    pub line: usize,
+    /// The error message.
+    pub reason: String,
+}
+
+pub(super) struct Source<'a> {
+    pub(super) file: &'a Path,
+    pub(super) text: &'a str,
+}
+
+impl Source<'_> {
+    pub(super) fn error(&self, at: usize, reason: impl ToString) -> SuiteError {
+        let before = self.text.get(..at).unwrap_or(self.text);
+        let line = before.matches('\n').count() + 1;
+        SuiteError { file: self.file.to_owned(), line, reason: reason.to_string() }
+    }
+}
+
+/// Returns the seeds of a case and the minimum number of runs that must have the expected result.
+pub(super) fn seeds_and_minimum(
+    runs: Option<usize>,
+    seeds: Option<&[u64]>,
+    least: Option<usize>,
+) -> Result<(Vec<u64>, usize), String> {
+    within(runs.unwrap_or(DEFAULT_RUNS), MAX_RUNS, "runs")?;
+    let seeds = match (seeds, runs) {
+        (Some(_), Some(_)) => {
+            return Err("`runs` and `seeds` cannot be combined; remove one of them".to_owned());
+        }
+        (Some(seeds), None) => seeds.to_vec(),
+        (None, runs) => (1..=runs.unwrap_or(DEFAULT_RUNS) as u64).collect(),
+    };
+    if seeds.iter().collect::<BTreeSet<_>>().len() < seeds.len() {
+        return Err("duplicate seed; use --repeat to run a seed several times".to_owned());
+    }
+    let (runs, least) = (seeds.len(), least.unwrap_or(seeds.len()));
+    if runs == 0 || least > runs {
+        return Err(format!(
+            "cannot require {least} of {runs} runs; `runs` must be at least 1 and at least `least`"
+        ));
+    }
+    Ok((seeds, least))
+}
+
+/// The availability and duration of a validated command.
+#[derive(Default)]
+pub(super) struct Estimate {
+    /// The reason why it cannot run on this machine, if any.
+    pub(super) missing: Option<String>,
+    /// The estimated duration, in seconds.
+    pub(super) seconds: f64,
+    /// The timeout after which the run is killed.
+    pub(super) longest: Duration,
+}
+
+/// Validates the arguments of a run by planning it. A missing program is not an error.
+pub(super) fn validate_run(words: &[String]) -> Result<Estimate, PlanError> {
+    let typed = ["stormglass", "run"].into_iter().chain(words.iter().map(String::as_str));
+    let (args, options) = match CommandLine::try_parse_from(typed) {
+        Ok(CommandLine { command: Command::Run(args), run, .. }) => (args, run),
+        Ok(_) => return Err(PlanError::Bad("not a `run` command".to_owned())),
+        Err(error) => {
+            let text = error.to_string();
+            let first = text.lines().next().unwrap_or_default();
+            return Err(PlanError::Bad(first.trim_start_matches("error: ").to_owned()));
+        }
+    };
+    let RunArgs { seed, json, quiet, verbose, out, .. } = &*args;
+    if seed.is_some() || *json || *quiet || *verbose || out != Path::new("runs") {
+        let message = "--seed, --out, --json, --quiet and --verbose are set by the suite; remove them";
+        return Err(PlanError::Bad(message.to_owned()));
+    }
+    // Every phase has a time limit, so this timeout only catches a hung run.
+    let longest = args.time_limit * 2 + args.recovery_limit + args.check_limit + MAX_OVERHEAD;
+    let seconds = args.time_limit.as_secs_f64() + OVERHEAD_SECONDS;
+    match Plan::new(&args, "stormglass", 1).and_then(|plan| plan.with_options(&args, &options)) {
+        Ok(_) => Ok(Estimate { missing: None, seconds, longest }),
+        Err(PlanError::Missing(reason)) => Ok(Estimate { missing: Some(reason), seconds, longest }),
+        Err(error) => Err(error),
+    }
+}
