@@ -20,6 +20,8 @@ use crate::backend::local::LocalOptions;
 use crate::backend::ssh::SshOptions;
 use crate::backend::{Backend, BackendKind};
 use crate::cli::args::{Concurrency, RunArgs};
+use crate::cli::options::RunOptions;
+use crate::cli::rerun;
 use crate::disk::NameRule;
 use crate::nearest::did_you_mean;
 use crate::nemesis::grudge::GrudgeError;
@@ -159,6 +161,16 @@ impl Plan {
     /// # Errors
     /// Fails if an argument is invalid or a required program is missing.
     pub fn new(args: &RunArgs, program: &str, drawn_seed: u64) -> Result<Self, PlanError> {
+        Self::with_options(args, &RunOptions::default(), program, drawn_seed)
+    }
+
+    /// Like [`Plan::new`], with the additional flags.
+    pub(crate) fn with_options(
+        args: &RunArgs,
+        run_options: &RunOptions,
+        program: &str,
+        drawn_seed: u64,
+    ) -> Result<Self, PlanError> {
         let bad = |message: String| Err(PlanError::Bad(message));
         let seed = args.seed.unwrap_or(drawn_seed);
         let target = match target_by_name(&args.target)? {
@@ -220,7 +232,8 @@ impl Plan {
         let partitioned_clients =
             faults::partitioned_clients(target.as_ref(), &fault_plan.classes, concurrency);
         let backend = backend(args, backend_kind, &fault_plan, partitioned_clients, seed)?;
-        let rerun = rerun(args, target.as_ref(), program, node_count, seed);
+        let rerun = rerun_command(program, args, run_options, target.as_ref(), seed);
+        let initial = initial::for_run(args, &run_options.initial, workload.as_ref())?;
         Ok(Plan {
             backend,
             target,
@@ -241,7 +254,7 @@ impl Plan {
             check_limit: args.check_limit,
             out: args.out.clone(),
             rerun,
-            initial: Initial::default(),
+            initial,
             faults_arg: args.faults.clone(),
             fault_timing: fault_plan.timing,
             partitioned_clients,
@@ -462,98 +475,17 @@ fn mask_secret(target: &dyn Target, option: &str) -> String {
     }
 }
 
-/// The command line that does the same again: what was typed, with the seed.
-fn rerun(args: &RunArgs, target: &dyn Target, program: &str, nodes: usize, seed: u64) -> String {
-    let mut words = vec![program.to_owned(), "run".to_owned(), args.target.clone()];
-    let mut option = |name: &str, value: String| words.extend([name.to_owned(), value]);
-    if let Some(workload) = &args.workload {
-        option("--workload", workload.clone());
-    }
-    if args.hosts.is_empty() && args.endpoint.is_empty() {
-        option("--nodes", nodes.to_string());
-    }
-    for address in &args.endpoint {
-        option("--endpoint", address.clone());
-    }
-    for host in &args.hosts {
-        option("--node", host.typed());
-    }
-    for key in &args.login.identity {
-        option("--identity", key.display().to_string());
-    }
-    if let Some(program) = &args.login.agent_binary {
-        option("--agent-binary", program.display().to_string());
-    }
-    if let Some(folder) = &args.login.remote_dir {
-        option("--remote-dir", folder.clone());
-    }
-    if args.backend == Some(BackendKind::Docker) {
-        option("--backend", "docker".to_owned());
-    }
-    if let Some(image) = &args.image {
-        option("--image", image.clone());
-    }
-    match args.concurrency {
-        Concurrency::Clients(count) => option("--concurrency", count.to_string()),
-        Concurrency::PerNode(count) => option("--concurrency", format!("{count}n")),
-    }
-    option("--rate", args.rate.to_string());
-    option("--time-limit", format!("{}ms", args.time_limit.as_millis()));
-    match &args.schedule {
-        Some(path) => option("--schedule", path.display().to_string()),
-        None => {
-            if let Some(faults) = &args.faults {
-                option("--faults", faults.clone());
-            }
-            for grudge in &args.grudge {
-                option("--grudge", grudge.to_string());
-            }
-            if let Some(profile) = args.profile {
-                option("--profile", profile.name());
-            }
-            if let Some(most) = args.max_faults {
-                option("--max-faults", most.to_string());
-            }
-            if let Some(trigger) = &args.when {
-                option("--when", trigger.to_string());
-            }
-            if !args.fault_interval.is_zero() {
-                option("--fault-interval", format!("{}ms", args.fault_interval.as_millis()));
-            }
-        }
-    }
-    option("--op-timeout", format!("{}ms", args.op_timeout.as_millis()));
-    option("--recovery-limit", format!("{}ms", args.recovery_limit.as_millis()));
-    for bug in &args.bug {
-        option("--bug", bug.clone());
-    }
-    for opt in &args.opt {
-        option("--opt", mask_secret(target, opt));
-    }
-    if args.out != Path::new("runs") {
-        option("--out", args.out.display().to_string());
-    }
-    option("--seed", seed.to_string());
-    if args.at_elections {
-        words.push("--at-elections".to_owned());
-    }
-    let login = &args.login;
-    for (given, flag) in [(login.sudo, "--sudo"), (login.accept_new_hosts, "--accept-new-hosts")] {
-        words.extend(given.then(|| flag.to_owned()));
-    }
-    if let Some(when) = args.allow_host_clock {
-        words.push(format!("--allow-host-clock={}", when.name()));
-    }
-    if let Some(mtu) = args.mtu {
-        words.extend(["--mtu".to_owned(), mtu.to_string()]);
-    }
-    if let Some(folder) = &args.pcap {
-        words.extend(["--pcap".to_owned(), folder.display().to_string()]);
-    }
-    if args.require_faults {
-        words.push("--require-faults".to_owned());
-    }
-    shell_words(&words)
+/// Returns the shell command that repeats the run, with its seed and without secrets.
+fn rerun_command(
+    program: &str,
+    args: &RunArgs,
+    run_options: &RunOptions,
+    target: &dyn Target,
+    seed: u64,
+) -> String {
+    let opt = args.opt.iter().map(|option| mask_secret(target, option)).collect();
+    let args = RunArgs { seed: Some(seed), opt, ..args.clone() };
+    format!("{} run {}", quote(program), shell_words(&rerun::arguments(&args, run_options)))
 }
 
 /// Returns the arguments of a run with the values of secret options masked.

@@ -3,6 +3,8 @@
 pub mod args;
 mod line;
 pub mod options;
+pub(crate) mod rerun;
+mod values;
 
 pub use line::CommandLine;
 

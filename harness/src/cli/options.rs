@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::values::{FieldValues, field_values};
+
 /// Additional flags of `stormglass run`.
 #[derive(Debug, Clone, Default, Args)]
 #[non_exhaustive]
@@ -12,6 +14,13 @@ pub struct RunOptions {
     /// key [default: empty]
     #[arg(long, value_name = "VALUE", allow_negative_numbers = true)]
     pub initial: Vec<String>,
+}
+
+impl RunOptions {
+    /// Returns the values that "run again" must repeat.
+    pub(super) fn values(&self) -> FieldValues {
+        field_values!(self, RunOptions { initial })
+    }
 }
 
 /// Additional flags of `stormglass check`.

@@ -44,11 +44,10 @@ pub fn run(args: &RunArgs) -> ExitCode {
 pub fn run_with(args: &RunArgs, options: &RunOptions) -> ExitCode {
     // A 32-bit seed is random enough and short enough to type.
     let drawn_seed = u64::from(rand::random::<u32>());
-    let mut plan =
-        match Plan::new(args, &program(), drawn_seed).and_then(|plan| plan.with_options(args, options)) {
-            Ok(plan) => plan,
-            Err(error) => return print_error(Exit::BadInput, &error).into(),
-        };
+    let mut plan = match Plan::with_options(args, options, &program(), drawn_seed) {
+        Ok(plan) => plan,
+        Err(error) => return print_error(Exit::BadInput, &error).into(),
+    };
     match plan.backend.missing(&plan.fault_classes) {
         Ok(missing) => {
             if let Err(error) = plan.add_unavailable_faults(missing, args.require_faults) {

@@ -6,32 +6,32 @@ use checkers::initial::{Initial, State};
 use checkers::{Checker, Value};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
+use workloads::Workload;
 
-use super::{Plan, PlanError, shell_words};
+use super::PlanError;
 use crate::cli::args::RunArgs;
-use crate::cli::options::RunOptions;
 
 /// The field of `plan.json`.
 const FIELD: &str = "initial";
 
-impl Plan {
-    /// Applies the additional flags of `run`.
-    pub(crate) fn with_options(mut self, args: &RunArgs, options: &RunOptions) -> Result<Self, PlanError> {
-        if options.initial.is_empty() {
-            return Ok(self);
-        }
-        if args.endpoint.is_empty() && targets::all().iter().any(|target| target.name() == args.target) {
-            return Err(bad(format_args!(
-                "`{}` always starts empty; the option is for target files and --endpoint",
-                args.target
-            )));
-        }
-        self.initial = parse(&options.initial)?;
-        validate(&self.initial, &self.workload.checkers(), &format!("workload `{}`", self.workload.name()))?;
-        let words: Vec<String> = options.initial.iter().map(|text| format!("--initial={text}")).collect();
-        self.rerun = format!("{} {}", self.rerun, shell_words(&words));
-        Ok(self)
+/// Parses the `--initial` values of a run and validates them against its target and workload.
+pub(super) fn for_run(
+    args: &RunArgs,
+    values: &[String],
+    workload: &dyn Workload,
+) -> Result<Initial, PlanError> {
+    if values.is_empty() {
+        return Ok(Initial::default());
     }
+    if args.endpoint.is_empty() && targets::all().iter().any(|target| target.name() == args.target) {
+        return Err(bad(format_args!(
+            "`{}` always starts empty; the option is for target files and --endpoint",
+            args.target
+        )));
+    }
+    let initial = parse(values)?;
+    validate(&initial, &workload.checkers(), &format!("workload `{}`", workload.name()))?;
+    Ok(initial)
 }
 
 pub(crate) fn bad(problem: impl std::fmt::Display) -> PlanError {

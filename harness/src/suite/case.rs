@@ -4,13 +4,12 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::Parser;
 use results::suite::{Expectation, KnownIssue};
 use thiserror::Error;
 
 use super::limits::{MAX_RUNS, within};
-use crate::cli::CommandLine;
-use crate::cli::args::{Command, RunArgs};
+use crate::cli::args::RunArgs;
+use crate::cli::rerun;
 use crate::plan::{Plan, PlanError};
 
 const DEFAULT_RUNS: usize = 1;
@@ -133,17 +132,12 @@ pub(super) struct Estimate {
 
 /// Validates the arguments of a run by planning it. A missing program is not an error.
 pub(super) fn validate_run(words: &[String]) -> Result<Estimate, PlanError> {
-    let typed = ["stormglass", "run"].into_iter().chain(words.iter().map(String::as_str));
-    let (args, options) = match CommandLine::try_parse_from(typed) {
-        Ok(CommandLine { command: Command::Run(args), run, .. }) => (args, run),
-        Ok(_) => return Err(PlanError::Bad("not a `run` command".to_owned())),
-        Err(error) => {
-            let text = error.to_string();
-            let first = text.lines().next().unwrap_or_default();
-            return Err(PlanError::Bad(first.trim_start_matches("error: ").to_owned()));
-        }
-    };
-    let RunArgs { seed, json, quiet, verbose, out, .. } = &*args;
+    let (args, options) = rerun::parse(words.iter().map(String::as_str)).map_err(|error| {
+        let text = error.to_string();
+        let first = text.lines().next().unwrap_or_default();
+        PlanError::Bad(first.trim_start_matches("error: ").to_owned())
+    })?;
+    let RunArgs { seed, json, quiet, verbose, out, .. } = &args;
     if seed.is_some() || *json || *quiet || *verbose || out != Path::new("runs") {
         let message = "--seed, --out, --json, --quiet and --verbose are set by the suite; remove them";
         return Err(PlanError::Bad(message.to_owned()));
@@ -151,7 +145,7 @@ pub(super) fn validate_run(words: &[String]) -> Result<Estimate, PlanError> {
     // Every phase has a time limit, so this timeout only catches a hung run.
     let longest = args.time_limit * 2 + args.recovery_limit + args.check_limit + MAX_OVERHEAD;
     let seconds = args.time_limit.as_secs_f64() + OVERHEAD_SECONDS;
-    match Plan::new(&args, "stormglass", 1).and_then(|plan| plan.with_options(&args, &options)) {
+    match Plan::with_options(&args, &options, "stormglass", 1) {
         Ok(_) => Ok(Estimate { missing: None, seconds, longest }),
         Err(PlanError::Missing(reason)) => Ok(Estimate { missing: Some(reason), seconds, longest }),
         Err(error) => Err(error),

@@ -252,7 +252,7 @@ fn a_run_records_its_initial_state_for_later_checks() {
     let mut run = stormglass(words.split(' '));
     run.current_dir(dir.path());
     let results = finish(run).with_code(0).json();
-    assert!(results["plan"]["rerun"].as_str().unwrap().contains("--initial=100"));
+    assert!(results["plan"]["rerun"].as_str().unwrap().contains("--initial 100"));
     check(&dir, "stored/latest --initial null").with_code(1);
     check(&dir, "stored/latest").with_code(0);
     assert_output(finish(stormglass(["run", "raft-kv", "--initial", "1"])), 254, "always starts empty");

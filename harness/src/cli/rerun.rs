@@ -1,0 +1,116 @@
+//! Rebuilds the command line of a run from its parsed arguments, for "run again".
+//!
+//! The names, syntax and defaults of the flags come from the clap definition.
+
+use std::sync::LazyLock;
+
+use clap::{Arg, CommandFactory, Parser};
+
+use super::args::{Command, LoginArgs, RunArgs};
+use super::line::CommandLine;
+use super::options::RunOptions;
+use super::values::{FieldValues, field_values};
+
+// Both are computed once, because a suite plans up to 10,000 cases.
+static DEFINITIONS: LazyLock<Vec<Arg>> = LazyLock::new(|| {
+    CommandLine::command().find_subcommand("run").expect("`run` exists").get_arguments().cloned().collect()
+});
+static DEFAULTS: LazyLock<FieldValues> = LazyLock::new(|| {
+    let (args, options) = parse([""]).expect("`run` requires only a target");
+    values(&args, &options)
+});
+
+/// Returns the arguments of `stormglass run` that parse to `args` and `options`. Omits default values and
+/// the flags that only affect terminal output.
+pub(crate) fn arguments(args: &RunArgs, options: &RunOptions) -> Vec<String> {
+    let mut changed = values(args, options);
+    changed.retain(|field| !DEFAULTS.contains(field));
+
+    let mut words = Vec::new();
+    for arg in DEFINITIONS.iter() {
+        let values = changed.iter().filter(|(id, _)| arg.get_id() == id).flat_map(|(_, values)| values);
+        words.extend(values.flat_map(|value| spell(arg, value)));
+    }
+    words
+}
+
+fn values(args: &RunArgs, options: &RunOptions) -> FieldValues {
+    let run = field_values!(args, RunArgs {
+        target, workload, nodes, endpoint, concurrency, rate, time_limit, faults, profile, max_faults,
+        require_faults, fault_interval, grudge, when, at_elections, schedule, seed, bug, opt, backend,
+        hosts, allow_host_clock, image, pcap, mtu, op_timeout, recovery_limit, check_limit, out,
+    } skip { login, json, verbose, quiet });
+    let login =
+        field_values!(&args.login, LoginArgs { identity, accept_new_hosts, sudo, agent_binary, remote_dir });
+    [run, login, options.values()].concat()
+}
+
+/// Returns the words that set `arg` to `value`.
+fn spell(arg: &Arg, value: &str) -> Vec<String> {
+    match arg.get_long() {
+        None => vec![value.to_owned()],
+        Some(flag) if !arg.get_action().takes_values() => vec![format!("--{flag}")],
+        Some(flag) if arg.is_require_equals_set() || value.starts_with('-') => {
+            vec![format!("--{flag}={value}")]
+        }
+        Some(flag) => vec![format!("--{flag}"), value.to_owned()],
+    }
+}
+
+/// Parses the arguments that follow `stormglass run`.
+pub(crate) fn parse<'a>(
+    words: impl IntoIterator<Item = &'a str>,
+) -> Result<(RunArgs, RunOptions), clap::Error> {
+    let line = CommandLine::try_parse_from(["stormglass", "run"].into_iter().chain(words))?;
+    let Command::Run(args) = line.command else { unreachable!("the subcommand is `run`") };
+    Ok((*args, line.run))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rebuild(line: &str) -> String {
+        let (args, options) = parse(line.split(' ')).unwrap();
+        arguments(&args, &options).join(" ")
+    }
+
+    #[test]
+    fn every_flag_round_trips() {
+        let samples =
+            ["1400", "-7", "3n", "1.5ms", "7m", "n1:n2,clients", "log:a b", "u@h:2222,peer=10.0.0.1"];
+        for arg in DEFINITIONS.iter() {
+            let Some(flag) = arg.get_long().filter(|flag| !["json", "verbose", "quiet"].contains(flag))
+            else {
+                continue;
+            };
+            let choices = arg.get_possible_values();
+            let values = choices.iter().map(|choice| choice.get_name()).chain(samples);
+            let mut accepted = 0;
+            for word in values.map(|value| format!("--{flag}={value}")).chain([format!("--{flag}")]) {
+                // Some flags require --node.
+                let Ok(given) = parse(["t", &word]).or_else(|_| parse(["t", &word, "--node=u@h"])) else {
+                    continue;
+                };
+                let words = arguments(&given.0, &given.1);
+                let again = parse(words.iter().map(String::as_str)).unwrap();
+                assert_eq!(format!("{again:?}"), format!("{given:?}"), "{word} became {words:?}");
+                accepted += 1;
+            }
+            assert!(accepted > 0, "add a sample value for --{flag}");
+        }
+    }
+
+    #[test]
+    fn omits_defaults_and_output_flags() {
+        assert_eq!(rebuild("t -c 2n -t 30000ms --fault-interval auto --out runs --json -q"), "t");
+    }
+
+    #[test]
+    fn uses_current_long_names_and_keeps_repetitions() {
+        assert_eq!(
+            rebuild("t --bug b --grudge n1:n2 -t 1m --bug a"),
+            "t --time-limit 60s --partition n1:n2 --bug b --bug a"
+        );
+    }
+}
