@@ -2,7 +2,7 @@
 
 use std::fs::OpenOptions;
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::process::ExitCode;
 use std::time::SystemTime;
 
@@ -108,10 +108,24 @@ pub fn merge(args: &MergeArgs) -> ExitCode {
 fn overlap(part: &Path, out: &Path) -> bool {
     // The parent of a bare file name is empty, so make the paths absolute first.
     let (Ok(part), Ok(out)) = (std::path::absolute(part), std::path::absolute(out)) else { return false };
-    let folder = if part.is_dir() { Some(part.as_path()) } else { part.parent() };
-    let Some(Ok(part)) = folder.map(Path::canonicalize) else { return false };
-    let out = out.canonicalize().unwrap_or(out);
+    let dir = if part.is_dir() { Some(part.as_path()) } else { part.parent() };
+    let Some(Ok(part)) = dir.map(Path::canonicalize) else { return false };
+    let out = resolve(&out);
     part.starts_with(&out) || out.starts_with(&part)
+}
+
+/// Resolves symlinks and `..` in an absolute path that may not exist yet.
+fn resolve(path: &Path) -> PathBuf {
+    let mut resolved = PathBuf::new();
+    for component in path.components() {
+        if component == Component::ParentDir {
+            resolved.pop();
+        } else {
+            resolved.push(component);
+            resolved = resolved.canonicalize().unwrap_or(resolved);
+        }
+    }
+    resolved
 }
 
 /// Returns the subdirectory for a shard's runs. Shards that start together give their runs the same

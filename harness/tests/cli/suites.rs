@@ -115,4 +115,13 @@ fn shards_write_job_summaries_and_can_be_merged() {
     }
     let half = merge(&parts[..1]).with_code(2).json();
     assert_eq!(half["missing_shards"], serde_json::json!([2]));
+
+    std::os::unix::fs::symlink(&parts[0], dir.path().join("link")).unwrap();
+    for (out, code) in
+        [("../x", 2), ("x", 254), ("..", 254), ("../new/../suite-two/x", 254), ("../../link/x", 254)]
+    {
+        let mut command = stormglass(["merge", "results.json", "--out", out]);
+        command.current_dir(&parts[0]).env_remove("GITHUB_STEP_SUMMARY");
+        assert_eq!(finish(command).with_code(code).stderr.contains("overlaps"), code == 254, "{out}");
+    }
 }
