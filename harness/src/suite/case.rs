@@ -112,9 +112,7 @@ pub(super) fn seeds_and_minimum(
     }
     let (runs, least) = (seeds.len(), least.unwrap_or(seeds.len()));
     if runs == 0 || least > runs {
-        return Err(format!(
-            "cannot require {least} of {runs} runs; `runs` must be at least 1 and at least `least`"
-        ));
+        return Err(format!("cannot require {least} of {runs} runs; increase `runs` or reduce `at_least`"));
     }
     Ok((seeds, least))
 }

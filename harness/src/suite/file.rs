@@ -50,6 +50,7 @@ struct CaseTable {
     expect: Spanned<String>,
     runs: Option<usize>,
     seeds: Option<Vec<u64>>,
+    #[serde(rename = "at_least", alias = "least")]
     least: Option<usize>,
     control: Option<Spanned<String>>,
     controls: Option<usize>,
@@ -61,6 +62,7 @@ struct CaseTable {
 struct BugsTable {
     names: Vec<Spanned<String>>,
     runs: Option<usize>,
+    #[serde(rename = "at_least", alias = "least")]
     least: Option<usize>,
     controls: Option<usize>,
 }

@@ -4,7 +4,7 @@
 pub(crate) const MAX_CASES: usize = 10_000;
 /// The maximum number of runs, including repetitions and controls.
 pub(crate) const MAX_RUNS: usize = 1_000_000;
-/// The maximum number of `[[known]]` entries per suite and `but` entries per matrix. Each is matched
+/// The maximum number of `[[known]]` entries per suite and `except` entries per matrix. Each is matched
 /// against every case.
 pub(crate) const MAX_PATTERNS: usize = 1_000;
 /// The maximum amount of text that matrices and known issues may copy into cases.

@@ -31,10 +31,11 @@ pub(super) struct MatrixTable {
     run: String,
     expect: Option<Spanned<String>>,
     /// Exceptions for individual cases.
-    #[serde(default, rename = "but")]
+    #[serde(default, rename = "except", alias = "but")]
     exceptions: Vec<Exception>,
     runs: Option<usize>,
     seeds: Option<Vec<u64>>,
+    #[serde(rename = "at_least", alias = "least")]
     least: Option<usize>,
 }
 
@@ -123,7 +124,7 @@ impl MatrixTable {
 
     /// Adds the combinations to `size` without building them.
     fn count(&self, runs_each: usize, size: &mut Size) -> Result<(), String> {
-        within(self.exceptions.len(), MAX_PATTERNS, "`but` entries")?;
+        within(self.exceptions.len(), MAX_PATTERNS, "`except` entries")?;
         let axes = [self.targets.get_ref(), &self.workloads, &self.faults, &self.options];
         let cases = axes.iter().map(|values| values.len().max(1)).fold(1, usize::saturating_mul);
         size.add(cases, runs_each, 0)?;

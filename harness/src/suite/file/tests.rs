@@ -32,7 +32,7 @@ fn errors_name_their_line() {
         ),
         (case("run = \"raft-kv --tme-limit 1s\"\nexpect = \"valid\""), "s.toml:4: unexpected argument"),
         (case("run = \"raft-kv --seed 1\"\nexpect = \"valid\""), "s.toml:4: --seed"),
-        (case(&format!("{run}\nexpect = \"valid\"\nleast = 3")), "s.toml:3: cannot require 3 of 1 runs"),
+        (case(&format!("{run}\nexpect = \"valid\"\nat_least = 3")), "s.toml:3: cannot require 3 of 1 runs"),
         (case(&format!("{run}\nexpect = \"valid\"\nseeds = [1, 1]")), "s.toml:3: duplicate seed"),
         (case(&format!("{run}\nexpect = \"valid\"\nsedes = 3")), "unknown field `sedes`"),
         (format!("{valid}{}", &valid[12..]), "duplicate case name `a`"),
@@ -54,7 +54,7 @@ workloads = ["register", "election"]
 faults = ["none", "partition,kill"]
 run = "--fault-interval 1s --time-limit 5s"
 seeds = [3, 9]
-but = [{ case = "quorum-kv/*/none", expect = "invalid:stale-read" }, { case = "raft-kv/election/none", skip = "dull" }]
+except = [{ case = "quorum-kv/*/none", expect = "invalid:stale-read" }, { case = "raft-kv/election/none", skip = "dull" }]
 [[known]]
 case = "raft-kv/*"
 anomaly = "lost-write"
@@ -94,8 +94,15 @@ fn matrix_expands_to_every_supported_combination() {
     assert_eq!((first.seeds.as_slice(), first.least, first.seconds), (&[3, 9][..], 2, 7.0));
     assert_eq!(third.expected.to_string(), "invalid:stale-read");
     assert!(first.known[0].expired && third.known.is_empty());
-    let (before, after) = MATRIX.split_once("but = ").unwrap();
+    let (before, after) = MATRIX.split_once("except = ").unwrap();
     let after = after.split_once('\n').unwrap().1;
     let unsupported = format!("{before}{after}").replace("\"raft-kv\", ", "");
     assert!(suite(&unsupported).unwrap_err().contains("s.toml:3: `election` has no supported combination"));
+}
+
+#[test]
+fn former_keys_are_aliases() {
+    let current = MATRIX.replace("except =", "at_least = 1\nexcept =");
+    let former = MATRIX.replace("except =", "least = 1\nbut =");
+    assert_eq!(format!("{:?}", suite(&former).unwrap()), format!("{:?}", suite(&current).unwrap()));
 }
