@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::program::{Ended, TestDir, finish, stormglass};
+use crate::program::{Ended, TestDir, finish, skip_missing, stormglass};
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/tests/programs");
 /// The interpreter that sees Debian's packages.
@@ -13,7 +13,7 @@ fn installed() -> bool {
     let found =
         library.is_ok_and(|ended| ended.status.success()) && targets::target::is_installed("redis-server");
     if !found {
-        println!("skipped: the packages redis-server and python3-redis are needed");
+        skip_missing("redis-server or python3-redis");
     }
     found
 }

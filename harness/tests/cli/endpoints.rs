@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 
-use crate::program::{LIMIT, TestDir, finish, stormglass, wait_until};
+use crate::program::{LIMIT, TestDir, finish, skip_missing, stormglass, wait_until};
 
 /// A Redis server started outside the harness and killed on drop.
 struct Redis {
@@ -17,7 +17,7 @@ impl Redis {
         let mut command = Command::new("redis-server");
         command.args(["--port", &port, "--bind", "127.0.0.1", "--save", "", "--requirepass", "secret"]);
         let Ok(server) = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn() else {
-            println!("skipped: there is no redis-server; the package redis-server has it");
+            skip_missing("redis-server");
             return None;
         };
         let redis = Redis { server, port };

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::program::{TestDir, finish, stormglass};
+use crate::program::{TestDir, finish, skip_missing, stormglass};
 
 /// Text that closes a script tag, changes the terminal colour and reverses the writing direction.
 const EVIL: &str = "</script><img src=x onerror=alert(1)> \\u001b[31mred\\u202e | `x` ${{ y }} ]]> ";
@@ -47,7 +47,7 @@ for line in sys.stdin:
 #[test]
 fn hostile_text_is_escaped() {
     if std::process::Command::new("python3").arg("--version").output().is_err() {
-        println!("skipped: there is no python3; the package python3 has it");
+        skip_missing("python3");
         return;
     }
     let dir = TestDir::new();

@@ -77,7 +77,8 @@ fn the_default_interval_fits_a_short_time_limit() {
 fn cluster_recovers_from_membership_changes_and_kills() {
     let dir = TestDir::new();
     let faults = ["--faults", "membership,kill@all", "--fault-interval", "500ms"];
-    finish(dir.raft(&[&faults[..], &["--nodes", "3", "-t", "3s", "--seed", "3"]].concat()));
+    finish(dir.raft(&[&faults[..], &["--nodes", "3", "-t", "3s", "--seed", "3"]].concat()))
+        .without_violation();
     let history = dir.history();
     let heal = history.iter().find(|event| event["f"] == "heal").unwrap();
     assert_eq!(heal["outcome"], "healed", "{heal}");

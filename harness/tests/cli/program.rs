@@ -47,6 +47,12 @@ impl Ended {
         self
     }
 
+    /// Asserts that the run ended as `valid` or `unknown`, for runs too short to guarantee coverage.
+    #[track_caller]
+    pub fn without_violation(self) -> Self {
+        if self.status.code() == Some(2) { self } else { self.with_code(0) }
+    }
+
     /// Parses standard output as a single JSON document.
     #[track_caller]
     pub fn json(&self) -> Json {
@@ -340,4 +346,13 @@ fn first_child(parent: u32) -> Option<u32> {
 fn command_line(pid: u32) -> Vec<String> {
     let bytes = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     bytes.split(|byte| *byte == 0).map(|word| String::from_utf8_lossy(word).into_owned()).collect()
+}
+
+/// Reports that a test is skipped because `program` is not installed. Fails the test instead if
+/// `STORMGLASS_REQUIRE_SERVERS=1` is set.
+#[track_caller]
+pub fn skip_missing(program: &str) {
+    let is_required = std::env::var_os("STORMGLASS_REQUIRE_SERVERS").is_some_and(|value| value == "1");
+    assert!(!is_required, "{program} is not installed; run ci/setup.sh");
+    println!("skipped: {program} is not installed");
 }

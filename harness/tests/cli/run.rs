@@ -107,8 +107,8 @@ fn single_node_runs_are_valid() {
     let with_faults = ["--nodes", "1", "--time-limit", "3s", "--schedule", &steps];
     let ended = finish(dir.raft(&with_faults)).with_code(0);
     assert!(ended.stdout.contains("kill") && ended.stdout.contains("pause"), "{}", ended.stdout);
-    let drawn = ["--nodes", "1", "--time-limit", "3s", "--fault-interval", "600ms", "--quiet"];
-    let _ = finish(dir.raft(&drawn));
+    let drawn = ["--nodes", "1", "--time-limit", "1s", "--max-faults", "1", "--seed", "1"];
+    finish(dir.raft(&drawn)).with_code(0);
     assert_eq!(dir.json("plan.json")["faults"], json!(["kill", "pause"]), "one node cannot be partitioned");
     dir.assert_nothing_is_left();
 }
@@ -165,7 +165,7 @@ fn the_seed_fixes_the_schedule_and_a_stored_schedule_is_replayed() {
     let with_faults = |seed: &str| -> Json {
         let brief =
             ["--nodes", "3", "--time-limit", "1s", "--fault-interval", "300ms", "--quiet", "--seed", seed];
-        finish(dir.raft(&brief));
+        finish(dir.raft(&brief)).without_violation();
         dir.json("schedule.json")
     };
     let first = with_faults("30");
@@ -173,7 +173,8 @@ fn the_seed_fixes_the_schedule_and_a_stored_schedule_is_replayed() {
     assert_ne!(first, with_faults("31"));
 
     let stored = dir.file("stored.json", &first.to_string());
-    let ended = finish(dir.raft(&["--nodes", "3", "--time-limit", "1s", "--schedule", &stored, "--json"]));
+    let ended = finish(dir.raft(&["--nodes", "3", "--time-limit", "1s", "--schedule", &stored, "--json"]))
+        .without_violation();
     assert_eq!(dir.json("schedule.json"), first);
     let steps = first["steps"].as_array().unwrap().len();
     let carried_out = dir.history();
@@ -228,6 +229,7 @@ fn client_partitions_block_clients_but_not_the_harness() {
     };
     let alone = &history[at(0, "install")];
     if alone["outcome"] == "skipped" {
+        ended.without_violation();
         println!("skipped: {}", alone["evidence"]["reason"]);
         return;
     }

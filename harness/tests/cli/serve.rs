@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use nix::sys::signal::Signal;
 use serde_json::Value as Json;
 
-use crate::program::{CLEANUP_TIMEOUT, LIMIT, Running, TestDir, finish, stormglass};
+use crate::program::{CLEANUP_TIMEOUT, LIMIT, Running, TestDir, finish, skip_missing, stormglass};
 
 struct Server {
     running: Running,
@@ -110,7 +110,7 @@ fn browsed(dir: &TestDir, address: &str) -> Option<String> {
         .arg(format!("--user-data-dir={}", dir.path().join("browser").display()))
         .arg(address);
     let Ok(output) = command.output() else {
-        println!("skipped: no Chromium found in PATH");
+        skip_missing("chromium");
         return None;
     };
     Some(String::from_utf8_lossy(&output.stdout).into_owned())

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::program::{Ended, TestDir, finish, schedule, stormglass};
+use crate::program::{Ended, TestDir, finish, schedule, skip_missing, stormglass};
 
 fn run(dir: &TestDir, target: &str, options: &str) -> Ended {
     let mut command = stormglass(["run", target, "--rate", "100"]);
@@ -14,7 +14,7 @@ fn run(dir: &TestDir, target: &str, options: &str) -> Ended {
 pub fn dir_with_redis() -> Option<TestDir> {
     let is_installed = std::process::Command::new("redis-server").arg("--version").output().is_ok();
     if !is_installed {
-        println!("skipped: there is no redis-server; the package redis-server has it");
+        skip_missing("redis-server");
     }
     is_installed.then(TestDir::new)
 }
