@@ -1,10 +1,10 @@
-//! `history.jsonl`: a JSON object per line, in the order of events.
+//! Reads and writes `history.jsonl`: one JSON object per line, in event order.
 //!
 //! ```text
 //! {"index":0,"time":3291485,"process":0,"type":"invoke","f":"write","value":["k1",7]}
 //! {"index":1,"time":3565403,"process":0,"type":"ok","f":"write","value":["k1",7],"node":"n2"}
 //! ```
-//! Line *n* holds index *n* − 1, so an index names its line.
+//! Line *n* holds the event with index *n* − 1.
 
 use std::fmt;
 use std::io::{self, BufRead, Read};
@@ -23,16 +23,16 @@ pub use error::ReadError;
 #[doc(hidden)]
 pub use crate::compat::formats_and_invariants::jsonl::*;
 
-/// Longest line that is read, in bytes; what is longer is refused before it is held in memory.
+/// The maximum length of a line in bytes. Longer lines are rejected before they are fully buffered.
 pub const MAX_LINE_BYTES: usize = 16 << 20;
 
-/// Longest part of a parser's reason that is told, in characters: it may quote the line.
+/// The maximum length of a parser's error message in characters. The message may quote the line.
 const MAX_REASON: usize = 300;
 
-/// Appends the line of `event` at `index`, with its line end, to `out`.
+/// Appends `event` to `out` as one line, including the newline.
 ///
 /// # Errors
-/// Never with values that came from JSON; a serializer's error otherwise.
+/// Fails if a value cannot be serialized. Values that were read from JSON always can.
 pub fn write_event(out: &mut Vec<u8>, index: u64, event: &Event) -> io::Result<()> {
     serde_json::to_writer(&mut *out, &Line { index, event })?;
     out.push(b'\n');
@@ -78,38 +78,39 @@ impl Serialize for Line<'_> {
     }
 }
 
-/// What to do with a last line that has no line end: a writer was killed in the middle of it.
+/// How to handle a last line without a newline, which a killed writer leaves behind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TruncatedTail {
-    /// An error: a file that somebody hands us must be whole.
+    /// Return an error. Use this for files that should be complete.
     Refuse,
-    /// Left out, and reported in [`Reading::torn_bytes`]: our own history after a crash.
+    /// Skip the line and report it in [`Reading::torn_bytes`]. Use this to recover a history after a
+    /// crash.
     Drop,
 }
 
-/// What a reader found.
+/// The result of [`read`].
 #[derive(Debug)]
 pub struct Reading {
-    /// The history.
+    /// The events of all complete lines.
     pub history: History,
-    /// Length of a torn last line that was left out; 0 if there was none.
+    /// The length in bytes of the dropped last line, or 0 if there was none.
     pub torn_bytes: usize,
 }
 
 /// Reads a whole history.
 ///
 /// # Errors
-/// The first line that is not an event or breaks a rule of histories.
+/// Fails at the first line that is malformed or makes the history ill-formed.
 pub fn read(input: impl BufRead, truncated_tail: TruncatedTail) -> Result<Reading, ReadError> {
     read_from(input, Writer::Recorder(truncated_tail))
 }
 
-/// As [`read`], for a file that may have blank lines or lack its last line end.
+/// Like [`read`], but accepts blank lines and a missing final newline.
 pub(crate) fn read_edited(input: impl BufRead) -> Result<History, ReadError> {
     Ok(read_from(input, Writer::Editor)?.history)
 }
 
-/// What wrote the file last.
+/// The kind of program that last wrote the file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Writer {
     Recorder(TruncatedTail),
@@ -170,7 +171,7 @@ fn read_from(mut input: impl BufRead, writer: Writer) -> Result<Reading, ReadErr
     Ok(Reading { history, torn_bytes })
 }
 
-/// Reads the plain lines that lie whole in the reader's buffer, up to the first one that is not.
+/// Reads complete lines directly from the reader's buffer until one needs the slow path.
 fn read_fast_lines(
     input: &mut impl BufRead,
     builder: &mut HistoryBuilder,
@@ -253,14 +254,12 @@ impl<'de> Visitor<'de> for EventSeed {
         let missing = |field| move || de::Error::missing_field(field);
         let process: Process = process.ok_or_else(missing("process"))?;
         let event_type = event_type.ok_or_else(missing("type"))?;
-        // Whoever forgot to record what a read was told must not be told that it was null.
+        // If a client forgot to record a read's result, that must not count as a read of null.
         let value_is_optional =
             process.is_nemesis() || matches!(event_type, EventType::Fail | EventType::Info);
         let value = match value {
             None if !value_is_optional => {
-                return Err(de::Error::custom(
-                    "missing field `value`; write null if there is nothing to say",
-                ));
+                return Err(de::Error::custom("missing field `value`; write null if there is no value"));
             }
             value => value.unwrap_or_default(),
         };
@@ -395,7 +394,7 @@ impl Visitor<'_> for ProcessSeed {
     }
 }
 
-/// Whether this looks like a history in JSON lines: its first line is an object with `process`.
+/// Returns whether `first_line` is a JSON object with a `process` field.
 pub fn looks_like(first_line: &[u8]) -> bool {
     #[derive(serde::Deserialize)]
     struct Sniff {
@@ -420,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_read_is_written_again_to_the_letter() {
+    fn history_round_trips_byte_for_byte() {
         let reading = read(GOOD.as_bytes(), TruncatedTail::Refuse).unwrap();
         let mut out = Vec::new();
         for (index, event) in reading.history.events().enumerate() {
@@ -431,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_line_is_named_with_its_reason() {
+    fn errors_include_line_and_reason() {
         let (one, rest) = GOOD.split_once('\n').unwrap();
         let cases = [
             (format!("{one}\nnot json\n"), "line 2, column 2: expected ident"),
@@ -452,7 +451,7 @@ mod tests {
         }
     }
 
-    /// Every line by itself, by the general way.
+    /// Reads every line through the slow path.
     fn read_slow_path(text: &[u8]) -> Result<Vec<Event>, ()> {
         let mut builder = HistoryBuilder::new(Rules::STRICT);
         for (number, line) in text.split_inclusive(|byte| *byte == b'\n').enumerate() {
@@ -465,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_line_means_what_it_means_in_general() {
+    fn fast_path_agrees_with_serde_json() {
         let fast_path = GOOD.split_inclusive('\n').take(2).collect::<String>();
         let values = [
             "null",
@@ -521,7 +520,7 @@ mod tests {
         }
         for text in texts {
             let general = read_slow_path(&text);
-            // A small buffer cuts lines in two, and then they are read otherwise.
+            // Small buffers split lines, which exercises a different code path.
             for capacity in [1, 70, 1 << 16] {
                 let input = io::BufReader::with_capacity(capacity, &text[..]);
                 let found = read(input, TruncatedTail::Refuse).map_err(drop);
@@ -533,7 +532,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_may_be_missing_only_where_it_says_nothing() {
+    fn value_is_optional_only_for_fail_info_and_nemesis() {
         let line = |process: &str, kind: &str, value: &str| {
             format!(r#"{{"time":1,"process":{process},"type":"{kind}","f":"read"{value}}}"#) + "\n"
         };
@@ -556,7 +555,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_tail_is_dropped_only_on_request() {
+    fn truncated_tail_is_dropped_only_on_request() {
         let torn = &GOOD[..GOOD.len() - 5];
         assert!(matches!(
             read(torn.as_bytes(), TruncatedTail::Refuse),

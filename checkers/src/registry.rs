@@ -1,5 +1,4 @@
-//! The checkers, models, consistency levels and formats by name, each with a line of what it is, for
-//! whoever chooses them on a command line: the one place from which they are listed.
+//! Lists checkers, models, consistency levels, anomalies and formats, and looks them up by name.
 
 use crate::checker::Checker;
 use crate::invariants::{self, SetGuarantee};
@@ -22,12 +21,12 @@ pub use consistency::{OBJECT_CONSISTENCY, TRANSACTION_CONSISTENCY};
 pub use formats::FORMATS;
 pub use models::{MODELS, model_by_name};
 
-/// A name and what it stands for, in a line.
+/// The name and summary of a registry entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Listed {
-    /// What a user types.
+    /// The name used on the command line.
     pub name: &'static str,
-    /// What it is.
+    /// A one-line description.
     pub summary: &'static str,
 }
 
@@ -35,68 +34,81 @@ pub struct Listed {
 pub const CHECKERS: &[Listed] = &[
     Listed {
         name: "linearizable",
-        summary: "every operation seems to take effect at one instant between call and answer; needs a model",
+        summary: "every operation appears to take effect atomically while it runs; needs a model",
     },
     Listed {
         name: "sequential",
-        summary: "all operations in one order that keeps what each process did; needs a model",
+        summary: "all operations fit one order that respects each process's order; needs a model",
     },
     Listed {
         name: "sequential-per-key",
-        summary: "the same for each key by itself, which is less; needs a model",
+        summary: "sequential consistency of each key separately, which is weaker; needs a model",
     },
-    Listed { name: "staleness", summary: "by how many writes and milliseconds reads are behind; a measure" },
-    Listed { name: "set-full", summary: "no element added to a set is lost, doubled or made up" },
+    Listed { name: "staleness", summary: "measures how far reads lag, in writes and milliseconds" },
+    Listed { name: "set-full", summary: "no read of a set shows lost, duplicated or unexpected elements" },
     Listed {
         name: "set-full-per-element",
-        summary: "the same, and a read that begins after an add was answered has its element",
+        summary: "set-full, and each read contains all elements acknowledged before it began",
     },
     Listed {
         name: "set-full-linearizable",
-        summary: "the same, and all adds and reads take effect in one order",
+        summary: "set-full-per-element, and all adds and reads take effect in one order",
     },
     Listed {
         name: "set",
-        summary: "the final read has every acknowledged element and none that was made up",
+        summary: "the final read contains every acknowledged element and no unexpected one",
     },
-    Listed { name: "queue", summary: "what is dequeued was enqueued, and comes out once" },
+    Listed { name: "queue", summary: "every dequeued element was enqueued, and is dequeued only once" },
     Listed { name: "total-queue", summary: "every acknowledged enqueue is dequeued or drained at the end" },
-    Listed { name: "counter", summary: "every read lies between what was added and what may have been" },
-    Listed { name: "unique-ids", summary: "no id is given out twice" },
+    Listed { name: "counter", summary: "every read lies within the bounds set by the updates" },
+    Listed { name: "unique-ids", summary: "no id is issued twice" },
     Listed { name: "bank", summary: "transfers never change the sum of all balances" },
     Listed { name: "long-fork", summary: "no two reads see two writes in opposite orders" },
     Listed { name: "causal", summary: "a register's reads and writes keep their causal order" },
-    Listed { name: "causal-reverse", summary: "no write is seen without one that had ended before it began" },
-    Listed { name: "comments", summary: "the same, by its name in CockroachDB's tests" },
-    Listed { name: "adya-g2", summary: "of two inserts guarded by one predicate at most one commits" },
-    Listed { name: "monotonic", summary: "values go up in the order of their transactions' timestamps" },
-    Listed { name: "sequential-writes", summary: "the writes of one client are seen in their order" },
-    Listed { name: "kafka", summary: "partitioned logs lose, double, reorder and skip nothing" },
-    Listed { name: "lock-safety", summary: "never two holders of a lock; tokens fence off the earlier ones" },
-    Listed { name: "lock-progress", summary: "a lock can be had again when its holder has crashed" },
-    Listed { name: "lock-waits", summary: "of several locks: clients never wait for each other in a circle" },
-    Listed { name: "leader-election", summary: "at most one leader a term, and terms never go back" },
-    Listed { name: "convergence", summary: "after the last update all replicas answer the same" },
-    Listed { name: "durability", summary: "what was acknowledged is there in the final reads" },
-    Listed { name: "atomic-commit", summary: "all participants of a transaction decide the same, once" },
-    Listed { name: "watch", summary: "watchers are told every change once, in order" },
+    Listed { name: "causal-reverse", summary: "writes become visible in real-time order" },
+    Listed { name: "comments", summary: "CockroachDB's name for causal-reverse" },
+    Listed { name: "adya-g2", summary: "at most one of two conflicting conditional inserts commits" },
+    Listed { name: "monotonic", summary: "values increase in timestamp order" },
+    Listed { name: "sequential-writes", summary: "the writes of one client become visible in order" },
+    Listed { name: "kafka", summary: "partitioned logs do not lose, duplicate, reorder or skip messages" },
+    Listed {
+        name: "lock-safety",
+        summary: "a lock has at most one holder, and stale fencing tokens are rejected",
+    },
+    Listed { name: "lock-progress", summary: "a lock becomes available again after its holder crashes" },
+    Listed { name: "lock-waits", summary: "clients that take several locks do not deadlock" },
+    Listed { name: "leader-election", summary: "each term has at most one leader, and terms never decrease" },
+    Listed { name: "convergence", summary: "all replicas return the same value after the last update" },
+    Listed { name: "durability", summary: "acknowledged writes survive until the final reads" },
+    Listed {
+        name: "atomic-commit",
+        summary: "all participants of a transaction reach the same, final decision",
+    },
+    Listed { name: "watch", summary: "watchers receive every change once and in order" },
     Listed {
         name: "list-append",
-        summary: "transactions that read and append to lists: Elle's anomalies, strictly serializable",
+        summary: "finds Elle's anomalies in transactions on lists; strict serializability by default",
     },
-    Listed { name: "rw-register", summary: "transactions that read and write registers: the same" },
+    Listed {
+        name: "rw-register",
+        summary: "like list-append, for transactions that read and write registers",
+    },
     Listed {
         name: "closed-predicate",
-        summary: "transactions that read by predicate in a known universe: the same",
+        summary: "like list-append, for predicate reads over a known set of keys",
     },
-    Listed { name: "stats", summary: "counts, latencies and errors; every function got something through" },
+    Listed {
+        name: "stats",
+        summary: "counts, latencies and errors; every function must succeed at least once",
+    },
 ];
 
-/// A checker that needs no model; `None` for those that do, and for unknown names. `per-key-` before a
-/// name judges each key of values `[key, value]` apart.
+/// Returns the named checker, or `None` if the name is unknown or the checker needs a model.
+///
+/// The prefix `per-key-` checks each key of `[key, value]` operations separately.
 pub fn checker_by_name(name: &str) -> Option<Box<dyn Checker>> {
     if let Some(inner) = name.strip_prefix("per-key-") {
-        // Once: a key of keys is a key.
+        // The prefix cannot be repeated; use a composite key instead.
         let inner = checker_by_name(inner).filter(|_| !inner.starts_with("per-key-"))?;
         return Some(Box::new(invariants::PerKeyChecker::new(inner)));
     }
@@ -135,8 +147,7 @@ pub fn checker_by_name(name: &str) -> Option<Box<dyn Checker>> {
     })
 }
 
-/// The checker of sequential consistency against a model, of the whole or of each key; `None` for an
-/// unknown model.
+/// Returns a sequential consistency checker for the named model, or `None` if the model is unknown.
 pub fn sequential_by_name(model: &str, scope: Scope) -> Option<Box<dyn Checker>> {
     let registers = ["register", "cas-register"].contains(&model.trim_start_matches("per-key-"));
     let model = model_by_name(model)?;
@@ -147,10 +158,12 @@ pub fn sequential_by_name(model: &str, scope: Scope) -> Option<Box<dyn Checker>>
     }))
 }
 
-/// The checker of linearizability against a model; `None` for an unknown model. Whether the model
-/// understands a history, [`Checker::understands`] tells.
+/// Returns a linearizability checker for the named model, or `None` if the model is unknown.
+///
+/// Use [`Checker::understands`] to test whether the model supports a history.
 pub fn linearizable_by_name(model: &str) -> Option<Box<dyn Checker>> {
-    // Searched most, so it has a search of its own; each takes the compiler ten seconds.
+    // Only the most common models get a specialised search, because each adds ten seconds of compile
+    // time.
     Some(match model {
         "cas-register" => Box::new(Linearizability::new(CasRegister::default())),
         "per-key-cas-register" => Box::new(Linearizability::new(PerKey::new(CasRegister::default()))),
@@ -158,7 +171,7 @@ pub fn linearizable_by_name(model: &str) -> Option<Box<dyn Checker>> {
     })
 }
 
-/// The checker of a level of isolation; `None` for an unknown level. [`Level::all`] lists them.
+/// Returns a checker for the named isolation level, or `None` if it is not in [`Level::all`].
 pub fn isolation_by_name(level: &str, holds: Holds) -> Option<Box<dyn Checker>> {
     Some(Box::new(Isolation::new(Level::by_name(level)?, holds)))
 }
@@ -169,7 +182,7 @@ mod tests {
     use crate::model::Model;
 
     #[test]
-    fn what_is_listed_exists_under_its_name() {
+    fn listed_names_resolve() {
         for listed in MODELS {
             assert!(linearizable_by_name(listed.name).is_some(), "{}", listed.name);
             let lifted = format!("per-key-{}", listed.name.trim_start_matches("per-key-"));

@@ -1,5 +1,7 @@
-//! AWDIT's format for tests: a line for each access, `w KEY VALUE` or `r KEY VALUE`; a line of dashes
-//! between the transactions of a session, a line of equals signs between sessions.
+//! Reads AWDIT's `test` format.
+//!
+//! Each line is one access: `w KEY VALUE` or `r KEY VALUE`. A line of dashes separates the transactions
+//! of a session, and a line of equals signs separates sessions.
 //!
 //! ```text
 //! w 0 1
@@ -8,8 +10,8 @@
 //! =====
 //! r 0 2
 //! ```
-//! There is no time, only the order in a session. Keys and values are integers. A value that nobody
-//! wrote is one that nobody wrote, 0 too: AWDIT's own files write the initial values.
+//! The format has no timestamps, only session order. Keys and values are integers. 0 is an ordinary
+//! value, because AWDIT's files write their initial values explicitly.
 
 use std::io::BufRead;
 
@@ -18,10 +20,10 @@ use super::sessions::{Access, Sessions, TransactionId, Zero, number};
 use super::source::Source;
 use crate::history::History;
 
-/// Reads a history.
+/// Reads a history in AWDIT's `test` format.
 ///
 /// # Errors
-/// The first line that is none of the format.
+/// Fails at the first malformed line.
 pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     let mut source = Source::new(input);
     let mut sessions = Sessions::default();
@@ -51,7 +53,7 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     sessions.finish(Zero::IsAValue)
 }
 
-/// Whether a line is one of this format.
+/// Returns whether `line` is an access in this format.
 pub(super) fn looks_like(line: &[u8]) -> bool {
     matches!(parse(line), Ok(Line::Access(_)))
 }
@@ -92,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sessions_and_transactions() {
+    fn reads_sessions_and_transactions() {
         let history =
             read(&b"w 0 1\n-----\nw 0 2\n\n=====\r\n=\nr 0 2\nw 1 1\n===\n\n--\nr 0 1\nr 1 1"[..]).unwrap();
         let events: Vec<String> =
@@ -110,7 +112,7 @@ mod tests {
         for (text, expected) in [
             ("w 0 1\nx 1 2\n", "line 2, column 1: expected `w KEY VALUE`"),
             ("w 0 1 2\n", "expected `w KEY VALUE`"),
-            ("w a 1\n", "expected a key, a number, not `a`"),
+            ("w a 1\n", "expected a key (an integer), not `a`"),
             ("w 0 99999999999999999999\n", "does not fit in 64 bits"),
         ] {
             let error = read(text.as_bytes()).map(|history| history.len()).unwrap_err().to_string();

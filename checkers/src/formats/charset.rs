@@ -2,14 +2,14 @@
 
 use std::io::{self, Cursor, Read};
 
-/// How many bytes are examined to detect the encoding, and how many are converted at once.
+/// The number of bytes examined to detect the encoding, and converted at a time.
 const CHUNK_BYTES: u64 = 64 << 10;
 
 /// Returns `input` as UTF-8 without a byte order mark. UTF-16 is converted. If lines end with a
 /// carriage return alone, it becomes a line feed. Other input passes unchanged.
 ///
 /// # Errors
-/// Those of `input`, and [`io::ErrorKind::InvalidData`] for UTF-32 or malformed UTF-16.
+/// Fails if reading fails, and with [`io::ErrorKind::InvalidData`] for UTF-32 or malformed UTF-16.
 pub fn decode<'a>(mut input: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
     let head = chunk(&mut input)?;
     let unit: Option<fn([u8; 2]) -> u16> = match head[..] {

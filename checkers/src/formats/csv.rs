@@ -1,13 +1,13 @@
-//! Histories of simple objects as comma-separated values, with a header that names the columns.
+//! Reads histories of simple objects from CSV files. A header names the columns.
 //!
-//! With a column `type`, a row is an event, and the rows are in the order of events:
+//! With a `type` column, each row is an event, and the rows are in event order:
 //!
 //! ```text
 //! process,type,f,value,time
 //! 0,invoke,write,1,10
 //! 0,ok,write,1,20
 //! ```
-//! With the columns `start` and `end`, a row is an operation, in whatever order:
+//! With `start` and `end` columns, each row is an operation, and the rows may be in any order:
 //!
 //! ```text
 //! process,op,value,start,end
@@ -18,22 +18,22 @@
 //!
 //! | column | meaning |
 //! |---|---|
-//! | `process` or `client` | a number, or `nemesis`. Without it every operation is a process of its own |
+//! | `process` or `client` | a number, or `nemesis`. Without this column, each operation gets its own process |
 //! | `f` or `op` | the function |
-//! | `value` | a number, `nil`, `[1 2]` or other EDN; all else is text. Empty is nil |
+//! | `value` | a number, `nil`, `[1 2]` or other EDN; anything else is a string. An empty cell is nil |
 //! | `key` | optional: the value is then the pair `[key, value]` |
-//! | `type` | `invoke`, `ok`, `fail` or `info`; in operations optional, and `ok` if it is empty |
+//! | `type` | `invoke`, `ok`, `fail` or `info`; in a table of operations it defaults to `ok` |
 //! | `time` | nanoseconds or an RFC 3339 date; optional |
-//! | `start`, `end` | nanoseconds, or seconds if any of them has a fraction. An operation without an end was never answered. Where a start and an end are equal, the start comes first. An operation that begins when another one of its process begins or ends, or behind one that was never answered, is a process of its own |
-//! | `index` | must rise |
-//! | `node`, `error`, others | kept |
+//! | `start`, `end` | nanoseconds, or seconds if any value has a fraction. An operation without an end never completed. A start sorts before an equal end. An operation gets its own process if it starts just as another operation of its process starts or ends, or after one that never completed |
+//! | `index` | must not decrease |
+//! | `node`, `error`, others | stored with the event |
 //!
-//! A value that holds a comma, a quote or a space at its ends stands in quotes, and a quote in it is
-//! doubled. An operation `read` or `get` has its result as the value, and asked for
-//! nothing; all others have their argument.
+//! Quote a value that contains a comma, a quote, or leading or trailing spaces, and double the quotes
+//! inside it. In a table of operations, the value of a `read` or `get` is its result. For all other
+//! functions it is the argument.
 //!
-//! The separator is that of the header: a comma, a semicolon, a tab or `|`. Titles above the header,
-//! `#` comments, empty rows and repetitions of the header are skipped.
+//! The header determines the separator: a comma, a semicolon, a tab or `|`. Titles above the header, `#`
+//! comments, empty rows and repeated headers are skipped.
 
 use std::collections::HashMap;
 use std::io::BufRead;
@@ -56,13 +56,13 @@ mod processes;
 use cells::{Cell, OPEN_QUOTE, RowError, cells};
 use processes::Processes;
 
-/// How many lines of titles and comments may precede the header.
+/// The maximum number of title and comment lines before the header.
 const MAX_TITLE_LINES: usize = 100;
 
-/// Reads a history.
+/// Reads a history from CSV.
 ///
 /// # Errors
-/// The first row that is none, or breaks a rule of histories.
+/// Fails at the first row that is malformed or makes the history ill-formed.
 pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     let mut source = Source::new(input);
     let mut line_number = 0;
@@ -94,7 +94,7 @@ fn syntax(line: usize, (column, reason): RowError) -> FormatError {
     FormatError::Syntax { line, column: column + 1, reason }
 }
 
-/// Reads up to and including the header; `None` if the file is blank.
+/// Reads up to and including the header. Returns `None` if the file is blank.
 fn find_header(
     source: &mut Source<impl BufRead>,
     line_number: &mut usize,
@@ -118,7 +118,7 @@ fn find_header(
     first_error.map_or(Ok(None), Err)
 }
 
-/// The separator that occurs most often in a line.
+/// Returns the most frequent separator in `line`.
 fn separator_of(line: &[u8]) -> char {
     let count = |separator: &u8| line.iter().filter(|byte| *byte == separator).count();
     // The last one wins a tie, so that tabs may pad the other separators.
@@ -164,7 +164,7 @@ fn read_to_closing_quote(
     Ok(())
 }
 
-/// Whether the first bytes of a file have a header of this format.
+/// Returns whether the first bytes of a file contain a CSV history header.
 pub(super) fn looks_like(bytes: &[u8]) -> bool {
     let mut lines = bytes.trim_ascii_start().split(|byte| *byte == b'\n').take(MAX_TITLE_LINES + 1);
     lines.find(|line| header(line).is_ok() || !is_title(line)).is_some_and(|line| header(line).is_ok())
@@ -195,18 +195,18 @@ struct Table {
     null_word: Option<(usize, String)>,
     names: Vec<String>,
     columns: Vec<Column>,
-    /// Whether a row is an operation.
+    /// Whether rows are operations rather than events.
     operations: bool,
     events: Events,
     rows: Vec<Row>,
-    /// That of starts and ends: seconds if any of them has a fraction.
+    /// The unit of `start` and `end`: seconds if any value has a fraction.
     unit: Unit,
-    /// The next process, where there is no column of them.
+    /// The next process number to assign if there is no process column.
     next_synthetic: u32,
     bytes: Vec<u8>,
 }
 
-/// An operation whose place in time is not known yet.
+/// An operation that is buffered until all rows can be sorted by time.
 struct Row {
     line: usize,
     process: ProcessField,
@@ -379,7 +379,7 @@ impl Table {
         Ok(())
     }
 
-    /// A value in EDN; text that is none, or only a name, is text.
+    /// Parses a cell as EDN. Invalid EDN and bare names become strings.
     fn value(&mut self, text: &str) -> Result<Vec<u8>, String> {
         self.bytes.clear();
         let mut cursor = Cursor::new(text.as_bytes(), true);
@@ -388,7 +388,7 @@ impl Table {
             // What EDN would skip as a comment, as in `a;b`, is part of a cell's text.
             .is_ok_and(|()| text.as_bytes()[cursor.at()..].trim_ascii().is_empty());
         if !whole {
-            // A number that is too large is not text: it would hide that nobody can read it.
+            // Treating an oversized number as a string would hide the overflow.
             let digits = text.strip_prefix('-').unwrap_or(text);
             let number = digits.bytes().all(|byte| byte.is_ascii_digit()) && !digits.starts_with('0');
             if !digits.is_empty() && number {
@@ -451,7 +451,7 @@ impl Table {
         let error = |reason: String| FormatError::Syntax { line, column: 1, reason };
         let Some(start) = row.start else { return Err(error("this operation has no `start`".into())) };
         if row.event_type == Some(EventType::Invoke) {
-            return Err(error("the type of an operation is ok, fail or info".into()));
+            return Err(error("the type of an operation must be ok, fail or info".into()));
         }
         let process = match row.process {
             ProcessField::Known(process) => ProcessField::Known(process),
@@ -489,7 +489,7 @@ impl Table {
 
     fn finish(mut self) -> Result<History, FormatError> {
         let rows = std::mem::take(&mut self.rows);
-        // At one time invocations come first: operations that touch overlap.
+        // Invocations sort first on a tie, so operations that touch are concurrent.
         let mut order: Vec<(Timestamp, bool, usize)> = Vec::with_capacity(rows.len() * 2);
         for (at, row) in rows.iter().enumerate() {
             order.push((row.start, false, at));
@@ -531,7 +531,7 @@ impl Table {
     }
 }
 
-/// The cells of a row by their meaning.
+/// The parsed cells of one row.
 #[derive(Default)]
 struct Cells {
     process: ProcessField,
@@ -553,7 +553,7 @@ fn process(text: &str) -> Result<Process, String> {
         number => {
             number.parse().ok().or_else(|| integral(number)).and_then(Process::client).ok_or_else(|| {
                 format!(
-                    "a process is a number from 0 to {} or nemesis, not `{}`",
+                    "a process must be a number from 0 to {} or nemesis, not `{}`",
                     Process::MAX_CLIENT,
                     shortened(text)
                 )
@@ -574,12 +574,12 @@ fn event_type(text: &str) -> Result<EventType, String> {
         "fail" => Ok(EventType::Fail),
         "info" => Ok(EventType::Info),
         word if word.bytes().any(|byte| byte.is_ascii_uppercase()) => event_type(&text.to_ascii_lowercase()),
-        _ => Err(format!("the type is invoke, ok, fail or info, not `{}`", shortened(text))),
+        _ => Err(format!("the type must be invoke, ok, fail or info, not `{}`", shortened(text))),
     }
 }
 
 fn whole(text: &str) -> Result<i64, String> {
-    super::sessions::number(text, "a whole number")
+    super::sessions::number(text, "an index")
 }
 
 #[cfg(test)]

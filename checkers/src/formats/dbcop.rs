@@ -1,11 +1,12 @@
-//! Histories of dbcop, in JSON and in its text format.
+//! Reads dbcop's JSON and text formats.
 //!
 //! ```text
 //! [[{"events":[{"Write":{"variable":0,"version":1}}],"committed":true}],
 //!  [{"events":[["r",0,1],["w",1,2]],"committed":true}]]
 //! ```
-//! JSON: an array of sessions, alone or as `data` of an object; a session is an array of transactions.
-//! An event is an object `Read` or `Write`, a triple `["r",KEY,VERSION]`, or, as the first dbcop wrote,
+//! The JSON format is an array of sessions, either at the top level or in the `data` field of an object.
+//! A session is an array of transactions. An event is a `Read` or `Write` object, a triple
+//! `["r",KEY,VERSION]`, or, in the original dbcop,
 //! `{"write":true,"variable":0,"value":1,"success":true}`.
 //!
 //! ```text
@@ -14,11 +15,11 @@
 //! ---
 //! [y:=2]
 //! ```
-//! Text: transactions in brackets, `:=` writes and `==` reads, `==?` reads what nobody wrote; `!` marks
-//! one that did not commit; a line of dashes stands between sessions.
+//! The text format has one transaction per pair of brackets. `:=` writes, `==` reads, and `==?` reads
+//! the initial state. `!` marks an aborted transaction. A line of dashes separates sessions.
 //!
-//! There is no time, only the order in a session. Reading version 0 is reading what nobody wrote,
-//! unless the history writes 0 to that key. The first dbcop's binary files (bincode) are not read.
+//! Neither format has timestamps, only session order. A read of version 0 is a read of the initial
+//! state, unless the history writes 0 to that key. The original dbcop's bincode files are not supported.
 
 use std::collections::HashMap;
 use std::io::BufRead;
@@ -31,10 +32,10 @@ use crate::encoding::{ValueRef, ValueWriter};
 use crate::hash::FastHash;
 use crate::history::History;
 
-/// Reads a history in JSON.
+/// Reads a history in dbcop's JSON format.
 ///
 /// # Errors
-/// The first place that is not JSON, or not a session, a transaction or an event.
+/// Fails on invalid JSON, or on a malformed session, transaction or event.
 pub fn read_json(input: impl BufRead) -> Result<History, FormatError> {
     let mut source = Source::new(input);
     let mut reader =
@@ -57,7 +58,7 @@ pub fn read_json(input: impl BufRead) -> Result<History, FormatError> {
     }
 }
 
-/// Between which things the reader stands.
+/// The reader's position in the structure of the document.
 #[derive(Clone, Copy, Debug)]
 enum State {
     Start,
@@ -71,7 +72,7 @@ enum State {
     Session {
         first: bool,
     },
-    /// Behind everything but white space.
+    /// After the document, where only whitespace may follow.
     Tail,
     End,
 }
@@ -84,7 +85,7 @@ struct JsonReader {
 }
 
 impl JsonReader {
-    /// Passes one thing. A window that ends too early changes nothing.
+    /// Consumes one bracket, field or transaction. Can be retried if the window ends too early.
     fn step(&mut self, cursor: &mut Cursor<'_>, line: usize) -> Parse<()> {
         cursor.skip();
         self.state = match self.state {
@@ -143,7 +144,7 @@ impl JsonReader {
             State::Tail | State::End => {
                 if !cursor.is_at_end() {
                     cursor.peek()?;
-                    return cursor.syntax_error("expected the end of the file behind the sessions");
+                    return cursor.syntax_error("expected the end of the file after the sessions");
                 }
                 State::End
             }
@@ -166,7 +167,7 @@ impl JsonReader {
                 return syntax_error(
                     at,
                     format!(
-                        "`{}` is no event; expected {{\"Read\":{{\"variable\":0,\"version\":1}}}}, the same with `Write`, \
+                        "`{}` is not an event; expected {{\"Read\":{{\"variable\":0,\"version\":1}}}}, the same with `Write`, \
                          or [\"r\",0,1]; numbers fit in 64 bits",
                         shortened(&event.to_string())
                     ),
@@ -175,13 +176,13 @@ impl JsonReader {
             match (success, access.write) {
                 (true, _) => accesses.push(access),
                 (false, true) => failed_writes.push(access),
-                // What a read that failed was told is nothing.
+                // A failed read has no result.
                 (false, false) => {}
             }
         }
         let committed = ["committed", "success"].into_iter().find_map(|key| value.get(key));
         let committed = committed.is_none_or(|committed| committed.as_bool() != Some(false));
-        // Only a whole transaction is added, since a window may end in the middle of one.
+        // Add only complete transactions, because the window may end inside one.
         self.add(&accesses, committed, line)
             .and_then(|()| self.add(&failed_writes, false, line))
             .or_else(|_| syntax_error(at, "too many transactions"))
@@ -202,7 +203,7 @@ impl JsonReader {
     }
 }
 
-/// What an event does, and whether it succeeded.
+/// Returns the access that `event` describes, and whether it succeeded.
 fn access(event: ValueRef<'_>) -> Option<(Access, bool)> {
     if let Some((kind, key, version)) = event.as_triple() {
         let write = match kind.as_str()? {
@@ -234,10 +235,10 @@ fn accessed(write: bool, key: ValueRef<'_>, version: ValueRef<'_>) -> Option<Acc
     Some(Access { write, key: key.as_int()?, value })
 }
 
-/// Reads a history in text.
+/// Reads a history in dbcop's text format.
 ///
 /// # Errors
-/// The first line that is none of the format.
+/// Fails at the first malformed line.
 pub fn read_text(input: impl BufRead) -> Result<History, FormatError> {
     let mut source = Source::new(input);
     let mut reader = TextReader::default();
@@ -299,7 +300,12 @@ impl TextReader {
             let (write, (name, version)) = match (event.split_once(":="), event.split_once("==")) {
                 (Some(parts), None) => (true, parts),
                 (None, Some(parts)) => (false, parts),
-                _ => return Err(format!("`{}` is no event; expected x:=1, x==1 or x==?", shortened(event))),
+                _ => {
+                    return Err(format!(
+                        "`{}` is not an event; expected x:=1, x==1 or x==?",
+                        shortened(event)
+                    ));
+                }
             };
             let value = match version {
                 "?" if !write => None,
@@ -320,7 +326,7 @@ impl TextReader {
     }
 }
 
-/// Whether a line is one of the text format.
+/// Returns whether `line` holds transactions in the text format.
 pub(super) fn looks_like(line: &[u8]) -> bool {
     let mut reader = TextReader::default();
     line.trim_ascii_start().starts_with(b"[") && reader.line(line, 1).is_ok() && !reader.keys.is_empty()
@@ -339,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn json_of_every_age() {
+    fn reads_old_and_new_json_layouts() {
         let sessions = r#"[[{"events":[{"Write":{"variable":0,"version":1}},{"Read":{"variable":1,"version":null}}],"committed":true},
             {"events":[],"committed":true}, {"events":[["w",0,7]],"committed":false}],
             [], [{"events":[["r",0,1],["r",1,0],{"write":false,"variable":2,"value":3,"success":false},
@@ -362,7 +368,7 @@ mod tests {
             ("1", "line 1, column 1: expected the array of sessions"),
             ("[1]", "column 2: expected a session"),
             ("[[1]]", "column 3: expected a transaction"),
-            ("[[\n{\"events\":[1]}]]", "line 2, column 1: `1` is no event"),
+            ("[[\n{\"events\":[1]}]]", "line 2, column 1: `1` is not an event"),
             ("[[{\"events\":[[\"w\",0,99999999999999999999]]}]]", "does not fit in 64 bits"),
             ("[[]", "the file ends in the middle"),
             ("[[]] x", "column 6: expected the end of the file"),
@@ -373,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn text_with_names() {
+    fn reads_text_with_named_keys() {
         let text = "// sessions\n[x:=1 y:=2] [y==2 x:=3]! // both\n---\n\n  [x==1 y==0 z==?]\n";
         assert_eq!(
             events(&read_text(text.as_bytes()).unwrap()),
@@ -386,8 +392,8 @@ mod tests {
         for (text, expected) in [
             ("[x:=1\n", "line 1, column 1: the bracket of this transaction is not closed"),
             ("\n[x:=1] x\n", "line 2, column 8: expected a transaction in brackets"),
-            ("[x=1]", "`x=1` is no event"),
-            ("[x:=?]", "expected a version, a number, not `?`"),
+            ("[x=1]", "`x=1` is not an event"),
+            ("[x:=?]", "expected a version (an integer), not `?`"),
         ] {
             let error = read_text(text.as_bytes()).map(|history| history.len()).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}\nshould contain\n{expected}");

@@ -1,4 +1,4 @@
-//! From what a map in somebody's history says to an event of ours.
+//! Builds a history from the parsed fields of imported events.
 
 use std::collections::HashMap;
 use std::io::Read;
@@ -14,21 +14,19 @@ use crate::history::{
     EventHead, History, HistoryBuilder, HistoryError, HistoryProblem, Lines, NameId, Rules,
 };
 
-/// Function of an operation that names none and whose value is a list: a transaction. Elle's
-/// examples have such.
+/// The default function of an operation whose value is a list. Elle's examples omit it.
 const TXN: &str = "txn";
 
-/// Who, as far as the history says.
+/// The `process` field of an event.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ProcessField {
-    /// No process, or nil.
+    /// The field is absent or nil.
     #[default]
     Absent,
-    /// This one.
     Known(Process),
 }
 
-/// What one map of a history says, but for the value, which is on the tape already.
+/// The fields of one event, except for the value, which is written directly to the builder.
 #[derive(Debug, Default)]
 pub(crate) struct Fields {
     pub(crate) process: ProcessField,
@@ -41,23 +39,22 @@ pub(crate) struct Fields {
     pub(crate) extra: Option<Box<Extra>>,
 }
 
-/// Why a map is not an event of the history.
+/// The reason an event cannot be added to the history.
 #[derive(Debug)]
 pub(crate) enum EventError {
-    /// Something is missing or makes no sense.
+    /// A field is missing or invalid.
     Reason(String),
-    /// It breaks a rule.
+    /// The event would make the history ill-formed.
     Rule(HistoryError),
 }
 
 impl EventError {
-    /// The error that this is in the text of `source`, where the event begins at `offset`.
+    /// Converts this into an error for the event at `offset` in `source`.
     pub(crate) fn at<R: Read>(self, source: &Source<R>, offset: usize) -> FormatError {
         let (line, column) = source.position(offset);
         self.in_line(line, column)
     }
 
-    /// The error that this is.
     pub(crate) fn in_line(self, line: usize, column: usize) -> FormatError {
         match self {
             EventError::Rule(error) => FormatError::History { line, error },
@@ -72,30 +69,30 @@ impl From<HistoryError> for EventError {
     }
 }
 
-/// Builds a history from other people's events.
+/// A history builder that tolerates the irregularities of other tools' files.
 pub(crate) struct Events {
     builder: HistoryBuilder,
     txn: Option<NameId>,
     /// Whether the reader has combined a `key` field with a value.
     pub(super) key_field: bool,
-    /// Each with the position of the first event that caused it.
+    /// Warnings, each with the position of the first event that caused it.
     warnings: Vec<(usize, &'static str)>,
     times: Times,
     last_time: u64,
     last_index: i64,
-    /// Whether events so far said who; `None` before the first.
+    /// Whether client events name their process. `None` before the first one.
     has_processes: Option<bool>,
     anonymous: Anonymous,
     /// Processes with several operations outstanding.
     overlapping: HashMap<Process, Overlap, FastHash>,
-    /// The next process that is made up, counted down.
+    /// The next synthetic process number. Counts down.
     next_synthetic: u32,
 }
 
 /// See [`Events::overlap`].
 struct Overlap {
     outstanding: Outstanding,
-    /// Where it began, and why that is wrong unless all of it is completed.
+    /// The line where the overlap began. `error` is reported there unless all its operations complete.
     line: usize,
     error: HistoryError,
 }
@@ -121,22 +118,21 @@ impl Events {
         self.builder.name(text)
     }
 
-    /// Writes the value of the next event, which begins anew.
+    /// Returns a writer for the value of the next event, discarding any partial value.
     pub(crate) fn value(&mut self) -> ValueWriter<'_> {
         self.builder.value()
     }
 
-    /// The value of the next event as far as it was written.
+    /// Returns the value written for the next event so far.
     pub(crate) fn written(&self) -> ValueRef<'_> {
         self.builder.written()
     }
 
-    /// Whether there is no event yet.
     pub(crate) fn is_empty(&self) -> bool {
         self.builder.is_empty()
     }
 
-    /// The time to store in the next event, of which `stamp` is the exact time.
+    /// Records the exact time of the next event and returns the time to store in it.
     pub(super) fn time(&mut self, stamp: Timestamp) -> u64 {
         self.times.record(self.builder.len(), stamp)
     }
@@ -149,7 +145,7 @@ impl Events {
         }
     }
 
-    /// The history, whose events start in these `lines`.
+    /// Finishes the history. `lines` holds the line on which each event starts.
     pub(crate) fn finish(self, lines: Lines) -> Result<History, FormatError> {
         if let Some(Overlap { line, error, .. }) =
             self.overlapping.into_values().min_by_key(|overlap| overlap.line)
@@ -168,7 +164,7 @@ impl Events {
         Ok(history)
     }
 
-    /// Ends an event, which stands in the line that `line` says.
+    /// Adds an event. `line` computes its line number if that is needed.
     #[inline]
     pub(crate) fn push(&mut self, fields: Fields, line: impl FnOnce() -> usize) -> Result<(), EventError> {
         let Fields { process, event_type, f, time, index, node, value_is_list, extra } = fields;
@@ -188,8 +184,8 @@ impl Events {
         if let Some(index) = index.filter(|index| *index >= 0) {
             if index < self.last_index {
                 return reason(format!(
-                    "index {index} after index {}: operations must stand in the order in which they happened; \
-                     sort them, or leave the indices out",
+                    "index {index} after index {}: operations must be in chronological order; sort \
+                     them, or remove the indices",
                     self.last_index
                 ));
             }
@@ -226,10 +222,11 @@ impl Events {
         }
     }
 
-    /// A process invokes again although its operation has no completion. Histories made by hand have
-    /// that: there a process is but a name. It is accepted if in the end everything has its completion
-    /// and it can always be told which; the operations are then processes of their own, so that no
-    /// order is claimed but that of events. Otherwise a completion was lost, and that is an error.
+    /// Handles a process that invokes an operation while its previous one is outstanding.
+    ///
+    /// Hand-written histories do this, using the process only as a label. The overlap is accepted if
+    /// every operation eventually has an unambiguous completion. Each one then gets its own process, so
+    /// only event order constrains them. Otherwise a completion was lost, which is an error.
     #[cold]
     fn overlap(&mut self, head: EventHead, error: HistoryError, line: usize) -> Result<(), EventError> {
         let HistoryProblem::StillOutstanding { process, outstanding: before } = error.problem else {
@@ -245,7 +242,7 @@ impl Events {
         Ok(self.builder.push(EventHead { process, ..head })?)
     }
 
-    /// The process that an event of an overlapping process is given.
+    /// Returns the process to assign to an event whose process may have overlapping operations.
     #[cold]
     fn overlapped(
         &mut self,
@@ -263,8 +260,8 @@ impl Events {
         }
         let number = overlap.outstanding.completed(&request).map_err(|count| {
             EventError::Reason(format!(
-                "process {process} has {count} operations outstanding, and it cannot be told which of them this \
-                 completes; a process has one operation at a time"
+                "process {process} has {count} operations outstanding, so this completion is ambiguous; \
+                 give concurrent operations different processes"
             ))
         })?;
         if overlap.outstanding.requests.is_empty() {
@@ -282,8 +279,8 @@ impl Events {
 
     fn mixed_processes_error(&self) -> Result<(), EventError> {
         reason(
-            "some operations have a `process` and some have none; \
-             either all clients' operations name their process, or none does",
+            "some operations have a `process` and some have none; give one to all client operations, or \
+             to none",
         )
     }
 }
@@ -292,12 +289,13 @@ fn reason<T>(text: impl Into<String>) -> Result<T, EventError> {
     Err(EventError::Reason(text.into()))
 }
 
-/// Operations of a history that does not say who: every operation is a process of its own, so that
-/// nothing is claimed but the order of events, and a completion belongs to the one outstanding
-/// operation to which it can belong. If there are several, nobody can tell, and it is refused.
+/// Assigns processes in a history without a `process` field.
+///
+/// Each operation gets its own process, so only event order constrains it. A completion is paired with
+/// the only outstanding operation that matches it. An ambiguous completion is rejected.
 #[derive(Default)]
 struct Anonymous {
-    /// Outstanding ones by function.
+    /// Outstanding operations by function.
     by_f: HashMap<NameId, Outstanding, FastHash>,
     next: u32,
     any_invocation: bool,
@@ -321,10 +319,10 @@ impl Anonymous {
         }
         match self.by_f.entry(f).or_default().completed(&request(f, value)) {
             Ok(number) => client(number),
-            Err(0) => reason("this completes an operation that nobody has invoked"),
+            Err(0) => reason("this completes an operation that was never invoked"),
             Err(count) => reason(format!(
-                "this operation has no `process`, and it cannot be told which of {count} outstanding ones \
-                 it completes; give operations the number of their process"
+                "this operation has no `process`, and it could complete any of {count} outstanding \
+                 operations; add a process number to each operation"
             )),
         }
     }
@@ -336,12 +334,12 @@ impl Anonymous {
     }
 }
 
-/// Outstanding operations of which a completion says only what was asked.
+/// Outstanding operations whose completions can only be matched by their request.
 #[derive(Default)]
 struct Outstanding {
     by_request: HashMap<Vec<u8>, Vec<u32>, FastHash>,
     requests: HashMap<u32, Vec<u8>, FastHash>,
-    /// Exclusive or of their numbers: where there is one, its number.
+    /// The XOR of all outstanding process numbers. If only one remains, this is its number.
     sum: u32,
 }
 
@@ -352,13 +350,13 @@ impl Outstanding {
         self.sum ^= number;
     }
 
-    /// The operation that is completed, which is not outstanding any more.
+    /// Removes the operation that matches a completion and returns its process number.
     ///
     /// # Errors
-    /// It may be none of them, or several. How many there are.
+    /// Returns the number of outstanding operations if none or several match.
     fn completed(&mut self, request: &[u8]) -> Result<u32, usize> {
         let number = match (self.requests.len(), self.by_request.get(request).map(Vec::as_slice)) {
-            // The one that it must be, whatever its value is.
+            // A single outstanding operation matches regardless of its value.
             (1, _) => self.sum,
             (_, Some(&[number])) => number,
             (count, _) => return Err(count),
@@ -376,8 +374,8 @@ fn client(number: u32) -> Result<Process, EventError> {
         .ok_or_else(|| EventError::Reason("too many operations without a process".into()))
 }
 
-/// What was asked, which an invocation and its completion both say: function and value, without the
-/// results of reads in a transaction.
+/// Returns the part that an invocation and its completion share: the function and the value, without the
+/// results of a transaction's reads.
 fn request(f: NameId, value: ValueRef<'_>) -> Vec<u8> {
     let mut asked = f.to_bytes().to_vec();
     let Some(micro_operations) = value.as_list() else {

@@ -21,10 +21,10 @@ const SYNONYMS: &[(&str, &[&str])] = &[
     ("type", &["status", "outcome", "ok", "success"]),
 ];
 
-/// How many ignored fields a warning names.
+/// The maximum number of ignored fields listed in a warning.
 const MAX_NAMED: usize = 12;
 
-/// Moves keys into the values and warns of the fields that remain.
+/// Moves keys into the values and warns about the remaining fields.
 pub(super) fn interpret(history: &mut History) -> Result<(), FormatError> {
     if has_separate_keys(history) {
         let only_nil = only_nil_lacks_keys(history);
@@ -40,7 +40,7 @@ fn key_at(history: &History, position: usize) -> Option<&Value> {
     event.extra?.other.get(KEY).filter(|key| !key.is_nil() && !event.process.is_nemesis())
 }
 
-/// Whether a `key` field says something that the value of the request does not say already.
+/// Returns whether any `key` field holds a key that is not already in the request's value.
 fn has_separate_keys(history: &History) -> bool {
     history.client_extras().any(|(position, extra)| {
         let Some(key) = extra.other.get(KEY).filter(|key| !key.is_nil()) else { return false };

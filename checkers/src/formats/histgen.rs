@@ -1,13 +1,13 @@
-//! What our generator of register histories writes: JSON lines with short keys, after a line that
-//! describes the whole.
+//! Reads the register histories of the benchmark generator: a metadata line, then JSON lines with short
+//! field names.
 //!
 //! ```text
 //! {"type":"meta","workload":"rw","ops":1000,"clients":5,"expect":"ok"}
 //! {"i":0,"t":21069,"p":2,"type":"invoke","f":"r","k":0,"v":null}
 //! {"i":1,"t":2697258,"p":2,"type":"ok","f":"r","k":0,"v":0}
 //! ```
-//! `r`, `w` and `cas` are `read`, `write` and `cas`; key and value are the pair `[k, v]`. 0 is what a
-//! register holds that was never written, nil.
+//! The functions `r`, `w` and `cas` become `read`, `write` and `cas`. Key and value become the pair
+//! `[k, v]`. The value 0 means that the register was never written, and becomes nil.
 
 use std::io::BufRead;
 
@@ -20,10 +20,10 @@ use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::{EventType, Process};
 use crate::history::History;
 
-/// Reads a history.
+/// Reads a history in the `histgen` format.
 ///
 /// # Errors
-/// The first line that is none of the format, or breaks a rule of histories.
+/// Fails at the first line that is malformed or makes the history ill-formed.
 pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     let mut source = Source::new(input);
     let mut events = Events::new();
@@ -45,12 +45,12 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     Ok(history)
 }
 
-/// Whether a line is the one that describes the whole.
+/// Returns whether `line` starts like the metadata line or an event.
 pub(super) fn looks_like(line: &[u8]) -> bool {
     line.starts_with(b"{\"type\":\"meta\"") || line.starts_with(b"{\"i\":")
 }
 
-/// The fields of a line; `None` for the one that describes the whole.
+/// Parses one event. Returns `None` for the metadata line.
 fn parse(line: &[u8], events: &mut Events) -> Parse<Option<Fields>> {
     let mut cursor = Cursor::new(line, true, Dialect::FromEdn);
     let (mut key, mut value) = (Vec::new(), Vec::new());
@@ -93,7 +93,7 @@ fn parse(line: &[u8], events: &mut Events) -> Parse<Option<Fields>> {
                     Some("ok") => EventType::Ok,
                     Some("fail") => EventType::Fail,
                     Some("info") => EventType::Info,
-                    _ => return syntax_error(at, "the type is invoke, ok, fail or info"),
+                    _ => return syntax_error(at, "the type must be invoke, ok, fail or info"),
                 });
             }
             "f" => {
@@ -101,7 +101,7 @@ fn parse(line: &[u8], events: &mut Events) -> Parse<Option<Fields>> {
                     Some("r") => "read",
                     Some("w") => "write",
                     Some("cas") => "cas",
-                    _ => return syntax_error(at, "the function is r, w or cas"),
+                    _ => return syntax_error(at, "the function must be r, w or cas"),
                 };
                 cas = f == "cas";
                 fields.f = Some(events.name(f).or_else(|error| syntax_error(at, error.to_string()))?);
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_events() {
+    fn reads_one_event_per_line() {
         let text = "{\"type\":\"meta\",\"ops\":2}\n\
                     {\"i\":0,\"t\":21,\"p\":2,\"type\":\"invoke\",\"f\":\"r\",\"k\":3,\"v\":null}\n\
                     {\"i\":1,\"t\":22,\"p\":4,\"type\":\"invoke\",\"f\":\"cas\",\"k\":3,\"v\":[0,1]}\n\
@@ -166,7 +166,7 @@ mod tests {
         );
         for (from, to, expected) in [
             ("\"p\":2", "\"p\":-2", "line 2, column 19: expected a process"),
-            ("\"f\":\"r\"", "\"f\":\"x\"", "the function is r, w or cas"),
+            ("\"f\":\"r\"", "\"f\":\"x\"", "the function must be r, w or cas"),
             ("\"k\":3,", "", "line 2, column 1: this event has no key `k`"),
             ("null}", "null} 1", "line 2, column 61: expected the end of the line"),
             ("\"i\":2", "\"i\":0", "line 4, column 1: index 0 after index 1"),

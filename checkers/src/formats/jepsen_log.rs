@@ -1,4 +1,4 @@
-//! What Jepsen logs: `jepsen.log`, `history.txt`, and the logs among Porcupine's tests.
+//! Reads Jepsen's logs: `jepsen.log`, `history.txt`, and the logs in Porcupine's test data.
 //!
 //! ```text
 //! INFO  jepsen.util - 0  :invoke  :read  nil
@@ -6,9 +6,9 @@
 //! INFO  jepsen.util - 0  :ok  :read  nil
 //! INFO  jepsen.util - 2  :info  :write  :timed-out
 //! ```
-//! An operation is a process, a type, a function, a value in EDN and maybe an error, with anything
-//! before; lines without these are chatter and are passed over. A keyword in the place of the value of
-//! a `:fail` or an `:info` says why it is one, and is the error. There is no time: only the order counts.
+//! An operation line has an arbitrary prefix, then a process, a type, a function, an EDN value and an
+//! optional error. Other lines are skipped. If a `:fail` or an `:info` has a keyword instead of a value,
+//! that keyword is its error. Timestamps are ignored; only the order of the lines matters.
 
 use std::io::BufRead;
 
@@ -22,10 +22,10 @@ use crate::event::{EventType, Process};
 use crate::history::History;
 use crate::value::Value;
 
-/// Reads a history.
+/// Reads a history from a Jepsen log.
 ///
 /// # Errors
-/// The first operation that is none, or breaks a rule of histories; that no line is an operation.
+/// Fails on a malformed operation, an ill-formed history, or a non-empty log without operations.
 pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     let mut source = Source::new(input);
     let mut events = Events::new();
@@ -53,7 +53,7 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     }
     if only_other_lines {
         let reason =
-            "no line is an operation, such as `0\t:invoke\t:read\tnil`; is this a log of Jepsen?".into();
+            "no line is an operation, such as `0\t:invoke\t:read\tnil`; is this a Jepsen log?".into();
         return Err(FormatError::Syntax { line: 1, column: 1, reason });
     }
     let mut history = events.finish(source.into_lines())?;
@@ -63,7 +63,7 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     Ok(history)
 }
 
-/// Whether a line is an operation.
+/// Returns whether `line` logs an operation.
 pub(super) fn looks_like(line: &[u8]) -> bool {
     matches!(Logged::find(line), Ok(Some(_)))
 }
@@ -78,13 +78,13 @@ fn error(stop: Stop, line: usize) -> FormatError {
     }
 }
 
-/// An operation in a line.
+/// An operation found in a log line.
 struct Logged<'a> {
     line: &'a [u8],
     process: Process,
     event_type: EventType,
     f: &'a str,
-    /// Where value and error begin.
+    /// The offset of the value and the error.
     rest: usize,
 }
 
@@ -121,14 +121,14 @@ impl<'a> Logged<'a> {
             f: Some(f),
             ..Fields::default()
         };
-        // A keyword is where a value should be.
+        // An unsuccessful operation may have an error keyword instead of a value.
         let unsuccessful = matches!(self.event_type, EventType::Fail | EventType::Info);
         let word = word(self.line, self.rest);
         let mut cursor = Cursor::new(self.line, true);
         cursor.seek(self.rest);
         let instead = unsuccessful && word.is_some_and(|(start, _)| self.line[start] == b':');
         if self.process.is_nemesis() {
-            // A fault is described in whatever way, up to a tab.
+            // A fault description is free text up to the next tab.
             let start = word.map_or(self.line.len(), |(start, _)| start);
             let length = self.line[start..].iter().position(|byte| *byte == b'\t');
             let text = &self.line[start..length.map_or(self.line.len(), |length| start + length)];
@@ -149,7 +149,7 @@ impl<'a> Logged<'a> {
         Ok(fields)
     }
 
-    /// What stands behind the value: EDN, or else the text as it is.
+    /// Returns the rest of the line after the value, parsed as EDN if possible.
     fn error(&self, cursor: &Cursor<'_>) -> Option<Value> {
         let rest = self.line[cursor.at()..].trim_ascii();
         if rest.is_empty() {
@@ -162,7 +162,7 @@ impl<'a> Logged<'a> {
     }
 }
 
-/// The value that `text` is as a whole.
+/// Returns the encoded value if all of `text` is one EDN value.
 fn edn(text: &[u8]) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut cursor = Cursor::new(text, true);
@@ -170,7 +170,7 @@ fn edn(text: &[u8]) -> Option<Vec<u8>> {
     cursor.is_at_end().then_some(bytes)
 }
 
-/// A value, or nothing, which is nil.
+/// Parses a value. Empty input is nil.
 fn value(cursor: &mut Cursor<'_>, writer: &mut ValueWriter<'_>) -> Parse<()> {
     cursor.skip_space()?;
     if cursor.is_at_end() {
@@ -180,7 +180,7 @@ fn value(cursor: &mut Cursor<'_>, writer: &mut ValueWriter<'_>) -> Parse<()> {
     cursor.value(writer, 0)
 }
 
-/// Where the next word begins and ends.
+/// Returns the start and the end of the next word.
 fn word(line: &[u8], from: usize) -> Option<(usize, usize)> {
     let start = from + line[from..].iter().position(|byte| !byte.is_ascii_whitespace())?;
     let length = line[start..].iter().position(u8::is_ascii_whitespace).unwrap_or(line.len() - start);
@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn operations_are_found_among_chatter() {
+    fn skips_unrelated_log_lines() {
         let log = "2024-01-01 00:00:00,123{GMT}\tINFO\t[main] jepsen.core: Running test:\n\
                    2024-01-01 00:00:01,000{GMT}\tINFO\t[jepsen worker 0] jepsen.util: 0\t:invoke\t:cas\t[1 2]\n\
                    \n\
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_with_its_place() {
+    fn errors_include_line_and_column() {
         for (log, expected) in [
             ("hello\nworld\n", "line 1, column 1: no line is an operation"),
             ("a 1 :invoke :w [1\n", "line 1: the file ends in the middle"),

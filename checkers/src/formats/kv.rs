@@ -1,5 +1,4 @@
-//! The key-value histories among Porcupine's tests: Jepsen's EDN, a map per line, in which the key
-//! stands beside the value.
+//! Reads the key-value histories in Porcupine's test data: Jepsen's EDN with a separate `:key` field.
 //!
 //! ```text
 //! {:process 0, :type :invoke, :f :append, :key "0", :value "x 0 0 y"}
@@ -7,7 +6,7 @@
 //! {:process 0, :type :invoke, :f :get, :key "7", :value nil}
 //! {:process 0, :type :ok, :f :get, :key "7", :value ""}
 //! ```
-//! Key and value are read as the pair `["0", "x 0 0 y"]`. All else is as in [`edn`](super::edn).
+//! Key and value become the pair `["0", "x 0 0 y"]`. Otherwise the rules of [`edn`](super::edn) apply.
 
 use std::io::BufRead;
 
@@ -16,10 +15,10 @@ use super::edn::Edn;
 use super::operation::{Keyed, read_stream};
 use crate::history::History;
 
-/// Reads a history.
+/// Reads a history in Porcupine's key-value format.
 ///
 /// # Errors
-/// As [`edn::read`](super::edn::read).
+/// Fails in the same cases as [`edn::read`](super::edn::read).
 pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     read_stream::<Edn>(input, Keyed::Yes)
 }
@@ -29,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_key_stands_before_the_value() {
+    fn pairs_key_with_value() {
         let text = "{:process 0, :type :invoke, :f :get, :key \"7\", :value nil}\n{:process 0 :value \"\" :key \"7\" :type :ok :f :get}";
         let history = read(text.as_bytes()).unwrap();
         let values: Vec<String> = history.events().map(|event| event.value.to_string()).collect();

@@ -1,23 +1,23 @@
-//! Other people's histories, read into a [`History`], and ours written for them.
+//! Reads the history formats of other tools into a [`History`], and writes EDN for them.
 //!
 //! | [`Format`] | name | written by | module |
 //! |---|---|---|---|
-//! | `Jsonl` | `jsonl` | our own recorder | [`crate::jsonl`] |
+//! | `Jsonl` | `jsonl` | Stormglass | [`crate::jsonl`] |
 //! | `Edn` | `edn` | Jepsen, Knossos, Elle | [`edn`] |
-//! | `Json` | `json` | who writes such histories without Clojure: elle-cli | [`json`] |
+//! | `Json` | `json` | users of elle-cli | [`json`] |
 //! | `JepsenLog` | `jepsen-log` | Jepsen's loggers; the etcd logs of Porcupine | [`jepsen_log`] |
 //! | `Kv` | `porcupine-kv` | Porcupine's key-value tests | [`kv`] |
-//! | `Histgen` | `histgen` | our generator of register histories | [`histgen`] |
+//! | `Histgen` | `histgen` | the benchmark generator | [`histgen`] |
 //! | `Awdit` | `awdit` | AWDIT's `test` format | [`awdit`] |
 //! | `Plume` | `plume` | Plume, PolySI, AWDIT | [`plume`] |
 //! | `DbcopJson` | `dbcop-json` | dbcop | [`dbcop`] |
 //! | `DbcopText` | `dbcop-text` | dbcop | [`dbcop`] |
-//! | `Csv` | `csv` | whoever has a spreadsheet | [`csv`] |
+//! | `Csv` | `csv` | spreadsheets and scripts | [`csv`] |
 //!
-//! [`detect`] tells them apart by the first bytes. A reader takes any [`BufRead`], holds no more of it
-//! than [`MAX_EVENT_BYTES`], and says of a bad file the line, the column, what was expected and what to
-//! do. Nothing is guessed: what a history does not say, the verdict does not rest on. [`History::warnings`]
-//! lists what a reader ignored or reordered. Pass UTF-16 text through [`charset::decode`] first.
+//! [`detect`] identifies a format from the first bytes of a file. Each reader streams from a [`BufRead`]
+//! and limits an event to [`MAX_EVENT_BYTES`]. Errors give the line, the column and the cause. Readers
+//! reject ambiguous input instead of guessing, and [`History::warnings`] lists what they ignored or
+//! reordered. Pass UTF-16 text through [`charset::decode`] first.
 //!
 //! ```
 //! use checkers::formats;
@@ -60,21 +60,21 @@ pub(crate) use source::shortened;
 #[doc(hidden)]
 pub use crate::compat::formats_and_invariants::formats::*;
 
-/// In which way a history is written. See the [module](self).
+/// A history file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Format {
-    /// Our own `history.jsonl`.
+    /// Stormglass's `history.jsonl`.
     Jsonl,
     /// Jepsen's EDN.
     Edn,
-    /// The same as JSON.
+    /// Jepsen's operations written as JSON.
     Json,
     /// Jepsen's log.
     JepsenLog,
     /// Porcupine's key-value histories.
     Kv,
-    /// Our generator's.
+    /// The output of the benchmark generator.
     Histgen,
     /// AWDIT's text.
     Awdit,
@@ -89,7 +89,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// All of them.
+    /// All supported formats.
     pub const ALL: [Format; 11] = [
         Format::Jsonl,
         Format::Edn,
@@ -104,7 +104,7 @@ impl Format {
         Format::Csv,
     ];
 
-    /// The name by which a user chooses it.
+    /// Returns the name that selects this format, such as `edn`.
     pub fn name(self) -> &'static str {
         match self {
             Format::Jsonl => "jsonl",
@@ -128,10 +128,10 @@ impl fmt::Display for Format {
     }
 }
 
-/// A name that is no [`Format`]'s.
+/// The error for an unknown [`Format`] name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoSuchFormat {
-    /// The name.
+    /// The name that was not recognised.
     pub name: String,
 }
 
@@ -146,12 +146,13 @@ impl FromStr for Format {
     }
 }
 
-/// How many bytes of a file [`detect`] wants to see; more do no good.
+/// The maximum number of bytes that [`detect`] examines.
 pub const DETECT_BYTES: usize = 64 << 10;
 
-/// The format of a file of which these are the first bytes, [`DETECT_BYTES`] of them or the whole.
-/// The name of the file, which may be empty, decides only where the bytes do not. `None` if nothing
-/// fits.
+/// Detects the format of a file, or returns `None` if no format matches.
+///
+/// `first_bytes` should hold the first [`DETECT_BYTES`] of the file, or all of a shorter file.
+/// `file_name` may be empty; it is only used if the content is inconclusive.
 pub fn detect(first_bytes: &[u8], file_name: &str) -> Option<Format> {
     let bytes = first_bytes.strip_prefix(charset::BYTE_ORDER_MARK).unwrap_or(first_bytes);
     let bytes = &bytes[..bytes.len().min(DETECT_BYTES)];
@@ -167,7 +168,8 @@ pub fn detect(first_bytes: &[u8], file_name: &str) -> Option<Format> {
         }
         b'{' | b'[' | b'(' => detect_nested(bytes, line),
         _ if csv::looks_like(bytes) => Some(Format::Csv),
-        // The JSON reader names the comment as the cause. dbcop's text has comments, but no objects.
+        // JSON with a comment: the JSON reader gives the best error. dbcop's text also has comments, but
+        // no objects.
         b'/' if lines().any(|line| matches!(line.trim_ascii(), [b'{', ..] | [b'[', b'{', ..])) => {
             Some(Format::Json)
         }
@@ -175,18 +177,18 @@ pub fn detect(first_bytes: &[u8], file_name: &str) -> Option<Format> {
         _ if awdit::looks_like(line) => Some(Format::Awdit),
         _ if plume::looks_like(line) => Some(Format::Plume),
         _ if line.starts_with(b"//") => Some(Format::DbcopText),
-        // A log begins with chatter.
+        // A log may start with lines that are not operations.
         _ if lines().any(jepsen_log::looks_like) => Some(Format::JepsenLog),
         _ => by_name(file_name),
     }
 }
 
-/// What begins with a bracket or an EDN comment.
+/// Detects the formats that start with a bracket or an EDN comment.
 fn detect_nested(bytes: &[u8], line: &[u8]) -> Option<Format> {
     if dbcop::looks_like(line) {
         return Some(Format::DbcopText);
     }
-    // The first bytes that mean something: brackets, and the first key or value behind them.
+    // Decide by the opening brackets and the first key or value after them.
     let text = skip_comments(bytes);
     let brackets = text
         .iter()
@@ -199,7 +201,7 @@ fn detect_nested(bytes: &[u8], line: &[u8]) -> Option<Format> {
         [b'[', b'[', ..] => Some(Format::DbcopJson),
         [b'{'] if json_key && histgen::looks_like(line) => Some(Format::Histgen),
         [b'{'] if json_key && has_sessions(bytes) => Some(Format::DbcopJson),
-        // Ours has a time and a process in every line, and no spaces between its lines.
+        // In `history.jsonl`, each line is a complete object with a time and a value.
         [b'{']
             if json_key
                 && looks_like_jsonl(line)
@@ -237,18 +239,18 @@ fn skip_comments(mut bytes: &[u8]) -> &[u8] {
     }
 }
 
-/// Whether a colon and a value of JSON follow the string with which `bytes` begin.
+/// Returns whether the string at the start of `bytes` is followed by a colon and a JSON value.
 fn key_has_colon(bytes: &[u8]) -> bool {
     let Some(end) = bytes[1..].iter().position(|byte| *byte == b'"') else { return false };
     let Some(value) = bytes[end + 2..].trim_ascii_start().strip_prefix(b":") else { return false };
-    // In EDN a keyword may stand behind a string.
+    // In EDN, the colon after a string may start a keyword.
     match value.trim_ascii_start() {
         [] | [b'"' | b'-' | b'[' | b'{' | b'0'..=b'9', ..] => true,
         value => [&b"true"[..], b"false", b"null"].iter().any(|word| value.starts_with(word)),
     }
 }
 
-/// Whether an array of arrays is somewhere the value of `data`.
+/// Returns whether `bytes` contains the field names of dbcop's wrapper object.
 fn has_sessions(bytes: &[u8]) -> bool {
     contains(bytes, b"\"data\"") && (contains(bytes, b"\"params\"") || contains(bytes, b"\"events\""))
 }
@@ -270,15 +272,15 @@ fn by_name(file_name: &str) -> Option<Format> {
     }
 }
 
-/// Reads a history.
+/// Reads a history in the given format.
 ///
 /// # Errors
-/// The first place at which the text is not in the format, or breaks a rule of histories.
+/// Fails if the input is unreadable, is not in that format, or holds an ill-formed history.
 pub fn read(format: Format, input: impl BufRead) -> Result<History, FormatError> {
     match format {
         #[cfg(feature = "jsonl")]
         Format::Jsonl => json::read_lines(input),
-        // Lines of JSON are JSON, told with less care for what our recorder promises.
+        // The general JSON reader also accepts JSON lines, but skips the recorder's stricter checks.
         #[cfg(not(feature = "jsonl"))]
         Format::Jsonl => json::read(input),
         Format::Edn => edn::read(input),
@@ -294,44 +296,44 @@ pub fn read(format: Format, input: impl BufRead) -> Result<History, FormatError>
     }
 }
 
-/// Why a text is not a history.
+/// An error from reading a history file.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum FormatError {
-    /// The operating system's word.
+    /// The input could not be read.
     Io {
-        /// The line being read, from 1.
+        /// The 1-based number of the line being read.
         line: usize,
-        /// What it said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// Not in the format, or not an operation.
+    /// The input has invalid syntax or a malformed operation.
     Syntax {
-        /// From 1.
+        /// The 1-based line number.
         line: usize,
-        /// From 1, in bytes.
+        /// The 1-based column, in bytes.
         column: usize,
-        /// What was expected, or what is wrong, and what to do.
+        /// A description of the problem and, where possible, its remedy.
         reason: String,
     },
-    /// Longer than [`MAX_EVENT_BYTES`].
+    /// An event or a line is longer than [`MAX_EVENT_BYTES`].
     TooLong {
-        /// From 1.
+        /// The 1-based line on which it starts.
         line: usize,
     },
-    /// The end of the file in the middle of something.
+    /// The file ends inside an event or a list.
     CutOff {
-        /// From 1.
+        /// The 1-based line on which the incomplete item starts.
         line: usize,
     },
-    /// Well-formed operations that are not a history.
+    /// The events are valid individually but form an ill-formed history.
     History {
-        /// Where the offending operation begins, from 1.
+        /// The 1-based line on which the offending event starts.
         line: usize,
-        /// The rule broken.
+        /// The rule that the event violates.
         error: HistoryError,
     },
-    /// What the reader of our own lines says.
+    /// An error from the `history.jsonl` reader.
     #[cfg(feature = "jsonl")]
     Jsonl(jsonl::ReadError),
 }
@@ -357,8 +359,8 @@ impl fmt::Display for FormatError {
             ),
             FormatError::CutOff { line } => write!(
                 f,
-                "line {line}: the file ends in the middle of what begins here; \
-                 complete it, or remove it to judge what precedes it"
+                "line {line}: the file ends in the middle of the entry that starts here; complete the \
+                 entry, or remove it to check the rest"
             ),
             FormatError::History { line, error } => write!(f, "line {line}: {error}"),
             #[cfg(feature = "jsonl")]
@@ -386,7 +388,7 @@ impl From<jsonl::ReadError> for FormatError {
 impl fmt::Display for NoSuchFormat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let known = Format::ALL.map(Format::name).join(", ");
-        write!(f, "there is no format `{}`; there are {known}", self.name)
+        write!(f, "unknown format `{}`; expected one of {known}", self.name)
     }
 }
 impl std::error::Error for NoSuchFormat {}
@@ -396,7 +398,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_format_is_detected_by_its_first_bytes() {
+    fn detects_format_from_first_bytes() {
         for (text, name, format) in [
             (
                 "{\"index\":0,\"time\":1,\"process\":0,\"type\":\"invoke\",\"f\":\"read\",\"value\":null}\n",
@@ -440,11 +442,11 @@ mod tests {
     }
 
     #[test]
-    fn a_format_has_a_name() {
+    fn format_names_round_trip() {
         for format in Format::ALL {
             assert_eq!(format.name().parse(), Ok(format));
         }
         let error = "xml".parse::<Format>().unwrap_err().to_string();
-        assert!(error.starts_with("there is no format `xml`; there are jsonl, edn,"), "{error}");
+        assert!(error.starts_with("unknown format `xml`; expected one of jsonl, edn,"), "{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! One operation: a map with the keys that Jepsen gives it, in whatever syntax, and a stream of them.
+//! Reads streams of Jepsen operation maps. The EDN and JSON readers share this code.
 
 use std::borrow::Cow;
 use std::io::Read;
@@ -13,48 +13,48 @@ use crate::encoding::{EncodeError, ValueRef, ValueWriter, View};
 use crate::event::{EventType, Extra, Process};
 use crate::history::{History, NameId};
 
-/// A syntax in which maps can be written: EDN and JSON.
+/// The parser interface that EDN and JSON implement.
 pub(crate) trait Syntax<'a> {
-    /// Parses `bytes`, behind which nothing comes if `ended`.
+    /// Starts parsing `bytes`. `ended` is true if no input follows them.
     fn new(bytes: &'a [u8], ended: bool) -> Self;
 
-    /// Where the cursor stands.
+    /// Returns the offset of the cursor.
     fn at(&self) -> usize;
 
-    /// Whether there is nothing more.
+    /// Returns whether all input has been consumed.
     fn is_at_end(&self) -> bool;
 
-    /// The byte at which the cursor stands.
+    /// Returns the next byte without consuming it.
     fn peek(&self) -> Parse<u8>;
 
-    /// Passes a byte, which has been looked at.
+    /// Consumes the byte returned by `peek`.
     fn bump(&mut self);
 
-    /// Passes what means nothing.
+    /// Skips whitespace and other insignificant input.
     fn skip(&mut self) -> Parse<()>;
 
-    /// The bracket that closes a list which this one opens, if one does.
+    /// Returns the matching closing bracket if `open` starts a list.
     fn closes(open: u8) -> Option<u8>;
 
-    /// Whether another element follows in a list that `end` closes; passes what separates them, or
-    /// the end. `first` is whether none was read yet.
+    /// Consumes a separator or the closing bracket `end`, and returns whether another element follows.
+    /// `first` is true before the first element.
     fn has_next(&mut self, first: bool, end: u8) -> Parse<bool>;
 
-    /// The next key of a map, with the cursor on its value then; or nothing and the cursor behind the
-    /// map. Nobody has looked whether it is UTF-8.
+    /// Returns the offset and the bytes of the next map key, and moves to its value. At the end of the
+    /// map, consumes the bracket and returns `None`. The key may be invalid UTF-8.
     fn key(&mut self, first: bool) -> Parse<Option<(usize, Cow<'a, [u8]>)>>;
 
-    /// Passes a keyword or a string, if one stands here. Nobody has looked whether it is UTF-8.
+    /// Consumes a keyword or a string if one is next. It may be invalid UTF-8.
     fn word(&mut self) -> Parse<Option<Cow<'a, [u8]>>>;
 
-    /// Passes a short integer without a sign, if one stands here.
+    /// Consumes a short unsigned integer if one is next.
     fn integer(&mut self) -> Option<i64>;
 
-    /// Writes one value, inside of so many brackets; the cursor stands on its first byte.
+    /// Parses the value at the cursor into `writer`. `depth` is the number of open brackets.
     fn value(&mut self, writer: &mut ValueWriter<'_>, depth: usize) -> Parse<()>;
 }
 
-/// Reads a list of operations, or one operation behind the other.
+/// Reads a list of operations, or a stream of operations without an enclosing list.
 pub(crate) fn read_stream<S>(input: impl Read, keyed: Keyed) -> Result<History, FormatError>
 where
     S: for<'a> SyntaxOf<'a>,
@@ -84,7 +84,7 @@ where
     }
 }
 
-/// A syntax, whatever it is to parse.
+/// Provides a [`Syntax`] for input of any lifetime.
 pub(crate) trait SyntaxOf<'a> {
     type Cursor: Syntax<'a>;
 
@@ -93,25 +93,25 @@ pub(crate) trait SyntaxOf<'a> {
     }
 }
 
-/// What stands next in a stream of operations.
+/// An item in a stream of operations.
 pub(crate) enum Step {
     /// A bracket around the operations, or a byte order mark between them.
     Bracket,
-    /// An operation, which begins here.
+    /// An operation that starts at this offset.
     Event(usize),
-    /// The file ends.
+    /// The end of the file.
     Done,
 }
 
-/// The list in which the operations stand.
+/// The list that encloses the operations.
 pub(crate) struct List {
-    /// What closes it.
+    /// The closing bracket.
     end: u8,
-    /// Whether no operation of it was read.
+    /// True until the first operation has been read.
     first: bool,
 }
 
-/// The next thing. A window that ends too early changes nothing.
+/// Parses the next item. Can be retried if the window ends too early.
 pub(crate) fn next<'a>(
     cursor: &mut impl Syntax<'a>,
     list: &mut Option<List>,
@@ -171,7 +171,7 @@ fn closing<'a, S: Syntax<'a>>(_: &S, open: u8) -> Option<u8> {
     S::closes(open)
 }
 
-/// Whether operations name their key beside their value, as Porcupine's key-value histories do.
+/// Whether operations have a separate key field, as in Porcupine's key-value histories.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Keyed {
     /// `:value ["k" 1]`, or no keys; a field `:key` is left to [`fields`](super::fields).
@@ -180,24 +180,24 @@ pub(crate) enum Keyed {
     Yes,
 }
 
-/// Reads operations one after the other.
+/// Parses operation maps, reusing its buffers between them.
 pub(crate) struct Operations {
     keyed: Keyed,
     fields: Fields,
-    /// Values that do not go into the history's tape as they are.
+    /// A buffer for values that are not written directly to the history.
     scratch: Vec<u8>,
     key: Vec<u8>,
-    /// Functions that came early, so that few are looked up in a table.
+    /// A cache of the first function names, which avoids most hash table lookups.
     recent: Vec<(Box<[u8]>, NameId)>,
 }
 
-/// How many keys without a meaning an operation may have.
+/// The maximum number of unrecognised keys in an operation.
 const MAX_OTHER_KEYS: usize = 1_000;
 
-/// How many functions are remembered.
+/// The capacity of the function name cache.
 const RECENT: usize = 8;
 
-/// Keys that have been seen, so that one that stands twice is noticed.
+/// A bit set of the keys seen so far, used to detect duplicates.
 struct Seen(u16);
 
 impl Seen {
@@ -221,7 +221,7 @@ enum Key {
     Error,
     Outcome,
     Evidence,
-    /// The key that stands beside the value, not in it.
+    /// The separate `key` field.
     Separate,
 }
 
@@ -236,11 +236,11 @@ impl Operations {
         }
     }
 
-    /// Reads the map on which the cursor stands.
+    /// Parses the map at the cursor.
     pub(crate) fn read<'a>(&mut self, cursor: &mut impl Syntax<'a>, events: &mut Events) -> Parse<()> {
         self.fields = Fields::default();
         self.key.clear();
-        // Whatever was written in an earlier attempt goes.
+        // Discard any partial value from an earlier attempt.
         events.value();
         let mut seen = Seen(0);
         cursor.bump();
@@ -265,7 +265,10 @@ impl Operations {
                     if self.extra().other.len() >= MAX_OTHER_KEYS {
                         return syntax_error(
                             at,
-                            format!("an operation has more than {MAX_OTHER_KEYS} keys; is this one?"),
+                            format!(
+                                "an operation has more than {MAX_OTHER_KEYS} keys; is this file a \
+                                 history?"
+                            ),
                         );
                     }
                     let other = &mut self.fields.extra.get_or_insert_default().other;
@@ -350,7 +353,7 @@ impl Operations {
         self.fields.extra.get_or_insert_default()
     }
 
-    /// Keeps what was read last as a field without a meaning.
+    /// Stores the value in `scratch` as an extra field.
     fn other(&mut self, name: &str) {
         let value = ValueRef::new(&self.scratch).to_value();
         if !value.is_nil() {
@@ -363,7 +366,7 @@ impl Operations {
         cursor.value(&mut ValueWriter::new(&mut self.scratch), 1)
     }
 
-    /// A value, if it is text; otherwise it lies in `scratch`.
+    /// Parses a value into `scratch` and returns it if it is a string.
     fn text<'a>(&mut self, cursor: &mut impl Syntax<'a>) -> Parse<Option<String>> {
         self.scratch(cursor)?;
         Ok(ValueRef::new(&self.scratch).as_str().map(str::to_owned))
@@ -381,7 +384,7 @@ impl Operations {
             b"info" => Ok(EventType::Info),
             _ => syntax_error(
                 at,
-                format!("the type is invoke, ok, fail or info, not `{}`", shortened(utf8(at, &word)?)),
+                format!("the type must be invoke, ok, fail or info, not `{}`", shortened(utf8(at, &word)?)),
             ),
         }
     }
@@ -439,7 +442,7 @@ impl Operations {
         }
     }
 
-    /// Nanoseconds; what is before the run began is its beginning.
+    /// Parses a time in nanoseconds. Negative times are clamped to 0.
     fn time<'a>(&mut self, cursor: &mut impl Syntax<'a>, events: &mut Events) -> Parse<Option<u64>> {
         let at = cursor.at();
         if let Some(time) = cursor.integer() {
@@ -473,7 +476,7 @@ impl Operations {
     }
 }
 
-/// What is written, or why it cannot be.
+/// Converts an encoding error into a syntax error at offset `at`.
 pub(crate) fn encoded(at: usize, result: Result<(), EncodeError>) -> Parse<()> {
     match result {
         Ok(()) => Ok(()),
@@ -483,12 +486,12 @@ pub(crate) fn encoded(at: usize, result: Result<(), EncodeError>) -> Parse<()> {
 
 fn not_a_process(value: &dyn std::fmt::Display) -> String {
     format!(
-        "a process is a number from 0 to {} or nemesis, not {}",
+        "a process must be a number from 0 to {} or nemesis, not {}",
         Process::MAX_CLIENT,
         shortened(&value.to_string())
     )
 }
 
 fn duplicate_key<T>(at: usize, name: &str) -> Parse<T> {
-    syntax_error(at, format!("the key `{}` stands twice in one operation", shortened(name)))
+    syntax_error(at, format!("the key `{}` appears twice in one operation", shortened(name)))
 }

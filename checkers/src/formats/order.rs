@@ -29,7 +29,7 @@ pub(super) struct Times {
     exact: Vec<(usize, Timestamp)>,
 }
 
-/// The first pass over the client events.
+/// The results of a first pass over the client events.
 #[derive(Default)]
 struct Survey {
     /// The first event with an earlier time than a previous event.
@@ -49,7 +49,7 @@ struct Log {
     first_answer: Option<Timestamp>,
 }
 
-/// Where an event goes among those with the same time. Operations that touch count as concurrent.
+/// The sort order of events with equal times. Operations that touch count as concurrent.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Tie {
     Invocation,
@@ -59,7 +59,7 @@ enum Tie {
 }
 
 impl Times {
-    /// The time to store in the event at `position`. The exact one is kept for sorting.
+    /// Returns the time to store in the event at `position`, and keeps the exact time for sorting.
     pub(super) fn record(&mut self, position: usize, stamp: Timestamp) -> u64 {
         let stored = stamp.nanoseconds(Unit::Nanoseconds).min(i64::MAX as u64);
         // An event that crosses the end of the reader's window is parsed twice.
@@ -142,7 +142,7 @@ impl Times {
         survey
     }
 
-    /// The positions in the order of time.
+    /// Returns the event positions sorted by time.
     fn sorted(&self, history: &History) -> Result<Vec<u32>, FormatError> {
         let mut keys: Vec<(Timestamp, Tie, u32)> = Vec::with_capacity(history.len());
         let mut last_of: HashMap<Process, usize, FastHash> = HashMap::default();

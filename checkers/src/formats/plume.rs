@@ -1,14 +1,16 @@
-//! The text format of Plume and PolySI, which AWDIT reads too: a line for each access,
-//! `w(KEY,VALUE,SESSION,TRANSACTION)` or `r(KEY,VALUE,SESSION,TRANSACTION)`.
+//! Reads the text format of Plume and PolySI, which AWDIT also accepts.
+//!
+//! Each line is one access: `w(KEY,VALUE,SESSION,TRANSACTION)` or `r(KEY,VALUE,SESSION,TRANSACTION)`.
 //!
 //! ```text
 //! w(0,1,0,0)
 //! r(0,1,1,1)
 //! w(0,7,1,-1)
 //! ```
-//! There is no time, only the order in a session: that of the transactions' first lines. What
-//! transaction −1 did was aborted; nobody knows what belonged together, so each access is an aborted
-//! transaction by itself. Reading 0 is reading the initial state, unless the history writes 0 to that key.
+//! The format has no timestamps. The transactions of a session are ordered by their first lines.
+//! Transaction −1 holds all aborted accesses; their grouping is unknown, so each becomes a separate
+//! aborted transaction. A read of 0 is a read of the initial state, unless the history writes 0 to that
+//! key.
 
 use std::collections::HashMap;
 use std::io::BufRead;
@@ -19,13 +21,13 @@ use super::source::{Source, shortened};
 use crate::hash::FastHash;
 use crate::history::History;
 
-/// The transaction of what was aborted.
+/// The transaction number that marks aborted accesses.
 const ABORTED: i64 = -1;
 
-/// Reads a history.
+/// Reads a history in Plume's format.
 ///
 /// # Errors
-/// The first line that is none of the format.
+/// Fails at the first malformed line.
 pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     let mut source = Source::new(input);
     let mut sessions = Sessions::default();
@@ -57,7 +59,7 @@ pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     sessions.finish(Zero::IsInitial)
 }
 
-/// Whether a line is one of this format.
+/// Returns whether `line` is an access in this format.
 pub(super) fn looks_like(line: &[u8]) -> bool {
     matches!(parse(line), Ok(Some(_)))
 }
@@ -101,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sessions_and_transactions() {
+    fn reads_sessions_and_transactions() {
         let text =
             "w(0,1,5,10)\nr(0,0,7,11)\nr(1,0,7,11)\nw(1,0,5,10)\nw(0,7,7,-1)\nw(0,8,7,-1)\nr(0,1,7,12)\n\n";
         let history = read(text.as_bytes()).unwrap();
@@ -123,7 +125,7 @@ mod tests {
         for (text, expected) in [
             ("w(0,1,5)\n", "line 1, column 1: expected `w(KEY,VALUE,SESSION,TRANSACTION)`"),
             ("\nx(0,1,5,1)\n", "line 2, column 1: expected `w(KEY"),
-            ("w(a,1,5,1)\n", "expected a key, a number, not `a`"),
+            ("w(a,1,5,1)\n", "expected a key (an integer), not `a`"),
             ("w(0,1,5,99999999999999999999)\n", "does not fit in 64 bits"),
             ("ü", "expected `w(KEY"),
         ] {

@@ -1,7 +1,7 @@
-//! Histories that say nothing of time: transactions in sessions, each one behind the other.
+//! Builds histories from formats that have sessions of transactions but no timestamps.
 //!
-//! They become completions without invocations, a process for each session, so that nothing is
-//! claimed but the order in a session ([`History::completions_only`]).
+//! Each session becomes a process and each transaction a completion without an invocation, so only
+//! session order applies ([`History::completions_only`]).
 
 use std::collections::HashSet;
 
@@ -11,12 +11,12 @@ use crate::event::{EventType, Process};
 use crate::hash::FastHash;
 use crate::history::{EventHead, History, HistoryBuilder, Lines, Rules};
 
-/// Whether reading 0 is reading what nobody wrote.
+/// The meaning of a read that returns 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Zero {
-    /// It is a value like any other.
+    /// 0 is an ordinary value.
     IsAValue,
-    /// It is, unless the history writes 0 to that key.
+    /// 0 is the initial state, unless the history writes 0 to that key.
     IsInitial,
 }
 
@@ -24,9 +24,9 @@ pub(super) enum Zero {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Access {
     pub(super) write: bool,
-    /// The key, or its position among [`Sessions::names`].
+    /// The key, or the index of its name if keys are named.
     pub(super) key: i64,
-    /// `None` for a read of what nobody wrote.
+    /// `None` for a read of the initial state.
     pub(super) value: Option<i64>,
 }
 
@@ -34,26 +34,25 @@ pub(super) struct Access {
 struct Transaction {
     session: u32,
     committed: bool,
-    /// Where it stands in the file.
     line: usize,
 }
 
-/// Sessions being read.
+/// The transactions read so far.
 #[derive(Default)]
 pub(super) struct Sessions {
     transactions: Vec<Transaction>,
-    /// Each with the position of its transaction.
+    /// All accesses, each with the index of its transaction.
     accesses: Vec<(u32, Access)>,
-    /// The keys, where they are names.
+    /// The key names, in formats that have them.
     names: Vec<Box<str>>,
 }
 
-/// A transaction of [`Sessions`].
+/// The index of a transaction in [`Sessions`].
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TransactionId(u32);
 
 impl Sessions {
-    /// Begins a transaction, which is the last one of its session so far.
+    /// Starts a new transaction at the end of `session`.
     pub(super) fn begin(&mut self, session: u32, line: usize) -> Result<TransactionId, FormatError> {
         let Ok(id) = u32::try_from(self.transactions.len()) else {
             return Err(FormatError::Syntax { line, column: 1, reason: "too many transactions".into() });
@@ -62,34 +61,32 @@ impl Sessions {
         Ok(TransactionId(id))
     }
 
-    /// The transaction did not commit.
     pub(super) fn abort(&mut self, transaction: TransactionId) {
         self.transactions[transaction.0 as usize].committed = false;
     }
 
-    /// The next thing that the transaction did.
+    /// Appends an access to a transaction.
     pub(super) fn access(&mut self, transaction: TransactionId, access: Access) {
         self.accesses.push((transaction.0, access));
     }
 
-    /// How many names there are; a key that is a name is added with [`name`](Self::name).
+    /// Returns the number of key names added with [`name`](Self::name).
     pub(super) fn names(&self) -> usize {
         self.names.len()
     }
 
-    /// Adds a key that is a name.
+    /// Adds a key name.
     pub(super) fn name(&mut self, name: &str) {
         self.names.push(name.into());
     }
 
-    /// The history.
     pub(super) fn finish(mut self, zero: Zero) -> Result<History, FormatError> {
         let mut zeros: HashSet<i64, FastHash> = HashSet::default();
         if zero == Zero::IsInitial {
             let written = self.accesses.iter().filter(|(_, access)| access.write && access.value == Some(0));
             zeros.extend(written.map(|(_, access)| access.key));
         }
-        // Most files have the accesses of a transaction together, and then this only looks.
+        // Most files keep the accesses of a transaction together, so this sort is usually linear.
         self.accesses.sort_by_key(|(transaction, _)| *transaction);
         let mut builder = HistoryBuilder::new(Rules::LENIENT);
         let mut lines = Lines::default();
@@ -145,11 +142,11 @@ fn syntax(transaction: &Transaction, reason: String) -> FormatError {
     FormatError::Syntax { line: transaction.line, column: 1, reason }
 }
 
-/// A number of a key or a value.
+/// Parses an integer. `what` names it in the error message.
 pub(super) fn number(text: &str, what: &str) -> Result<i64, String> {
     let plain = text.strip_prefix('-').unwrap_or(text);
     if plain.is_empty() || !plain.bytes().all(|byte| byte.is_ascii_digit()) {
-        return Err(format!("expected {what}, a number, not `{}`", super::source::shortened(text)));
+        return Err(format!("expected {what} (an integer), not `{}`", super::source::shortened(text)));
     }
     text.parse().map_err(|_| super::source::too_large(text))
 }

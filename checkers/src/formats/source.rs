@@ -1,4 +1,4 @@
-//! Text as it comes from a file: a window that moves, so that a file is never held as a whole.
+//! Streams input through a sliding window, so that a whole file is never in memory.
 
 use std::cell::Cell;
 use std::io::Read;
@@ -7,40 +7,41 @@ use super::FormatError;
 use super::charset::BYTE_ORDER_MARK;
 use crate::history::Lines;
 
-/// Longest piece of text, an event or a line, that is read: what is longer is refused before more of
-/// it is held in memory.
+/// The maximum length of an event or a line. Longer input is rejected to bound memory use.
 pub const MAX_EVENT_BYTES: usize = 64 << 20;
 
-/// How much is read at once.
+/// The initial window size in bytes.
 const WINDOW: usize = 512 << 10;
 
-/// A window on the input. A parser works on [`rest`](Self::rest); where that ends in the middle of
-/// something it asks for [`more`](Self::more) and begins the thing again. The window doubles then,
-/// so beginning again costs no more than reading once.
+/// A sliding window over the input.
+///
+/// A parser reads from [`rest`](Self::rest). If that ends inside an item, the parser calls
+/// [`more`](Self::more) and parses the item again. The window doubles as needed, so the total cost stays
+/// linear.
 pub(crate) struct Source<R> {
     input: R,
     window: Vec<u8>,
-    /// Begins what is not consumed.
+    /// The offset of the first unconsumed byte.
     at: usize,
-    /// Ends what is filled.
+    /// The number of valid bytes in `window`.
     filled: usize,
     ended: bool,
-    /// Up to where lines are counted, which is never beyond what is consumed.
+    /// The position up to which lines have been counted. Never beyond `at`.
     counted: Cell<TextPosition>,
     /// The number of the line in which the window starts.
     first_line: usize,
-    /// Where in the window the events start that are not in `lines` yet.
+    /// The window offsets of events that are not yet in `lines`.
     marks: Vec<usize>,
     lines: Lines,
 }
 
-/// A place in the window, and where in the text it is.
+/// A window offset with its line and column in the file.
 #[derive(Clone, Copy, Default)]
 struct TextPosition {
     at: usize,
-    /// Lines that end before it.
+    /// The 0-based line.
     lines: usize,
-    /// Bytes of its line that lie before it.
+    /// The 0-based column, in bytes.
     column: usize,
 }
 
@@ -59,29 +60,27 @@ impl<R: Read> Source<R> {
         }
     }
 
-    /// What is there and not consumed.
+    /// Returns the buffered bytes that have not been consumed.
     pub(crate) fn rest(&self) -> &[u8] {
         &self.window[self.at..self.filled]
     }
 
-    /// Whether nothing comes after [`rest`](Self::rest).
+    /// Returns whether the input ends with [`rest`](Self::rest).
     pub(crate) fn ended(&self) -> bool {
         self.ended
     }
 
-    /// The first `bytes` of the rest are done with.
     pub(crate) fn consume(&mut self, bytes: usize) {
         self.at = (self.at + bytes).min(self.filled);
     }
 
-    /// Passes the mark with which some editors begin a file.
     fn skip_byte_order_mark(&mut self) {
         if self.rest().starts_with(BYTE_ORDER_MARK) {
             self.consume(BYTE_ORDER_MARK.len());
         }
     }
 
-    /// Puts more behind the rest. Call only if it has not [`ended`](Self::ended).
+    /// Reads more input. Must not be called once the input has [`ended`](Self::ended).
     pub(crate) fn more(&mut self) -> Result<(), FormatError> {
         let begins = self.window.is_empty();
         self.forget_consumed();
@@ -114,20 +113,20 @@ impl<R: Read> Source<R> {
         Ok(())
     }
 
-    /// Line and column, each from 1, of the byte at `offset` in the rest.
+    /// Returns the 1-based line and column of the byte at `offset` in [`rest`](Self::rest).
     pub(crate) fn position(&self, offset: usize) -> (usize, usize) {
         let position = self.here().advanced(&self.window[..(self.at + offset).min(self.filled)]);
         (position.lines + 1, position.column + 1)
     }
 
-    /// Where the rest begins. What was counted is not counted again.
+    /// Returns the position of the first unconsumed byte, counting lines incrementally.
     fn here(&self) -> TextPosition {
         let here = self.counted.get().advanced(&self.window[..self.at]);
         self.counted.set(here);
         here
     }
 
-    /// The rest's first line: without its end, and how many bytes it has with it; `None` at the end.
+    /// Returns the next line without its terminator, and its length including the terminator.
     pub(crate) fn line(&mut self) -> Result<Option<(&[u8], usize)>, FormatError> {
         let mut searched = 0;
         loop {
@@ -144,18 +143,19 @@ impl<R: Read> Source<R> {
         }
     }
 
-    /// Notes that an event starts at `offset` in the rest. The caller then consumes the event.
+    /// Records that an event starts at `offset` in [`rest`](Self::rest). The caller then consumes it.
     pub(crate) fn mark_event(&mut self, offset: usize) {
         self.marks.push(self.at + offset);
     }
 
-    /// The lines of all marked events.
+    /// Returns the line numbers of all marked events.
     pub(crate) fn into_lines(mut self) -> Lines {
         self.resolve_marks();
         self.lines
     }
 
-    /// Counting lines for each event would slow reading down, so a window with one event per line is one step.
+    /// Converts marks to line numbers. Counting lines per event is slow, so a window with one event per
+    /// line is handled in a single step.
     fn resolve_marks(&mut self) {
         let (Some(&first), Some(&last)) = (self.marks.first(), self.marks.last()) else { return };
         let mut line = self.first_line + line_ends(&self.window[..first]);
@@ -186,7 +186,7 @@ impl<R: Read> Source<R> {
 }
 
 impl TextPosition {
-    /// The place at the end of `window`, which begins where the place's window does.
+    /// Advances to the end of `window`, which must be a prefix of the source's window.
     fn advanced(self, window: &[u8]) -> TextPosition {
         let bytes = window.get(self.at..).unwrap_or_default();
         let lines = line_ends(bytes);
@@ -208,21 +208,19 @@ fn trim_return(line: &[u8]) -> &[u8] {
     line.strip_suffix(b"\r").unwrap_or(line)
 }
 
-/// Why a parser stopped.
+/// The reason a parser stopped.
 #[derive(Debug)]
 pub(crate) enum Stop {
-    /// The window ends in the middle.
+    /// The window ends inside an item.
     More,
-    /// The text is not what it should be.
+    /// The input is malformed.
     Syntax(Box<SyntaxError>),
 }
 
-/// See [`Stop::Syntax`].
 #[derive(Debug)]
 pub(crate) struct SyntaxError {
-    /// Where in the parsed bytes.
+    /// The offset in the bytes being parsed.
     pub(crate) offset: usize,
-    /// What was expected, or what is wrong.
     pub(crate) reason: String,
 }
 
@@ -233,7 +231,7 @@ pub(crate) fn syntax_error<T>(offset: usize, reason: impl Into<String>) -> Parse
 }
 
 impl<R: Read> Source<R> {
-    /// The error that `stop` is; [`Stop::More`] where nothing more comes is a file cut off.
+    /// Converts `stop` into an error. At the end of the input, [`Stop::More`] means a truncated file.
     pub(crate) fn error(&self, stop: Stop) -> FormatError {
         match stop {
             Stop::More => {
@@ -256,7 +254,7 @@ pub(crate) fn shortened(text: &str) -> String {
     }
 }
 
-/// What is said of a number that is no [`i64`].
+/// Returns the error message for a number that overflows [`i64`].
 pub(crate) fn too_large(text: &str) -> String {
     format!("the number {} does not fit in 64 bits; write it as text", shortened(text))
 }

@@ -1,8 +1,8 @@
-//! Points in time as files have them: whole numbers, dates, or decimals, which are never rounded.
+//! Parses timestamps without rounding: integers, decimals and dates.
 
 use crate::formats::source::shortened;
 
-/// Digits behind the point that are kept, far more than any clock has.
+/// The number of decimal places kept, far more than any clock provides.
 const DIGITS: u32 = 18;
 const ONE: i128 = 10_i128.pow(DIGITS);
 /// Nanoseconds in a second.
@@ -15,7 +15,7 @@ const DAYS_BEFORE_1970: i128 = 719_469;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Timestamp(i128);
 
-/// In which unit the stamps of a table are.
+/// The unit of a table's timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Unit {
     Nanoseconds,
@@ -23,12 +23,12 @@ pub(super) enum Unit {
 }
 
 impl Timestamp {
-    /// A whole number of units, within 64 bits.
+    /// Converts a whole number of units, which must fit in 64 bits.
     pub(super) fn whole(units: i128) -> Timestamp {
         Timestamp(units * ONE)
     }
 
-    /// A number of units; what exceeds 64 bits is cut to that range.
+    /// Converts a number of units, clamping it to 64 bits.
     pub(super) fn float(units: f64) -> Timestamp {
         Timestamp(i128::from(units as i64) * ONE + (units.fract() * ONE as f64) as i128)
     }
@@ -37,7 +37,7 @@ impl Timestamp {
         self.0 % ONE != 0
     }
 
-    /// The time that `text` is, and whether it has a fraction or an exponent.
+    /// Parses a timestamp. Also returns whether it has a fraction or an exponent.
     pub(super) fn parse(text: &str) -> Result<(Timestamp, bool), String> {
         let expected = || {
             format!(
@@ -54,7 +54,7 @@ impl Timestamp {
         match decimal(text) {
             Some(units) => Ok((Timestamp(units), true)),
             None => match text.parse::<f64>() {
-                // Beyond this no i128 has it, and no clock says it.
+                // Larger values risk overflowing an i128, and no clock produces them.
                 Ok(x) if x.abs() < 1e19 => {
                     // The shortest decimal form keeps `1.1e0` equal to `1.1`.
                     Ok((decimal(&x.to_string()).map_or_else(|| Timestamp::float(x), Timestamp), true))
@@ -64,7 +64,7 @@ impl Timestamp {
         }
     }
 
-    /// What an event's time is; nothing was before the run.
+    /// Converts to nanoseconds. Negative times are clamped to 0.
     pub(super) fn nanoseconds(self, unit: Unit) -> u64 {
         let one = match unit {
             Unit::Nanoseconds => ONE,
@@ -74,7 +74,7 @@ impl Timestamp {
     }
 }
 
-/// Nanoseconds since 1970 of an RFC 3339 date and time. Without an offset it is UTC.
+/// Parses an RFC 3339 timestamp into nanoseconds since 1970. The default offset is UTC.
 fn date(text: &str) -> Option<i64> {
     let number =
         |text: &str, range: std::ops::RangeInclusive<i128>| text.parse().ok().filter(|n| range.contains(n));
@@ -98,7 +98,7 @@ fn date(text: &str) -> Option<i64> {
     i64::try_from(minutes * 60 * NS + seconds / (ONE / NS)).ok()
 }
 
-/// A sign, digits, a point, digits, exactly.
+/// Parses a signed decimal with a point, without rounding.
 fn decimal(text: &str) -> Option<i128> {
     let (negative, unsigned) = match text.strip_prefix('-') {
         Some(unsigned) => (true, unsigned),
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn no_digit_is_lost() {
+    fn decimals_are_not_rounded() {
         let ns = |text: &str, unit| Timestamp::parse(text).map(|(stamp, _)| stamp.nanoseconds(unit));
         assert_eq!(ns("1700000000.123456791", Unit::Seconds), Ok(1_700_000_000_123_456_791));
         assert!(

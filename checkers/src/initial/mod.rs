@@ -8,7 +8,7 @@
 //! - Transactions have the initial state taken out of their reads (`reads.rs`), because most isolation levels would
 //!   allow a setup transaction to take effect late.
 //!
-//! [`Prepared::restore`] translates a judgement back to the recorded history.
+//! [`Prepared::restore`] translates a check result back to the recorded history.
 //!
 //! ```
 //! use checkers::initial::Initial;
@@ -52,10 +52,11 @@ pub(crate) fn is_setup(history: &History, position: usize) -> bool {
     history.origin(position) == SETUP as usize
 }
 
-/// The end of a sentence about a value that no operation explains.
+/// A hint to append to messages about a value that no operation wrote.
 pub(crate) const HINT: &str = "; if it was there at the start, say so with --initial";
 
-/// What a system held before the first event. The default is an empty system; [`State`] says what a value means.
+/// The state of a system before the first event. The default is empty. [`State`] defines how each
+/// checker interprets a value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Initial {
     #[serde(default, skip_serializing_if = "Value::is_nil")]
@@ -64,7 +65,7 @@ pub struct Initial {
     keys: BTreeMap<String, Value>,
 }
 
-/// Why an initial state does not fit a checker or a history.
+/// The error for an initial state that does not fit a checker or a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitialError(String);
 
@@ -76,35 +77,37 @@ impl fmt::Display for InitialError {
 impl std::error::Error for InitialError {}
 
 impl Initial {
-    /// The object holds `value`. Where there are keys, every key does, unless `value` is a map from keys to values.
+    /// Creates a state in which the object holds `value`. In a keyed history every key holds it, unless
+    /// `value` is a map from keys to values.
     pub fn of(value: impl Into<Value>) -> Self {
         Initial { value: value.into(), keys: BTreeMap::new() }
     }
 
-    /// The same, except that `key` holds `value`. A key that is not text is written as JSON: `3`, `[1,2]`.
+    /// Overrides the value of `key`. Write keys that are not strings as JSON: `3`, `[1,2]`.
     #[must_use]
     pub fn with_key(mut self, key: &str, value: impl Into<Value>) -> Self {
         self.keys.insert(key.to_owned(), value.into());
         self
     }
 
-    /// Whether it says nothing.
+    /// Returns whether no initial value is set.
     pub fn is_empty(&self) -> bool {
         self.value.is_nil() && self.keys.is_empty()
     }
 
-    /// Whether such a state can have these values, whatever the history is.
+    /// Validates the values against a kind of state, independently of any history.
     ///
     /// # Errors
-    /// A value of the wrong kind, or keys for a single object.
+    /// Fails if a value has the wrong type, or if keys are given for a single object.
     pub fn fits(&self, state: &State) -> Result<(), InitialError> {
         setup::operations(state, self, &[]).map(|_| ())
     }
 
-    /// The history as `checker` must see it. It is unchanged for a checker without a [state](Checker::state).
+    /// Converts `history` into one that starts empty. It is unchanged if the checker has no
+    /// [state](Checker::state).
     ///
     /// # Errors
-    /// The values do not fit the checker or the history.
+    /// Fails if the values do not fit the checker or the history.
     pub fn prepare<'a>(
         &self,
         checker: &'a dyn Checker,
@@ -113,7 +116,7 @@ impl Initial {
         Prepared::new(self, checker, history)
     }
 
-    /// The judgement of a history that began in this state; `unknown` if the state does not fit.
+    /// Checks a history that began in this state. The verdict is `unknown` if the state does not fit.
     pub fn check(&self, checker: &dyn Checker, history: &History, budget: &Budget<'_>) -> CheckResult {
         match self.prepare(checker, history) {
             Ok(prepared) => prepared.restore(prepared.check(budget)),
@@ -121,7 +124,7 @@ impl Initial {
         }
     }
 
-    /// The keys that were given a value and that no operation uses. They are probably misspelled.
+    /// Returns the keys that have an initial value but no operations. They are probably misspelled.
     pub fn unused_keys(&self, state: &State, history: &History) -> Vec<String> {
         let exchanges = setup::exchanges(history);
         let Some(used) = setup::keys(state, &exchanges) else { return Vec::new() };
@@ -132,7 +135,7 @@ impl Initial {
         given.into_keys().collect()
     }
 
-    /// The same for a state that has keys, where a map names them.
+    /// Expands a map value into per-key values.
     fn by_key(&self) -> Initial {
         let Value::Map(entries) = &self.value else { return self.clone() };
         let text = |key: &Value| key.as_str().map_or_else(|| key.to_string(), str::to_owned);

@@ -1,4 +1,4 @@
-//! A history that starts empty, and the way back from its evidence to the recorded history.
+//! Builds the history that starts empty, and maps its evidence back to the recorded history.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -78,12 +78,12 @@ impl<'a> Prepared<'a> {
         Ok(Prepared { history: Cow::Owned(history), state, process, lost: reads.lost, ..unchanged })
     }
 
-    /// The history that starts empty. A counterexample taken from it needs no initial state.
+    /// Returns the history that starts empty. A counterexample taken from it needs no initial state.
     pub fn history(&self) -> &History {
         &self.history
     }
 
-    /// The judgement, with evidence about [`history`](Self::history).
+    /// Runs the checker. The evidence refers to [`history`](Self::history).
     pub fn check(&self, budget: &Budget<'_>) -> CheckResult {
         if !self.lost.is_empty() {
             return CheckResult::invalid(ALGORITHM, self.lost.clone());
@@ -107,12 +107,13 @@ impl<'a> Prepared<'a> {
         result
     }
 
-    /// Where an event stands in the recorded history; `None` for the setup.
+    /// Returns an event's position in the recorded history, or `None` for a setup event.
     pub fn position(&self, position: usize) -> Option<usize> {
         position.checked_sub(self.history.len() - self.recorded.len())
     }
 
-    /// Gives operations their recorded positions. Removes those of the setup, and returns them in words.
+    /// Restores the recorded positions of operations. Removes setup operations and returns their
+    /// descriptions.
     pub fn restore_operations(&self, operations: &mut Vec<QuotedOperation>) -> Vec<String> {
         let mut setup = Vec::new();
         operations.retain_mut(|quoted| {
@@ -131,7 +132,7 @@ impl<'a> Prepared<'a> {
         setup
     }
 
-    /// The same judgement about the recorded history.
+    /// Rewrites a check result so that it refers to the recorded history.
     pub fn restore(&self, mut result: CheckResult) -> CheckResult {
         if self.state.is_none() || !self.lost.is_empty() {
             return result;
@@ -178,7 +179,7 @@ impl<'a> Prepared<'a> {
         }
     }
 
-    /// How sentences about transactions differ from the recorded values.
+    /// Returns a note on how transaction evidence differs from the recorded values.
     fn note(&self) -> Option<&'static str> {
         match self.state.as_ref()? {
             State::TransactionRegisters => Some(" (a read of the initial value is described as null)"),
@@ -187,7 +188,8 @@ impl<'a> Prepared<'a> {
         }
     }
 
-    /// The setup has no events and no process that a reader could look up, and the state was already given.
+    /// Replaces references to setup events and the setup process, which the user cannot look up, and
+    /// adjusts the hint about `--initial`.
     fn restore_text(&self, text: &str) -> String {
         let text = text
             .replace("say so with --initial", "correct the value of --initial")

@@ -1,4 +1,4 @@
-//! Takes the initial state out of what transactions read: an initial value becomes null, and a list loses its
+//! Removes the initial state from transaction reads: an initial value becomes null, and a list loses its
 //! initial elements.
 
 use super::{Initial, InitialError, State};
@@ -19,7 +19,7 @@ pub(super) struct Reads<'h> {
 }
 
 impl Reads<'_> {
-    /// `txn`, a value of the event at `position`, as it would be had the system started empty.
+    /// Rewrites `txn`, from the event at `position`, as if the system had started empty.
     pub(super) fn rewrite(
         &mut self,
         state: &State,
@@ -52,8 +52,8 @@ impl Reads<'_> {
         if !matches!(f.as_str(), Some("r" | ":r")) {
             if !lists && value == *first {
                 return Err(InitialError(format!(
-                    "event {position} writes {} to the key {}, which is also its initial value; transactions \
-                     can only be judged if the values of a key are unique",
+                    "event {position} writes {} to the key {}, which is also its initial value; \
+                     transactions can only be checked if the values of a key are unique",
                     shorten(&value),
                     shorten(&key)
                 )));

@@ -9,7 +9,7 @@ use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
 use crate::value::Value;
 
-/// A long list for each of many keys would otherwise fill the memory.
+/// Bounds memory use when many keys each start with a long list.
 const MAX_OPERATIONS: usize = 5_000_000;
 
 /// A setup operation.
@@ -18,7 +18,7 @@ pub(super) struct Setup {
     pub(super) request: Value,
     pub(super) answer: Value,
     pub(super) outcome: EventType,
-    /// The client that must have done it, where that matters.
+    /// The process that must perform the operation, if that matters.
     pub(super) process: Option<Process>,
 }
 
@@ -32,7 +32,7 @@ impl Setup {
     }
 }
 
-/// A recorded operation; the answer is nil without an `ok`.
+/// A recorded request and its answer. The answer is nil unless the operation succeeded.
 #[derive(Clone, Copy)]
 pub(super) struct Exchange<'h> {
     f: &'h str,
@@ -69,7 +69,7 @@ fn all_keyed(exchanges: &[Exchange<'_>]) -> bool {
     exchanges.iter().all(|exchange| exchange.request.as_pair().is_some())
 }
 
-/// The setup of the keys that `exchanges` use. The values of all keys are validated.
+/// Returns the setup operations for the keys that `exchanges` use, and validates the values of all keys.
 pub(super) fn operations(
     state: &State,
     initial: &Initial,
@@ -189,7 +189,7 @@ fn per_key(
     Ok(all)
 }
 
-/// A read of all balances. The bank takes an integer and its text for the same account.
+/// Returns a setup read of all balances. The bank treats `1` and `"1"` as the same account.
 fn accounts(
     initial: &Initial,
     keys: &[ValueRef<'_>],
@@ -232,7 +232,7 @@ fn step_keys(steps: ValueRef<'_>) -> impl Iterator<Item = ValueRef<'_>> {
     items(steps).filter_map(|step| items(step).nth(1))
 }
 
-/// The keys that the operations use, in the order of their first use; `None` for a state without keys.
+/// Returns the keys that the operations use, in order of first use, or `None` for a state without keys.
 pub(super) fn keys<'h>(state: &State, exchanges: &[Exchange<'h>]) -> Option<Vec<ValueRef<'h>>> {
     let of_one: fn(&Exchange<'h>, &mut Vec<ValueRef<'h>>) = match state {
         State::Registers if !all_keyed(exchanges) => return None,

@@ -1,16 +1,17 @@
 //! The kinds of state that checkers have.
 
-/// What a checker's system holds, and so what an [initial value](super::Initial) means. Null always means empty.
+/// The kind of state that a checker models, which determines the meaning of an [initial
+/// value](super::Initial). Null always means empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum State {
-    /// Any value, as `write` sets it.
+    /// Any value, set by `write`.
     Register,
     /// One register, or one per key if every value of the history is `[key, value]`.
     Registers,
-    /// An integer, as `add` changes it.
+    /// An integer, changed by `add`.
     Counter,
-    /// A list of elements, in the order in which the function of this name would have added them.
+    /// A list of elements, added in order by the named function.
     Elements(&'static str),
     /// A list of the ids that `generate` has returned.
     Ids,
@@ -18,7 +19,7 @@ pub enum State {
     Mutex,
     /// `"free"`, or the number of the process that holds it.
     OwnedMutex,
-    /// How many of this many permits are taken.
+    /// The number of permits taken. The field is the total number of permits.
     Semaphore(u32),
     /// The last fencing token, or `{"held": token}`.
     FencedLock,
@@ -41,13 +42,14 @@ pub enum State {
 }
 
 impl State {
-    /// One such state per key.
+    /// Returns a state that holds one instance of `self` per key.
     #[must_use]
     pub fn per_key(self) -> Self {
         State::PerKey(Box::new(self))
     }
 
-    /// That of a built-in model. Other models choose their own [initial state](crate::model::Model::initial).
+    /// Returns the state of a built-in model. Other models define their own [initial
+    /// state](crate::model::Model::initial).
     pub(crate) fn of_model(name: &str) -> Option<Self> {
         if let Some(inner) = name.strip_prefix("per-key-") {
             return Self::of_model(inner).map(Self::per_key);
@@ -69,7 +71,7 @@ impl State {
         })
     }
 
-    /// The state of one object.
+    /// Returns the state of a single object, without `PerKey` wrappers.
     pub(super) fn innermost(&self) -> &State {
         match self {
             State::PerKey(inner) => inner.innermost(),

@@ -1,8 +1,9 @@
-//! G2 with predicates: of two inserts, each of which found nothing that matches, at most one commits.
+//! Detects G2 with predicates: of two inserts that each require that no matching row exists, at most one
+//! may commit.
 //!
-//! After Jepsen's `tests/adya` (Adya, Weak consistency, 1999, §3.2.3). The operation is `insert`
-//! with the value `[key, [a, b]]`, of which one id is nil. Its transaction inserts the row only if a
-//! predicate over the key finds none; if two are acknowledged for a key, both missed the other.
+//! Based on Jepsen's `tests/adya` (Adya, Weak consistency, 1999, §3.2.3). The operation is `insert` with
+//! the value `[key, [a, b]]`, where one of the two ids is nil. It inserts a row only if a predicate read
+//! finds no row for the key. If two inserts of a key are acknowledged, neither saw the other.
 
 use super::findings::{Findings, shorten, valid_unless};
 use super::shape::{NONE, Numbering, Pace, Undecided, or_unknown, shape_error, validate_operations};
@@ -15,7 +16,7 @@ use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "adya-g2";
 
-/// Judges inserts that are guarded by a predicate.
+/// Checks that at most one conditional insert per key succeeds.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AdyaG2;
 
@@ -71,7 +72,8 @@ impl AdyaG2 {
             let first = known.first as usize;
             findings.add("g2", &[first, operation.call], || {
                 format!(
-                    "two inserts for the key {} were acknowledged, begun at events {} and {}, though each inserts only if there is none",
+                    "two inserts for key {} were acknowledged (invoked at events {} and {}), but each \
+                     requires that the key does not exist",
                     shorten(&key),
                     history.origin(first),
                     history.origin(operation.call)
@@ -86,7 +88,7 @@ impl AdyaG2 {
         ];
         let contested = count(|key| key.attempts > 1 && key.commits > 0);
         let result = findings.conclude(ALGORITHM, || {
-            let reason = "no key was inserted twice with an acknowledgement; nothing was at stake";
+            let reason = "no acknowledged insert competed with another insert of the same key";
             valid_unless(ALGORITHM, (contested == 0).then(|| reason.to_owned()))
         });
         Ok(counts.into_iter().fold(result, |result, (name, n)| result.with(name, n)))

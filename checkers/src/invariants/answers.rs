@@ -1,4 +1,4 @@
-//! What the answers of each promise's operations must have in common with their requests.
+//! Checks that an answer matches its request, with one rule for each invariant checker.
 
 use std::collections::HashSet;
 
@@ -9,10 +9,10 @@ use crate::encoding::ValueRef;
 
 type Compared = Result<(), Mismatch>;
 
-/// Functions that return state: an answer without the key does not say whose state it is.
+/// Functions that return state. Their answers must include the key, or the state is ambiguous.
 const READS: [&str; 4] = ["read", "read-init", "final-read", "dequeue"];
 
-/// Refuses an answer that is not what `needed` describes.
+/// Rejects the answer unless it `fits`. `needed` describes the expected shape.
 #[inline]
 fn shaped(fits: bool, needed: &str, f: &str, answer: ValueRef<'_>) -> Compared {
     if fits { Ok(()) } else { Err(shape_error(needed, f, answer)) }
@@ -28,17 +28,17 @@ fn keeps(kept: bool, rule: &str, f: &str, request: ValueRef<'_>, answer: ValueRe
     if kept { Ok(()) } else { Err(Mismatch::breaks(rule, f, request, answer)) }
 }
 
-/// Two parts are equal, unless one of them is absent.
+/// Returns whether two parts are equal, or either is absent or nil.
 fn agree(one: Option<ValueRef<'_>>, other: Option<ValueRef<'_>>) -> bool {
     one.zip(other).is_none_or(|(one, other)| one.is_nil() || other.is_nil() || one == other)
 }
 
-/// A number by itself, or a field of a map.
+/// Returns `value` if it is an integer, and otherwise its field `name`.
 fn number_or_field<'h>(value: ValueRef<'h>, name: &str) -> Option<ValueRef<'h>> {
     if value.as_int().is_some() { Some(value) } else { field(value, name) }
 }
 
-/// The answer without its key, which must be that of the request.
+/// Strips the key from an answer. Fails if it differs from the request's key.
 #[inline]
 pub(super) fn without_key<'h>(
     f: &str,
@@ -60,7 +60,7 @@ pub(super) fn collection(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -
         "read" | "drain" => shaped(answer.as_list().is_some(), "a list of elements", f, answer),
         "dequeue" => Ok(()),
         _ if answer == request => Ok(()),
-        // As in the model `set`, an add may say whether the element was new.
+        // As in the `set` model, an add may return whether the element was new.
         "add" if answer.paired_with(request).unwrap_or(answer).as_bool().is_some() => Ok(()),
         _ => repeated(f, request, answer),
     }
@@ -92,7 +92,7 @@ pub(super) fn bank(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Comp
     }
     let same = |name: &&str| {
         field(request, name).zip(field(answer, name)).is_none_or(|(asked, answered)| {
-            // Some clients put the balances behind the account.
+            // Some clients return `[account, balances…]` instead of the account.
             let first = answered.as_list().and_then(|mut parts| parts.next());
             Key::of(asked) == Key::of(answered) || first == Some(asked)
         })

@@ -1,23 +1,23 @@
-//! Atomic commit: all participants of a transaction decide the same, and what is decided stays.
+//! Checks atomic commit: all participants of a transaction reach the same decision and never change it.
 //!
-//! The properties AC1 to AC3 of atomic commitment (Bernstein, Hadzilacos, Goodman: Concurrency control
-//! and recovery, 1987, §7.3). Operations:
+//! These are properties AC1 to AC3 of atomic commitment (Bernstein, Hadzilacos, Goodman: Concurrency
+//! control and recovery, 1987, §7.3).
 //!
 //! | operation | value | meaning |
 //! |---|---|---|
-//! | `commit` | id, or `{"txn": id, …}` | a client asks for it: `ok` is committed, `fail` aborted |
-//! | `vote` | `{"txn": id, "participant": p, "vote": "yes" or "no"}` | `ok`: the participant voted so |
-//! | `outcome` | answered with `{"txn": id, "participant": p, "outcome": o}` or a list of them | what a participant says: `committed`, `aborted`, or anything else for undecided |
+//! | `commit` | id, or `{"txn": id, …}` | a client requests a commit: `ok` means committed, `fail` aborted |
+//! | `vote` | `{"txn": id, "participant": p, "vote": "yes" or "no"}` | `ok`: the participant cast this vote |
+//! | `outcome` | returns `{"txn": id, "participant": p, "outcome": o}` or a list of them | a participant's decision: `committed`, `aborted`, or anything else for undecided |
 //!
-//! Without `participant` it is the event's node.
+//! `participant` defaults to the event's node.
 //!
-//! | problem | meaning |
+//! | anomaly | meaning |
 //! |---|---|
 //! | `split-decision` | one participant committed and another one aborted (AC1) |
-//! | `decision-changed` | one participant said both (AC2) |
-//! | `committed-despite-no` | it was committed although a participant had voted no (AC3) |
-//! | `acknowledged-but-aborted` | the client was told that it is committed, and a participant aborted |
-//! | `rejected-but-committed` | every client that asked was told that it is aborted, and a participant committed |
+//! | `decision-changed` | one participant reported both decisions (AC2) |
+//! | `committed-despite-no` | the transaction committed although a participant voted no (AC3) |
+//! | `acknowledged-but-aborted` | a commit request succeeded, but a participant aborted |
+//! | `refused-but-committed` | every commit request failed, but a participant committed |
 
 use std::collections::HashMap;
 
@@ -33,19 +33,19 @@ use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "atomic-commit";
 
-/// Judges decisions of distributed transactions.
+/// Checks the commit decisions of distributed transactions.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AtomicCommit;
 
-/// What is known of a transaction: operations by invocation.
+/// The observations of one transaction. Operations are identified by their invocation's position.
 #[derive(Clone, Default)]
 struct Txn {
     acknowledged: Option<usize>,
     rejected: Option<usize>,
-    /// A client asked for it that was not refused.
+    /// Whether any commit request did not fail.
     may_have_committed: bool,
     voted_no: Option<(usize, String)>,
-    /// The first who committed, and the first who aborted.
+    /// The first participant that committed. `aborted` is the first that aborted.
     committed: Option<(usize, String)>,
     aborted: Option<(usize, String)>,
     answers: usize,
@@ -76,7 +76,7 @@ impl AtomicCommit {
         let mut pace = Pace::new(budget);
         let mut numbering = Numbering::of(history);
         let mut txns: Vec<Txn> = Vec::new();
-        // The first decision that a participant told of a transaction.
+        // The first decision that each participant reported for each transaction.
         let mut first: HashMap<(usize, String), (bool, usize), FastHash> = HashMap::default();
         let mut findings = Findings::new(history);
         for operation in history.operations() {
@@ -148,7 +148,8 @@ impl AtomicCommit {
                             let name = |committed| if committed { "committed" } else { "aborted" };
                             findings.add("decision-changed", &[earlier, call], || {
                                 format!(
-                                    "{who} said that the transaction {} is {} when asked at event {}, and that it is {} when asked at event {}",
+                                    "{who} reported transaction {} as {} at event {}, but as {} at \
+                                     event {}",
                                     shorten(&id),
                                     name(before),
                                     history.origin(earlier),
@@ -168,31 +169,37 @@ impl AtomicCommit {
                 (&txn.committed, &txn.aborted, txn.changed)
             {
                 findings.add("split-decision", &[*commit, *abort], || {
-                    format!("the transaction {} is committed by {one} and aborted by {other}", id())
+                    format!("transaction {} was committed by {one} and aborted by {other}", id())
                 });
             }
             let committed = txn.committed.as_ref().map(|(call, _)| *call).or(txn.acknowledged);
             if let (Some(commit), Some((vote, who))) = (committed, &txn.voted_no) {
                 findings.add("committed-despite-no", &[*vote, commit], || {
-                    format!("the transaction {} is committed although {who} voted no", id())
+                    format!("transaction {} committed although {who} voted no", id())
                 });
             }
             if let (Some(earlier), Some((abort, who))) = (txn.acknowledged, &txn.aborted) {
                 findings.add("acknowledged-but-aborted", &[earlier, *abort], || {
-                    format!("the client of the transaction {} was told that it is committed, but {who} aborted it", id())
+                    format!(
+                        "transaction {} was reported to its client as committed, but {who} aborted it",
+                        id()
+                    )
                 });
             }
             if let (Some(earlier), Some((commit, who))) =
                 (txn.rejected.filter(|_| !txn.may_have_committed), &txn.committed)
             {
                 findings.add("refused-but-committed", &[earlier, *commit], || {
-                    format!("the client of the transaction {} was told that it is aborted, but {who} committed it", id())
+                    format!(
+                        "transaction {} was reported to its client as aborted, but {who} committed it",
+                        id()
+                    )
                 });
             }
         }
         let answers: usize = txns.iter().map(|txn| txn.answers).sum();
         let result = findings.conclude(ALGORITHM, || {
-            valid_unless(ALGORITHM, (answers == 0).then(|| "no participant told a decision".to_owned()))
+            valid_unless(ALGORITHM, (answers == 0).then(|| "no participant reported a decision".to_owned()))
         });
         Ok(result.with("transaction_count", txns.len()).with("outcome_count", answers))
     }

@@ -1,27 +1,26 @@
-//! A bank: money moves between accounts, and no read sees it made, lost or half moved.
+//! Checks a bank: no read may see money created, lost or partly transferred.
 //!
-//! After Jepsen's `tests/bank`. Operations are `transfer {from, to, amount}` and `read`, answered
-//! with a map from accounts to balances (or a list of pairs, or of the balances of the accounts
-//! 0, 1, 2 and so on). In JSON the accounts are text where
-//! the transfers have integers; text that is an integer's is that integer.
+//! Based on Jepsen's `tests/bank`. The operations are `transfer {from, to, amount}` and `read`. A read
+//! returns a map from accounts to balances, a list of pairs, or a list of the balances of accounts 0, 1,
+//! 2 and so on. JSON object keys are strings, so `"1"` and `1` name the same account.
 //!
-//! | problem | a read |
+//! | anomaly | a read contains |
 //! |---|---|
-//! | `unexpected-key` | has an account that does not exist |
-//! | `nil-balance` | has an account without a balance |
-//! | `wrong-total` | has balances whose sum is not the total |
-//! | `negative-value` | has a balance below zero, unless that is allowed |
-//! | `unexplained-balance` | has a balance above what all transfers into the account that were begun so far can make, or below what all out of it can |
+//! | `unexpected-key` | an account that does not exist |
+//! | `nil-balance` | an account without a balance |
+//! | `wrong-total` | balances that do not sum to the total |
+//! | `negative-value` | a negative balance, unless those are allowed |
+//! | `unexplained-balance` | a balance outside the range that the transfers invoked so far can produce |
 //!
-//! As in Jepsen a read counts once, by the first that applies; the last is ours. It needs initial
-//! balances, which a read gives that was answered before any transfer began, and it holds under
-//! snapshot isolation too, which may show an old state: of a balance only those transfers are
-//! demanded that may have happened, never those that must.
+//! As in Jepsen, only the first matching anomaly is reported for each read. Jepsen does not have
+//! `unexplained-balance`. That check takes the initial balances from a read that completed before the
+//! first transfer began. It never requires a transfer to be visible, so it also holds under snapshot
+//! isolation, which may return an old state.
 //!
-//! What is not given is inferred. The **total** is the one that most reads have, the first of them
-//! if several are as frequent: reads with different totals are wrong whichever is right, so the
-//! verdict does not depend on it, only which reads are named. The **accounts** are those of the
-//! read that was answered first, and all that a transfer names: no other can come to be.
+//! Missing parameters are inferred. The **total** is the most frequent sum among the reads, or the
+//! earliest of those on a tie. Different sums are a violation whichever is correct, so this choice only
+//! affects which reads are reported. The **accounts** are those in the first completed read, plus those
+//! named by a transfer.
 
 use std::collections::HashMap;
 
@@ -40,7 +39,7 @@ use crate::verdict::CheckResult;
 const ALGORITHM: &str = "bank";
 const FUNCTIONS: &[&str] = &["read", "transfer"];
 
-/// Judges a bank.
+/// Checks that transfers between accounts preserve the total balance.
 #[derive(Clone, Debug, Default)]
 pub struct Bank {
     /// The accounts; inferred if absent.
@@ -53,7 +52,7 @@ pub struct Bank {
 
 type Table<'h, V> = HashMap<Key<'h>, V, FastHash>;
 
-/// An answered read.
+/// A successful read.
 struct Read<'h> {
     call: usize,
     ret: usize,
@@ -90,7 +89,7 @@ impl Checker for Bank {
     }
 }
 
-/// The two accounts and the amount of the transfer invoked at `call`.
+/// Returns the source, the destination and the amount of the transfer invoked at `call`.
 fn transfer(history: &History, call: usize) -> Result<(Key<'_>, Key<'_>, i64), DecodeError> {
     let value = history.event(call).value;
     let part = |name| field(value, name);
@@ -130,7 +129,7 @@ impl Bank {
         validate_operations(self, history, "a bank", FUNCTIONS)?;
         let mut pace = Pace::new(budget);
         let mut reads = Vec::new();
-        // Transfers that did not certainly fail, in the order of their beginnings.
+        // Transfers that may have taken effect, in invocation order.
         let mut transfers = Vec::new();
         let mut acknowledged = 0_usize;
         for operation in history.operations() {
@@ -138,8 +137,8 @@ impl Bank {
                 ("read", OpStatus::Ok, Some(ret)) => {
                     let read = take_read(history, operation.call, ret)?;
                     pace.did(read.balances.len() + 1)?;
-                    // The balances are read again when it is their turn, or they would take more
-                    // memory than the history.
+                    // The balances are decoded again later. Keeping them would take more memory than the
+                    // history.
                     let complete = read.balances.iter().all(|(_, balance)| balance.is_some());
                     reads.push((ret, operation.call, complete.then_some(read.total)));
                 }
@@ -150,7 +149,7 @@ impl Bank {
                 _ => {}
             }
         }
-        // In the order of answers, in which the reads learn of transfers.
+        // Sort by completion, which determines the transfers that each read may see.
         reads.sort_unstable();
         let first = reads.first().map(|(ret, call, _)| take_read(history, *call, *ret)).transpose()?;
         let setup = first.as_ref().filter(|read| is_setup(history, read.call));
@@ -162,7 +161,7 @@ impl Bank {
             ));
         }
         let total = given_total.or_else(|| most_frequent_total(reads.iter().map(|(.., total)| *total)));
-        // As on a tape, so that they can be compared.
+        // Encode the given accounts so that they can be compared with those in the history.
         let mut encoded = Vec::new();
         for account in self.accounts.iter().flatten() {
             let mut bytes = Vec::new();
@@ -214,7 +213,7 @@ impl Bank {
         }
         let result = findings.conclude(ALGORITHM, || {
             let reason = (reads.len() == usize::from(setup.is_some()))
-                .then_some("no read was answered with ok; nobody looked at the balances");
+                .then_some("no read succeeded, so the balances were never observed");
             valid_unless(ALGORITHM, reason.map(str::to_owned))
         });
         let total = total.and_then(|total| i64::try_from(total).ok());
@@ -222,7 +221,7 @@ impl Bank {
         Ok(result.with("account_count", accounts.len()).with("total", total))
     }
 
-    /// The first rule that the read breaks.
+    /// Reports the first rule that `read` violates.
     fn check_read(
         &self,
         history: &History,
@@ -235,16 +234,26 @@ impl Bank {
         let calls = [read.call];
         if let Some((key, _)) = read.balances.iter().find(|(key, _)| !accounts.contains_key(key)) {
             findings.add("unexpected-key", &calls, || {
-                format!("the read answered at event {at} has the account {key}, which does not exist")
+                format!("the read completed at event {at} contains account {key}, which does not exist")
             });
         } else if let Some((key, _)) = read.balances.iter().find(|(_, balance)| balance.is_none()) {
             findings.add("nil-balance", &calls, || {
-                format!("the read answered at event {at} has no balance for the account {key}")
+                format!("the read completed at event {at} has no balance for account {key}")
             });
         } else if let Some(total) = total.filter(|total| *total != read.total) {
             findings.add("wrong-total", &calls, || {
-                let (sum, inferred) = (read.total, if self.total.is_none() && !is_setup(history, 0) { ", as in most reads" } else { "" });
-                format!("the balances in the read answered at event {at} make {sum}, but there are {total} in all{inferred}")
+                let (sum, inferred) = (
+                    read.total,
+                    if self.total.is_none() && !is_setup(history, 0) {
+                        " (the total of most reads)"
+                    } else {
+                        ""
+                    },
+                );
+                format!(
+                    "the balances in the read completed at event {at} sum to {sum} instead of \
+                     {total}{inferred}"
+                )
             });
         } else if let Some((key, balance)) = read
             .balances
@@ -253,7 +262,10 @@ impl Bank {
         {
             findings.add("negative-value", &calls, || {
                 let balance = balance.unwrap_or_default();
-                format!("the read answered at event {at} has the balance {balance} for the account {key}")
+                format!(
+                    "the read completed at event {at} shows a negative balance of {balance} for \
+                     account {key}"
+                )
             });
         } else if let Some((key, balance, range)) = read.balances.iter().find_map(|(key, balance)| {
             let balance = i128::from((*balance)?);
@@ -264,7 +276,10 @@ impl Bank {
         }) {
             findings.add("unexplained-balance", &calls, || {
                 let (least, most) = (range.start(), range.end());
-                format!("the read answered at event {at} has {balance} for the account {key}, but the transfers begun so far can make it {least} to {most}")
+                format!(
+                    "the read completed at event {at} shows a balance of {balance} for account {key}, \
+                     but the transfers invoked so far only allow {least} to {most}"
+                )
             });
         }
     }
@@ -273,12 +288,13 @@ impl Bank {
 #[derive(Clone, Copy, Default)]
 struct Account {
     initial: Option<i128>,
-    /// At most so much came in and went out.
+    /// Upper bounds on the amounts transferred in and out.
     most_in: i128,
     most_out: i128,
 }
 
-/// The first of the totals that most reads have. A read without some balance has none.
+/// Returns the most frequent total, or the earliest on a tie. Reads with a missing balance have no
+/// total.
 fn most_frequent_total(totals: impl Iterator<Item = Option<i128>>) -> Option<i128> {
     let mut counts: HashMap<i128, (usize, usize), FastHash> = HashMap::default();
     for (index, total) in totals.enumerate() {

@@ -1,18 +1,18 @@
-//! A register in a fixed causal order of five operations: read-init, write 1, read, write 2, read.
+//! Checks a register against a fixed causal order: read-init, write 1, read, write 2, read.
 //!
-//! After Jepsen's `tests/causal`, one history per key (lift it with `per-key-causal`). Each
-//! operation may carry `position`, a token of where it stands, and `link`, the position that its
-//! client had seen before it (`init` for the first): both are fields of the completion.
+//! Based on Jepsen's `tests/causal`. Use `per-key-causal` for a history with several keys. A completion
+//! may have two extra fields: `position`, a token for its place in the causal order, and `link`, the
+//! position that its client saw last (`init` for the first operation).
 //!
-//! | problem | meaning |
+//! | anomaly | meaning |
 //! |---|---|
-//! | `broken-link` | an operation was linked to another position than the one before it |
-//! | `unexpected-write` | a write of another value than the next one: the client broke the order |
-//! | `wrong-initial-value` | the first read-init has not 0 |
-//! | `wrong-value` | a read has neither nil nor the value that must be there |
+//! | `broken-link` | an operation's link is not the position of the previous operation |
+//! | `unexpected-write` | the client wrote a value out of sequence |
+//! | `wrong-initial-value` | the first read-init did not return 0 |
+//! | `wrong-value` | a read returned neither nil nor the expected value |
 //!
-//! Jepsen drops unanswered operations, and so calls a read of an unanswered write wrong; here such
-//! a write may show, once, at any later time.
+//! Jepsen drops indeterminate operations, so it rejects a read of an indeterminate write. Here such a
+//! write may take effect once, at any later time.
 
 use std::collections::HashSet;
 
@@ -30,7 +30,7 @@ use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "causal";
 
-/// Judges a causal register.
+/// Checks that the reads and writes of a register follow their causal order.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Causal;
 
@@ -52,7 +52,7 @@ impl Checker for Causal {
     }
 }
 
-/// A field that Jepsen's causal clients add to an event.
+/// Returns a field that Jepsen's causal clients add to an event.
 fn extra(event: EventRef<'_>, name: &str) -> Value {
     event.extra.and_then(|extra| extra.other.get(name)).cloned().unwrap_or_default()
 }
@@ -61,7 +61,7 @@ impl Causal {
     fn try_check(&self, history: &History) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         require_invocations(history)?;
-        // Answers in their order, and unanswered writes from when they were begun.
+        // Successful operations are ordered by completion, indeterminate writes by invocation.
         let mut steps: Vec<(usize, usize, bool)> = Vec::new();
         for operation in history.operations() {
             match (operation.status(), operation.ret()) {
@@ -75,7 +75,7 @@ impl Causal {
         steps.sort_unstable();
         let mut findings = Findings::new(history);
         let (mut value, mut counter) = (0_i64, 0_i64);
-        // Unanswered writes that have not shown yet, and how many there were.
+        // Indeterminate writes that no read has seen yet.
         let mut maybe: HashSet<i64, FastHash> = HashSet::default();
         let mut unanswered = 0_i64;
         let mut before: Option<usize> = None;
@@ -96,19 +96,23 @@ impl Causal {
             let initial = link.as_str().is_some_and(|link| link.trim_start_matches(':') == "init");
             if !initial && link != last_position {
                 findings.add("broken-link", &calls, || {
-                    format!("the operation answered at event {origin} is linked to position {link}, but the one before it stands at {last_position}")
+                    format!(
+                        "the operation completed at event {origin} links to position {link}, but the \
+                         previous operation has position {last_position}"
+                    )
                 });
             }
             last_position = extra(event, "position");
             before = Some(call);
             if event.f == "write" {
                 let written = number.as_int().ok_or_else(|| shape_error(history, at, "an integer"))?;
-                // A client that got no answer may go on with the next number.
+                // After an indeterminate write, the client may continue with the next number.
                 if !(counter.saturating_add(1)..=counter.saturating_add(1 + unanswered)).contains(&written) {
                     let expected = counter.saturating_add(1);
                     findings.add("unexpected-write", &calls, || {
                         format!(
-                            "the write answered at event {origin} writes {written}, but {expected} is next"
+                            "the write completed at event {origin} wrote {written}, but the next value \
+                             is {expected}"
                         )
                     });
                 }
@@ -129,18 +133,19 @@ impl Causal {
             let shown = shorten(&seen);
             if is_first {
                 findings.add("wrong-initial-value", &calls, || {
-                    format!("the first read, answered at event {origin}, has {shown}, not 0")
+                    format!("the first read, completed at event {origin}, returned {shown} instead of 0")
                 });
             } else {
                 findings.add("wrong-value", &calls, || {
                     format!(
-                        "the read answered at event {origin} has {shown}, but {value} is what came before it"
+                        "the read completed at event {origin} returned {shown} instead of the latest \
+                         value {value}"
                     )
                 });
             }
         }
         let result = findings.conclude(ALGORITHM, || {
-            valid_unless(ALGORITHM, (reads == 0).then(|| "no read was answered with ok".to_owned()))
+            valid_unless(ALGORITHM, (reads == 0).then(|| "no read succeeded".to_owned()))
         });
         Ok(result.with("read_count", reads).with("last_value", value))
     }

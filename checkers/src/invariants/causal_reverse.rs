@@ -1,21 +1,22 @@
-//! Causal reverse: a write is seen without another one that had ended before it began.
+//! Detects causal reverse: a read sees a write, but misses another that completed before that write
+//! began.
 //!
-//! After Jepsen's `tests/causal-reverse` and CockroachDB's `comments`, which are one check: strict
-//! serializability forbids it, serializability alone does not. Operations are `write x`, each x once, and `read`,
-//! answered with all that was written so far.
+//! Based on Jepsen's `tests/causal-reverse` and CockroachDB's `comments`, which are the same check.
+//! Strict serializability forbids this anomaly; serializability allows it. The operations are `write x`,
+//! with unique values, and `read`, which returns all values written so far.
 //!
-//! What a read that sees x must see is what was acknowledged before the write of x began. Of all
-//! the writes that a read sees, the one that began last demands the most, and the demands of the
-//! others are parts of its own. So a read is right if it has as many of the first n acknowledged
-//! writes as there are: O(n log n) for all writes, then linear in the size of the reads, where
-//! Jepsen builds a set for each write.
+//! A read that sees x must see every write acknowledged before the write of x began. These required sets
+//! are prefixes of the acknowledgement order, so only the visible write that began last matters. If it
+//! requires the first n writes, it is enough to count how many of those the read contains. This takes
+//! O(n log n) to sort the writes, then time linear in the size of the reads. Jepsen builds a set for
+//! each write.
 //!
-//! | problem | meaning |
+//! | anomaly | meaning |
 //! |---|---|
-//! | `causal-reverse` | a read sees a write, and not one that was acknowledged before that began |
+//! | `causal-reverse` | a read sees a write, but misses one acknowledged before that write began |
 //! | `aborted-read` | a read sees a write that failed |
 //!
-//! Elements that nobody wrote are counted and break nothing: the table may not have been empty.
+//! Elements that no client wrote are counted but allowed, because the table may not have started empty.
 
 use std::collections::HashSet;
 
@@ -32,16 +33,16 @@ use crate::initial::State;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
-/// Judges the order in which writes become visible.
+/// Checks that writes become visible in real-time order.
 #[derive(Clone, Copy, Debug)]
 pub struct CausalReverse {
     name: &'static str,
 }
 
 impl CausalReverse {
-    /// Under Jepsen's name.
+    /// The checker named `causal-reverse`, as in Jepsen.
     pub const CAUSAL_REVERSE: CausalReverse = CausalReverse { name: "causal-reverse" };
-    /// Under the name that CockroachDB's test and elle-cli give it.
+    /// The checker named `comments`, as in CockroachDB's test and elle-cli.
     pub const COMMENTS: CausalReverse = CausalReverse { name: "comments" };
 }
 
@@ -53,13 +54,13 @@ impl Default for CausalReverse {
 
 #[derive(Clone, Copy)]
 struct Write {
-    /// The first write of the value that did not fail, and the first that did.
+    /// The first write of the value that did not fail. `failed` is the first that did.
     call: u32,
     failed: u32,
-    /// Its answer, and its place among the answers.
+    /// The position of its acknowledgement. `rank` is its index among all acknowledgements.
     ret: u32,
     rank: u32,
-    /// The last read in which it was met, by number.
+    /// The index of the last read that contained the value.
     last_read: u32,
 }
 
@@ -101,8 +102,8 @@ impl CausalReverse {
             match (operation.status(), operation.ret()) {
                 (OpStatus::Fail, _) => write.failed = write.failed.min(call),
                 (status, ret) => {
-                    // Of several writes of one value the first to begin demands the least, and
-                    // the first to be answered is the first that can be demanded.
+                    // If a value is written several times, the earliest invocation gives the weakest
+                    // requirement, and the value can be required from the earliest acknowledgement on.
                     write.call = write.call.min(call);
                     if let (OpStatus::Ok, Some(ret)) = (status, ret) {
                         write.ret = write.ret.min(ret as u32);
@@ -110,7 +111,7 @@ impl CausalReverse {
                 }
             }
         }
-        // Acknowledged writes in the order of their answers.
+        // Acknowledged writes in completion order.
         let mut answered: Vec<u32> =
             (0..writes.len() as u32).filter(|number| writes[*number as usize].ret != NONE).collect();
         answered.sort_unstable_by_key(|number| writes[*number as usize].ret);
@@ -149,7 +150,7 @@ impl CausalReverse {
                 }
                 seen.push(number);
             }
-            // The write that began last demands all that was answered before it began.
+            // The visible write that began last requires every write acknowledged before it began.
             let Some(last) = seen.iter().copied().max_by_key(|number| writes[*number].call) else { continue };
             let required = answers.partition_point(|answer| *answer < writes[last].call);
             constrained_reads += usize::from(required > 0);
@@ -158,7 +159,7 @@ impl CausalReverse {
                 continue;
             }
             let missing = required - have;
-            // Looking for the missing one costs as much as there are writes: only for what is told.
+            // Finding the missing write takes linear time, so do it only for reported findings.
             let reported = findings.count("causal-reverse") < super::findings::MAX_REPORTED;
             let absent = |number: &&u32| reported && writes[**number as usize].last_read != read_index;
             let first = answered[..required].iter().find(absent).copied().unwrap_or(answered[0]) as usize;
@@ -170,9 +171,14 @@ impl CausalReverse {
                 &about,
                 || {
                     let at = |position: u32| history.origin(position as usize);
-                    let more = if missing > 1 { format!(" ({missing} are missing so)") } else { String::new() };
+                    let more = if missing > 1 {
+                        format!(" ({missing} such writes are missing)")
+                    } else {
+                        String::new()
+                    };
                     format!(
-                        "the read at event {} sees {}, whose write began at event {}, but not {}, whose write was answered at event {}{more}",
+                        "the read at event {} sees {}, whose write began at event {}, but not {}, whose \
+                         write completed at event {}{more}",
                         history.origin(call),
                         shorten(&about[0]),
                         at(later.call),
@@ -184,9 +190,9 @@ impl CausalReverse {
         }
         let result = findings.conclude(self.name, || {
             let reason = if reads == 0 {
-                Some("no read was answered with ok")
+                Some("no read succeeded")
             } else if constrained_reads == 0 {
-                Some("no read saw a write that began after another one had been answered")
+                Some("no read saw a write that began after another write had completed")
             } else {
                 None
             };

@@ -1,4 +1,4 @@
-//! Several checkers of one history, as one.
+//! Combines several checkers into one.
 
 use std::collections::BTreeMap;
 
@@ -11,11 +11,11 @@ use crate::model::DecodeError;
 use crate::value::to_value;
 use crate::verdict::{CheckResult, Verdict};
 
-/// Checkers whose judgements are told together: the worst verdict wins, `invalid` over `unknown`
-/// over `valid`. Without parts it is `unknown`.
+/// Runs several checkers on one history and reports the worst verdict: `invalid`, then `unknown`, then
+/// `valid`. An empty composition reports `unknown`.
 ///
-/// The judgement of each part stands in the details under its name; the evidence is that of all
-/// that found some, in their order.
+/// The details contain each checker's result under its name. The evidence of all checkers is
+/// concatenated in order.
 #[derive(Default)]
 pub struct Composition {
     name: String,
@@ -23,20 +23,19 @@ pub struct Composition {
 }
 
 impl Composition {
-    /// A composition of nothing so far.
+    /// Creates an empty composition.
     pub fn new(name: impl Into<String>) -> Self {
         Composition { name: name.into(), parts: Vec::new() }
     }
 
-    /// The same with one more checker, under its own name.
+    /// Adds a checker under its own name.
     #[must_use]
     pub fn with(self, checker: impl Checker + 'static) -> Self {
         let name = checker.name().to_owned();
         self.with_named(name, Box::new(checker))
     }
 
-    /// The same with one more checker under this name. A name that is there already gets a number,
-    /// so that no judgement hides another.
+    /// Adds a checker under `name`. A duplicate name gets a numeric suffix, so that no result is hidden.
     #[must_use]
     pub fn with_named(mut self, name: impl Into<String>, checker: Box<dyn Checker>) -> Self {
         let name = name.into();
@@ -49,7 +48,7 @@ impl Composition {
         self
     }
 
-    /// The judgements of all parts, in their order.
+    /// Runs each checker and returns the named results in order.
     pub fn results(&self, history: &History, budget: &Budget<'_>) -> Vec<(String, CheckResult)> {
         let check_part = |(name, checker): &(String, Box<dyn Checker>)| {
             (name.clone(), check_guarded(checker.as_ref(), history, budget))
@@ -80,7 +79,7 @@ impl Checker for Composition {
         const ALGORITHM: &str = "composition";
         let all = self.results(history, budget);
         let Some((name, worst)) = all.iter().rev().max_by_key(|(_, result)| result.verdict) else {
-            return CheckResult::unknown(ALGORITHM, "there is no checker to ask");
+            return CheckResult::unknown(ALGORITHM, "the composition contains no checkers");
         };
         let reason =
             if worst.reason.is_empty() { String::new() } else { format!("{name}: {}", worst.reason) };
@@ -96,7 +95,7 @@ impl Checker for Composition {
         let parts: BTreeMap<String, CheckResult> = all
             .into_iter()
             .map(|(name, mut part)| {
-                // It stands in the whole already.
+                // The combined result already contains this evidence.
                 part.evidence.clear();
                 (name, part)
             })

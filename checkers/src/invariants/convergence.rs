@@ -1,17 +1,19 @@
-//! Convergence: after the last update, once faults are healed, all replicas answer the same.
+//! Checks convergence: after the last update, once faults are healed, all replicas return the same
+//! value.
 //!
-//! Strong eventual consistency asks for it (Shapiro, Preguiça, Baquero, Zawirski: Conflict-free
-//! replicated data types, 2011). Every operation that is neither `read` nor `final-read` is an update. The *final reads*
-//! are the answered `final-read`s, in a history that has none the answered `read`s, that began
-//! after the last update had begun and all answered ones had been answered. Of each node the last
-//! one counts: the node of the event, or the field `node` of an answer `{"node": n, "value": v}`.
+//! Strong eventual consistency requires this (Shapiro, Preguiça, Baquero, Zawirski: Conflict-free
+//! replicated data types, 2011). Every operation other than `read` and `final-read` is an update.
 //!
-//! Two nodes with different final reads have **diverged**. `final-read` is the word of a harness
-//! that waited for recovery; without it an update that was never answered may still be on its way,
-//! and then different answers are `unknown`. So is a history in which a node has no final read.
+//! The *final reads* are the successful `final-read`s that began after every update was invoked and
+//! every successful update completed. A history without `final-read` uses its `read`s instead. Only the
+//! last final read of each node counts. The node is taken from an answer `{"node": n, "value": v}`, or
+//! else from the event.
 //!
-//! Lists are compared without regard to their order with [`Convergence::unordered`], maps and sets
-//! of EDN always.
+//! Two nodes with different final reads have **diverged**. A `final-read` implies that the harness
+//! waited for recovery. Without one, an indeterminate update may still be in flight, and a difference is
+//! then `unknown`. The verdict is also `unknown` if a node has no final read.
+//!
+//! Order is ignored in maps and EDN sets, and in lists if [`Convergence::unordered`] is set.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,12 +28,12 @@ use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "convergence";
 
-/// Judges that replicas become equal.
+/// Checks that all replicas end up with the same value.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Convergence {
-    /// The order of the elements of an answered list means nothing.
+    /// Whether to ignore the order of the elements in a returned list.
     pub unordered: bool,
-    /// Only `final-read`s count, also where there are none.
+    /// Whether to use only `final-read`s, even if the history has none.
     pub finals_only: bool,
 }
 
@@ -75,7 +77,7 @@ impl Convergence {
             quiet_from = quiet_from.max(operation.ret().unwrap_or(operation.call));
         }
         let wanted = if has_final { "final-read" } else { "read" };
-        // By node: the last final read, and what it answered.
+        // The last final read of each node, and its result.
         let mut last: BTreeMap<String, (usize, ValueRef<'_>)> = BTreeMap::new();
         let mut nodes: BTreeSet<String> = BTreeSet::new();
         for operation in history.operations() {
@@ -119,7 +121,8 @@ impl Convergence {
                 }
                 let sentence = || {
                     format!(
-                        "{first} and {node} differ after the last update: {} against {}, read at events {} and {}",
+                        "{first} and {node} differ after the last update: {} versus {}, read at events \
+                         {} and {}",
                         shorten(first_value),
                         shorten(value),
                         history.origin(*first_call),
@@ -140,7 +143,9 @@ impl Convergence {
             } else if updates == 0 {
                 Some("nothing was updated".to_owned())
             } else if let Some(differ) = differ {
-                Some(format!("{differ}; but {unanswered} unanswered updates may still be on their way"))
+                Some(format!(
+                    "{differ}; but {unanswered} updates with an unknown outcome may still be in flight"
+                ))
             } else {
                 silent.first().map(|node| format!("{node} was not read after the last update"))
             };

@@ -1,14 +1,15 @@
-//! A counter: every read lies between what was certainly added and what may have been.
+//! Checks that every read of a counter lies within the bounds set by the updates.
 //!
-//! After Jepsen's `checker/counter`. Operations are `add n` (also `increment` and `decrement`, by 1
-//! without a value) and `read`. A read must answer at least the initial value plus all that it must
-//! have seen (increments answered before it began) plus all decrements that it may have seen
-//! (begun before it was answered, and not failed); at most, the other way round. A read that answers nil
-//! found no counter, which is one that holds the initial value. Jepsen knows increments only, and no
-//! decrement by `add` of a negative number.
+//! Based on Jepsen's `checker/counter`, which only supports increments. The operations are `add n`,
+//! `increment`, `decrement` and `read`. Increments and decrements default to 1.
 //!
-//! The bounds are what a linearizable counter must keep, and they are necessary, not sufficient:
-//! within them a sum may still be impossible.
+//! A read *must* see the updates acknowledged before it began. It *may* see the updates that did not
+//! fail and began before it completed. Its lower bound is the initial value plus the increments it must
+//! see, minus the decrements it may see. The upper bound is symmetric. A nil read means that the counter
+//! does not exist yet, and counts as the initial value.
+//!
+//! The bounds are necessary for linearizability but not sufficient: a value within them may still be
+//! impossible.
 
 use std::collections::HashMap;
 
@@ -26,10 +27,10 @@ use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "counter";
 
-/// Judges a counter by bounds.
+/// Checks each read of a counter against a lower and an upper bound.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CounterBounds {
-    /// What it holds before the first operation.
+    /// The value before the first operation.
     pub initial: i64,
 }
 
@@ -68,7 +69,7 @@ impl Checker for CounterBounds {
     }
 }
 
-/// By how much the operation invoked at `call` changes the counter.
+/// Returns the signed amount of the update invoked at `call`.
 fn amount(history: &History, call: usize) -> Result<i64, DecodeError> {
     let event = history.event(call);
     let n = match event.value.as_int() {
@@ -88,7 +89,7 @@ impl CounterBounds {
         let read = history.f_number("read");
         let mut certain = Sums::default();
         let mut possible = Sums::default();
-        // What was certain when the read of a process began.
+        // The acknowledged sums at the start of each open read.
         let mut began: HashMap<usize, Sums, FastHash> = HashMap::default();
         let mut findings = Findings::new(history);
         let (mut reads, mut adds) = (0_usize, 0_usize);
@@ -135,12 +136,20 @@ impl CounterBounds {
                         if i128::from(answer) < least {
                             findings.add("below-lower-bound", &calls, || {
                                 let (from, to) = (history.origin(call), history.origin(position));
-                                format!("the read from event {from} to {to} answers {answer}, but what was answered before it began, less all that may have been taken away, makes at least {least}{hint}")
+                                format!(
+                                    "the read from event {from} to {to} returned {answer}, but the \
+                                     counter was at least {least}, counting all acknowledged \
+                                     increments and possible decrements{hint}"
+                                )
                             });
                         } else if i128::from(answer) > most {
                             findings.add("above-upper-bound", &calls, || {
                                 let (from, to) = (history.origin(call), history.origin(position));
-                                format!("the read from event {from} to {to} answers {answer}, but all that was begun before its answer makes at most {most}{hint}")
+                                format!(
+                                    "the read from event {from} to {to} returned {answer}, but the \
+                                     counter was at most {most}, counting all possible increments and \
+                                     acknowledged decrements{hint}"
+                                )
                             });
                         }
                     }
@@ -164,9 +173,9 @@ impl CounterBounds {
         }
         let result = findings.conclude(ALGORITHM, || {
             let reason = if reads == 0 {
-                Some("no read was answered with ok; nobody looked at the counter")
+                Some("no read succeeded, so the counter was never observed")
             } else if adds == 0 {
-                Some("nothing was added that could be read")
+                Some("nothing was added to the counter")
             } else {
                 None
             };

@@ -1,15 +1,16 @@
-//! Durability: what was acknowledged is there at the end, or something written later.
+//! Checks durability: the final read returns the last acknowledged write or a later one.
 //!
-//! Operations on one register are `write x` (nil deletes), `read` and `final-read`, answered with
-//! the value; for several registers lift it (`per-key-durability`). The final reads are the answered
-//! `final-read`s, or in a history without them the answered `read`s that began after every write had begun and
-//! every answered one had been answered. Judged are the one that was invoked last and those
-//! that overlap it: what one of them answers was there.
+//! The operations are `write x` (nil deletes), `read` and `final-read`, all on one register. Use
+//! `per-key-durability` for several registers.
 //!
-//! A value may be read if some write of it did not fail and no acknowledged write came wholly
-//! between that write and the read; nil also if nothing was acknowledged before. Otherwise the
-//! latest acknowledged write is **lost**; a value that nobody wrote is **never-written**, one
-//! whose writes all failed an **aborted-read**.
+//! The final reads are the successful `final-read`s. In a history without any, they are the successful
+//! `read`s that began after every write was invoked and every successful write completed. The checker
+//! uses the last one invoked and those that overlap it. One acceptable value among them is enough.
+//!
+//! A value is acceptable if one of its writes did not fail, and no acknowledged write lies entirely
+//! between that write and the read. Nil is also acceptable if no earlier write was acknowledged.
+//! Otherwise the latest acknowledged write is **lost**. A value without a write is **never-written**,
+//! and one whose writes all failed is an **aborted-read**.
 
 use super::findings::{Findings, shorten, valid_unless};
 use super::shape::{Numbering, Pace, Undecided, or_unknown, require_invocations, validate_operations};
@@ -23,13 +24,13 @@ use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "durability";
 
-/// Judges that acknowledged writes survive.
+/// Checks that acknowledged writes survive.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Durability;
 
 #[derive(Clone, Copy, Default)]
 struct Written {
-    /// Of the write with the latest end: its invocation and its end, infinite if unanswered.
+    /// The invocation and completion of the write that ended last. An indeterminate write never ends.
     latest: Option<(usize, usize)>,
     failed: Option<usize>,
 }
@@ -78,7 +79,7 @@ impl Durability {
         let Some(&(last_call, last_ret)) = reads.last() else {
             return Ok(CheckResult::unknown(
                 ALGORITHM,
-                "no read was answered after the last write; nobody looked",
+                "no read succeeded after the last write, so the final value was never observed",
             ));
         };
         reads.retain(|(_, ret)| *ret > last_call);
@@ -86,7 +87,7 @@ impl Durability {
         let end = reads.iter().map(|(_, ret)| *ret).max().unwrap_or(last_ret);
         let mut numbering = Numbering::of(history);
         let mut written: Vec<Written> = Vec::new();
-        // The acknowledged write before the reads that began last.
+        // The last write invoked among those acknowledged before the reads.
         let mut barrier: Option<(usize, usize)> = None;
         let mut acknowledged = 0_usize;
         for operation in history.operations().filter(|operation| operation.invocation.f == "write") {
@@ -109,7 +110,7 @@ impl Durability {
             if ret != usize::MAX {
                 acknowledged += 1;
                 if ret < first_call {
-                    // Operations come in the order of invocation.
+                    // Operations are visited in invocation order.
                     barrier = Some((call, ret));
                 }
             }
@@ -127,25 +128,26 @@ impl Durability {
             let value = history.event(last_ret).value;
             let (shown, read) = (shorten(&value), history.origin(last_call));
             let known = of(value);
-            let behind = barrier.filter(|_| value.is_nil() || known.latest.is_some());
-            if let Some((call, answered)) = behind {
+            let superseding = barrier.filter(|_| value.is_nil() || known.latest.is_some());
+            if let Some((call, answered)) = superseding {
                 let calls: Vec<usize> =
                     known.latest.into_iter().map(|(call, _)| call).chain([call, last_call]).collect();
                 let lost = history.event(call).value;
                 findings.add("lost", &calls, || {
                     format!(
-                        "{} was written, answered at event {}, but the final read at event {read} has {shown}",
+                        "the write of {} was acknowledged at event {}, but the final read at event \
+                         {read} returned {shown}",
                         shorten(&lost),
                         history.origin(answered)
                     )
                 });
             } else if let Some(failed) = known.failed {
                 findings.add("aborted-read", &[failed, last_call], || {
-                    format!("the final read at event {read} has {shown}, whose write failed")
+                    format!("the final read at event {read} returned {shown}, whose write failed")
                 });
             } else {
                 findings.add("never-written", &[last_call], || {
-                    format!("the final read at event {read} has {shown}, which no client wrote{HINT}")
+                    format!("the final read at event {read} returned {shown}, which no client wrote{HINT}")
                 });
             }
         }

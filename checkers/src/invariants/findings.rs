@@ -1,4 +1,4 @@
-//! What a checker found wrong: counted by name, told in full only for the first few of a kind.
+//! Collects anomalies. All are counted, but only the first few of each kind get evidence.
 
 use std::collections::BTreeMap;
 
@@ -10,16 +10,16 @@ use crate::history::{History, OpStatus};
 use crate::value::Value;
 use crate::verdict::CheckResult;
 
-/// How many findings of one kind are told.
+/// The maximum number of findings reported for each anomaly.
 pub(super) const MAX_REPORTED: usize = 16;
-/// How many bytes a value may have on the tape to be quoted in full.
+/// The maximum encoded size, in bytes, of a value that is quoted in full.
 const MAX_QUOTED: usize = 240;
 
-/// Findings, in the order in which they were made.
+/// The findings of one check, in order of discovery.
 pub(super) struct Findings<'h> {
     history: &'h History,
     reported: Vec<Evidence>,
-    /// Names of problems, the most telling first, each with how often it was found.
+    /// The number of occurrences of each anomaly.
     counts: Vec<(&'static str, usize)>,
 }
 
@@ -28,12 +28,13 @@ impl<'h> Findings<'h> {
         Findings { history, reported: Vec::new(), counts: Vec::new() }
     }
 
-    /// Records a problem that the operations invoked at `calls` show.
+    /// Records an anomaly shown by the operations invoked at `calls`.
     pub(super) fn add(&mut self, problem: &'static str, calls: &[usize], sentence: impl FnOnce() -> String) {
         self.add_about(problem, calls, &[], sentence);
     }
 
-    /// The same, about values that may be deep in a long read: it is quoted with what it says of them.
+    /// Like [`add`](Self::add), but the summary of a long read says whether it contains the values in
+    /// `about`.
     pub(super) fn add_about(
         &mut self,
         problem: &'static str,
@@ -45,7 +46,7 @@ impl<'h> Findings<'h> {
             Some((_, count)) => count,
             None => {
                 self.counts.push((problem, 0));
-                &mut self.counts.last_mut().expect("it was pushed just now").1
+                &mut self.counts.last_mut().expect("an entry was just pushed").1
             }
         };
         *count += 1;
@@ -65,19 +66,17 @@ impl<'h> Findings<'h> {
         }));
     }
 
-    /// Adds the findings of `other` behind these.
     pub(super) fn append(&mut self, other: Findings<'h>) {
         self.reported.extend(other.reported);
         self.counts.extend(other.counts);
     }
 
-    /// How often a problem was found.
     pub(super) fn count(&self, problem: &str) -> usize {
         self.counts.iter().find(|(name, _)| *name == problem).map_or(0, |(_, count)| *count)
     }
 
-    /// `invalid` if anything was found, or else what `otherwise` says. Problems whose name is in
-    /// `allowed` are told in the details and break nothing.
+    /// Like [`conclude`](Self::conclude), but anomalies in `allowed` only appear in the details and do
+    /// not affect the verdict.
     pub(super) fn conclude_allowing(
         self,
         algorithm: &'static str,
@@ -102,7 +101,7 @@ impl<'h> Findings<'h> {
         result.with("tolerated", sentences)
     }
 
-    /// `invalid` if anything was found, or else what `otherwise` says.
+    /// Returns `invalid` if there are findings, and the result of `otherwise` if not.
     pub(super) fn conclude(
         self,
         algorithm: &'static str,
@@ -113,7 +112,7 @@ impl<'h> Findings<'h> {
     }
 }
 
-/// `unknown` with this reason, or `valid` without one.
+/// Returns `unknown` if there is a reason, and `valid` if not.
 pub(super) fn valid_unless(algorithm: &'static str, reason: Option<String>) -> CheckResult {
     match reason {
         Some(reason) => CheckResult::unknown(algorithm, reason),
@@ -121,7 +120,7 @@ pub(super) fn valid_unless(algorithm: &'static str, reason: Option<String>) -> C
     }
 }
 
-/// The operation invoked at `call`, with values that are too long for a person in short.
+/// Quotes the operation invoked at `call`, summarising long values.
 pub(super) fn quote(history: &History, call: usize, about: &[ValueRef<'_>]) -> QuotedOperation {
     let invocation = history.get(call);
     let completion = if history.completions_only() { Some(call) } else { history.partner(call) };
@@ -155,14 +154,14 @@ pub(super) fn quote(history: &History, call: usize, about: &[ValueRef<'_>]) -> Q
     }
 }
 
-/// The value, or a summary of a long one: its size, and how often each value of `about` is in it.
+/// Returns the value, or a summary if it is long: its size and how often it contains each of `about`.
 fn brief(value: ValueRef<'_>, about: &[ValueRef<'_>]) -> Value {
     if value.as_bytes().len() <= MAX_QUOTED {
         return value.to_value();
     }
     match value.view() {
         View::List(items) => {
-            // A list may be one half of a pair, [key, elements].
+            // The long list may be inside a pair `[key, elements]`.
             let inner = value.as_pair().filter(|(key, _)| key.as_bytes().len() <= MAX_QUOTED);
             if let Some((key, elements)) = inner {
                 return Value::pair(key.to_value(), brief(elements, about));
@@ -184,16 +183,16 @@ fn brief(value: ValueRef<'_>, about: &[ValueRef<'_>]) -> Value {
     }
 }
 
-/// Whether an element is `wanted`, begins with it or has it as `val`: by these pairs and rows are known.
+/// Returns whether `item` is `wanted`, or is a pair or a row identified by it.
 fn has(item: ValueRef<'_>, wanted: ValueRef<'_>) -> bool {
     let first = || item.as_list().and_then(|mut parts| parts.next());
     item == wanted || first().or_else(|| field(item, "val")).is_some_and(|part| part == wanted)
 }
 
-/// The first characters of a value, for messages.
+/// Formats a value for a message, truncating it if it is long.
 pub(crate) fn shorten(value: &ValueRef<'_>) -> String {
     const MAX_CHARS: usize = 80;
-    // Converting a whole read only to cut it would make one message cost as much as a check.
+    // Formatting a huge read only to truncate it would cost as much as the whole check.
     if value.as_bytes().len() > 64 * MAX_CHARS {
         return match value.view() {
             View::List(items) => format!("a list of {} elements", items.len()),

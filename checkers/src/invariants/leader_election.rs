@@ -1,17 +1,16 @@
-//! Leader election: at most one leader a term, and no node's term goes back.
+//! Checks leader election: each term has at most one leader, and a node's term never decreases.
 //!
 //! Election safety is the first of Raft's properties (Ongaro and Ousterhout, In search of an
-//! understandable consensus algorithm, 2014, figure 3). The operation is `leader` (or `status`):
-//! somebody asks a node what it believes. The answer is `{"term": t, "leader": l, "node": n}`, or a
-//! list of such, one per node that was asked; `leader` is nil for a node that knows none, `node` is the
-//! event's if absent.
+//! understandable consensus algorithm, 2014, figure 3). The operation `leader` (or `status`) asks a node
+//! for its view. It returns `{"term": t, "leader": l, "node": n}`, or a list with one such map per node.
+//! `leader` is nil if the node knows no leader. `node` defaults to the event's node.
 //!
-//! | problem | meaning |
+//! | anomaly | meaning |
 //! |---|---|
 //! | `two-leaders` | two nodes were named leader of one term |
-//! | `term-decreased` | a node has a smaller term than an answer told that had come before this question |
+//! | `term-decreased` | a node reports a lower term than it reported before the request began |
 //!
-//! No answer names a leader: `unknown`.
+//! The verdict is `unknown` if no answer names a leader.
 
 use std::collections::HashMap;
 
@@ -30,10 +29,10 @@ use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "leader-election";
 
-/// Judges elections by what nodes say of their leader.
+/// Checks the terms and leaders that nodes report.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LeaderElection {
-    /// A node may come back with nothing, under its old name, and tell an earlier term.
+    /// Whether a node may restart without its state, and therefore report an earlier term.
     pub nodes_forget: bool,
 }
 
@@ -55,7 +54,7 @@ impl Checker for LeaderElection {
     }
 }
 
-/// What a node believes.
+/// The term and leader that one node reports.
 struct NodeView<'h> {
     node: Vec<u8>,
     name: String,
@@ -79,9 +78,9 @@ fn view<'h>(value: ValueRef<'h>, asked: Option<&str>) -> Option<NodeView<'h>> {
 
 #[derive(Default)]
 struct Node {
-    /// The largest term that was told so far, and by which operation.
+    /// The highest term reported so far, and its operation.
     highest: Option<(i64, usize)>,
-    /// Every new largest term, with the position of the answer and its operation.
+    /// Each increase of the highest term: completion position, term and invocation position.
     records: Vec<(usize, i64, usize)>,
 }
 
@@ -119,7 +118,8 @@ impl LeaderElection {
                     if other != leader {
                         findings.add("two-leaders", &[first, call], || {
                             format!(
-                                "term {term} has two leaders: {} by the answer to event {}, and {} by the one at event {shown}",
+                                "term {term} has two leaders: {} (requested at event {}) and {} \
+                                 (reported at event {shown})",
                                 shorten(&other),
                                 history.origin(first),
                                 shorten(&leader)
@@ -131,19 +131,20 @@ impl LeaderElection {
                     continue;
                 }
                 let node = nodes.entry(view.node).or_default();
-                // The largest term that was told before this question was asked.
+                // The highest term reported before this request began.
                 let before = node.records.partition_point(|(answered, ..)| *answered < call);
                 let highest = before.checked_sub(1).map(|at| node.records[at]);
                 if let Some((_, larger, other)) =
                     highest.filter(|(_, larger, _)| *larger > term && !self.nodes_forget)
                 {
                     findings.add("term-decreased", &[other, call], || {
-                            format!(
-                                "{} tells term {term} at event {shown}, though it had told {larger} before, asked at event {}",
-                                view.name,
-                                history.origin(other)
-                            )
-                        });
+                        format!(
+                            "{} reported term {term} at event {shown}, but had already reported \
+                                 term {larger} to the request at event {}",
+                            view.name,
+                            history.origin(other)
+                        )
+                    });
                 }
                 if node.highest.is_none_or(|(highest, _)| term > highest) {
                     node.highest = Some((term, call));

@@ -1,20 +1,20 @@
-//! A lock can be had again when its holder is gone.
+//! Checks that a lock becomes available again after its holder crashes.
 //!
-//! Whoever crashes releases nothing: the lease has to end by itself. A lock is dead if those who ask
-//! are told that somebody holds it, long after the lease of everybody who could was over, and nobody is
-//! given it any more. A system may let a lease go late, after an election for example, so what is
-//! refused within [`GRACE_LEASES`] further leases proves nothing; nor does what was refused for another reason.
+//! A crashed client cannot release its lock, so the lease must expire. A lock is stuck if an acquire is
+//! rejected as held long after every possible lease expired, and the lock is never granted again. A
+//! system may expire leases late, for example after an election, so rejections within [`GRACE_LEASES`]
+//! further lease periods are ignored. So are failures for other reasons.
 //!
 //! | operation | value | answer |
 //! |---|---|---|
-//! | `acquire` | as for `lock-safety` | `ok`; `fail` with an error that begins with `held`: somebody has it |
+//! | `acquire` | as for `lock-safety` | `ok`, or `fail` with an error that starts with `held` if another client holds the lock |
 //! | `renew` | as for `lock-safety` | `ok` |
 //!
-//! | problem | meaning |
+//! | anomaly | meaning |
 //! |---|---|
-//! | `deadlock` | the lock was refused as held when nobody could hold it any more, and never given again |
+//! | `deadlock` | the lock was reported as held after all leases had expired, and was never granted again |
 //!
-//! Without a lease a lock may be held for ever, and nothing is found.
+//! A lock without a lease may be held forever, so it never causes a finding.
 
 use super::findings::{Findings, valid_unless};
 use super::lock_safety::{FUNCTIONS, lease_ns, ms};
@@ -28,17 +28,17 @@ use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "lock-progress";
-/// For how many leases beyond its own a hold may go on.
+/// The number of extra lease periods for which an expired lock may still appear held.
 const GRACE_LEASES: u64 = 4;
 
-/// Judges whether a lock outlives its holders.
+/// Checks that a lock can be acquired again after its lease expires.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LockProgress {
-    /// The lease of acquires that name none, in milliseconds.
+    /// The default lease in milliseconds, for acquires that do not specify one.
     pub lease_ms: Option<u64>,
 }
 
-/// The last time that the lock was given to somebody.
+/// The most recent successful acquire.
 struct Grant {
     process: Process,
     call: usize,
@@ -68,7 +68,7 @@ impl Checker for LockProgress {
     }
 }
 
-/// Whether an acquire failed because somebody has the lock.
+/// Returns whether an acquire failed because the lock was held.
 pub(super) fn is_held(event: &EventRef<'_>) -> bool {
     let error = event.error().and_then(|error| error.as_str());
     event.event_type == EventType::Fail
@@ -83,7 +83,7 @@ impl LockProgress {
         let [acquire, renew] = ["acquire", "renew"].map(|f| history.f_number(f));
         let mut grants = 0_usize;
         let mut last: Option<Grant> = None;
-        // When the last lease that may be running is over.
+        // The time by which every possible lease has expired.
         let mut free_at = 0;
         let mut longest = 0;
         let mut rejected: Option<(usize, usize)> = None;
@@ -120,7 +120,7 @@ impl LockProgress {
                 continue;
             }
             if !is_held(&event) {
-                // It was given, or may have been; a renewal may have been for longer.
+                // The lock was or may have been granted. A renewal may have a longer lease.
                 let renewed = if f == renew { lease_ns(event.value, invocation.value, None) } else { None };
                 free_at = free_at.max(event.time.saturating_add(renewed.unwrap_or(lease)));
             } else if invocation.time > free_at.saturating_add(lease.saturating_mul(GRACE_LEASES)) {
@@ -132,14 +132,15 @@ impl LockProgress {
             let [given, shown] = [grant.answered, answered].map(|at| history.origin(at));
             findings.add("deadlock", &[grant.call, call], || {
                 format!(
-                    "the lock was refused at event {shown} because somebody holds it, though every lease was long over, the last one given at event {given}; nobody had the lock after that"
+                    "the lock was still reported as held at event {shown}, long after all leases had \
+                     expired; it was last granted at event {given} and never again"
                 )
             });
         }
         let result = findings.conclude(ALGORITHM, || {
             let reason = match grants {
-                0 => Some("nobody was given the lock"),
-                1 => Some("the lock was given once only, so nobody had it after somebody else"),
+                0 => Some("no client acquired the lock"),
+                1 => Some("the lock was acquired only once, so it never passed to another client"),
                 _ => None,
             };
             valid_unless(ALGORITHM, reason.map(str::to_owned))

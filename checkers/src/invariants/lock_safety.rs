@@ -1,37 +1,37 @@
-//! A lock: never two who certainly hold it, and tokens that fence off those who held it before.
+//! Checks mutual exclusion and fencing tokens of a lock.
 //!
-//! Certainty is told by intervals: a client certainly holds the lock from the answer of its
-//! `acquire` to the beginning of its `release`, or to the end of its lease, counted from the
-//! *beginning* of the acquire, whichever is first. (A client that waited for its turn may tell for how
-//! long: its lease counts from then.) Two such intervals that overlap are a broken
-//! lock; what lies outside of them proves nothing.
+//! A client *definitely* holds the lock from the completion of its `acquire` until it invokes `release`
+//! or its lease ends, whichever comes first. The lease is counted from the *invocation* of the acquire,
+//! plus `waited_ms` if the client reports how long it waited. Two such intervals that overlap are a
+//! violation. Nothing is inferred outside them.
 //!
-//! An acquire that is answered after its lease may have ended has no such interval. The details count
-//! these acquires. The judgement is `unknown` if they are the majority, or if one without `waited_ms`
-//! appears to overlap another holder. Times may have a fraction; a negative lease is already over.
+//! An acquire that completes after its lease may have ended has no such interval. The details count
+//! these acquires. The verdict is `unknown` if they are the majority, or if one without `waited_ms`
+//! appears to overlap another holder. Times may be fractional; a negative lease has already expired.
 //!
-//! Fencing is after M. Kleppmann, How to do distributed locking (2016): each grant has a token
-//! larger than all before it, and a resource that has seen a token refuses smaller ones.
+//! Fencing follows M. Kleppmann, How to do distributed locking (2016): each grant has a larger token
+//! than all earlier grants, and a resource that has seen a token rejects smaller ones.
 //!
 //! | operation | value | answer |
 //! |---|---|---|
 //! | `acquire` | nil, or `{"lease_ms": n}` | nil, a token, or `{"token": n, "lease_ms": n, "waited_ms": n}` |
-//! | `renew` | nil, or `{"lease_ms": n}` | `ok`: it still holds, for a lease from the beginning of this; by default as long as the previous one |
-//! | `crash` | nil | `info`: the client was killed, and its hold is no longer certain |
+//! | `renew` | nil, or `{"lease_ms": n}` | `ok`: a new lease starts at the invocation, by default as long as the previous one |
+//! | `crash` | nil | `info`: the client was killed and may no longer hold the lock |
 //! | `release` | anything | anything |
-//! | `use` (or `write`) | a token, or `{"token": n, …}` | `ok`: the resource accepted it; `fail`: refused |
+//! | `use` (or `write`) | a token, or `{"token": n, …}` | `ok` if the resource accepted the token, `fail` if it rejected it |
 //!
-//! | problem | meaning |
+//! | anomaly | meaning |
 //! |---|---|
-//! | `two-holders` | an acquire or a renewal was answered while another client certainly held the lock |
-//! | `held-twice` | an acquire was answered to a client that certainly held it, and the lock is not reentrant |
+//! | `two-holders` | an acquire or a renewal succeeded while another client definitely held the lock |
+//! | `held-twice` | a client acquired a non-reentrant lock that it definitely held already |
 //! | `renewed-after-loss` | a renewal succeeded although another client had the lock since the previous grant (reported if there is no `two-holders`) |
-//! | `token-reused` | two acquires were answered with one token |
-//! | `token-not-increasing` | a token is smaller than one of an acquire that was answered before this one began |
+//! | `token-reused` | two acquires returned the same token |
+//! | `token-not-increasing` | an acquire returned a smaller token than one that completed before it began |
 //! | `stale-token-accepted` | the resource accepted a token after it had accepted a larger one |
-//! | `unissued-token` | the resource accepted a token that no acquire was answered with (unless one is unanswered) |
+//! | `unissued-token` | the resource accepted a token that no acquire returned (not reported if an acquire is indeterminate) |
 //!
-//! A lock without tokens is judged by mutual exclusion alone. Several locks: lift it (`per-key-lock-safety`).
+//! A lock without tokens is only checked for mutual exclusion. Use `per-key-lock-safety` for several
+//! locks.
 
 mod holds;
 
@@ -54,22 +54,22 @@ use holds::Holds;
 
 const ALGORITHM: &str = "lock-safety";
 const NS_PER_MS: u64 = 1_000_000;
-/// What there is to do with a lock.
+/// The operations of all lock checkers.
 pub(super) const FUNCTIONS: &[&str] = &["acquire", "renew", "release", "use", "write", "crash"];
 
-/// Judges mutual exclusion and fencing.
+/// Checks mutual exclusion and fencing.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LockSafety {
-    /// Whether its holder may acquire it again.
+    /// Whether the holder may acquire the lock again.
     pub reentrant: bool,
-    /// Whether a client may release what another one holds.
+    /// Whether a client may release a lock that another client holds.
     pub anyone_releases: bool,
-    /// The lease of acquires that name none, in milliseconds; without one a lock is held until
-    /// it is released.
+    /// The default lease in milliseconds, for acquires that do not specify one. Without a lease, a lock
+    /// is held until it is released.
     pub lease_ms: Option<u64>,
 }
 
-/// The largest token so far, and the operation that had it.
+/// The largest token so far, and its operation.
 type Largest = Option<(i64, usize)>;
 
 impl Checker for LockSafety {
@@ -98,13 +98,13 @@ fn token(value: ValueRef<'_>) -> Option<i64> {
     value.as_int().or_else(|| field(value, "token").or_else(|| field(value, "fence"))?.as_int())
 }
 
-/// The lease that an acquire or a renewal was answered with, or else asked for, or else `default`.
+/// Returns the lease in nanoseconds, from the answer, the request or the default, in that order.
 pub(super) fn lease_ns(answer: ValueRef<'_>, asked: ValueRef<'_>, default: Option<u64>) -> Option<u64> {
     let stated = ms(field(answer, "lease_ms")).or_else(|| ms(field(asked, "lease_ms")));
     stated.or(default.map(|lease| lease.saturating_mul(NS_PER_MS)))
 }
 
-/// Milliseconds in nanoseconds; 0 for a negative time.
+/// Converts milliseconds to nanoseconds. Negative values become 0.
 pub(super) fn ms(value: Option<ValueRef<'_>>) -> Option<u64> {
     match value?.view() {
         View::Int(ms) => Some(u64::try_from(ms).unwrap_or(0).saturating_mul(NS_PER_MS)),
@@ -132,7 +132,7 @@ impl LockSafety {
         let mut granted: HashMap<i64, usize, FastHash> = HashMap::default();
         let mut largest_granted: Largest = None;
         let mut largest_used: Largest = None;
-        // What the largest token was when the operation invoked here began.
+        // The largest token at the start of each open operation, by invocation position.
         let mut begun: HashMap<usize, Largest, FastHash> = HashMap::default();
         let mut used: Vec<(i64, usize)> = Vec::new();
         let mut open_acquires = 0_usize;
@@ -180,7 +180,8 @@ impl LockSafety {
                 if let Some((larger, other)) = before.filter(|(larger, _)| *larger > number) {
                     findings.add("stale-token-accepted", &[other, call], || {
                         format!(
-                            "token {number} was accepted at event {shown}, though {larger} had been accepted before, by the operation begun at event {}",
+                            "stale token {number} was accepted at event {shown}, after the operation \
+                             invoked at event {} had used token {larger}",
                             history.origin(other)
                         )
                     });
@@ -202,13 +203,18 @@ impl LockSafety {
             if let Some(number) = token(event.value) {
                 if let Some(other) = granted.insert(number, call) {
                     findings.add("token-reused", &[other, call], || {
-                        format!("token {number} was given out at event {shown} again; the first acquire began at event {}", history.origin(other))
+                        format!(
+                            "token {number} was issued again at event {shown}; the acquire invoked at \
+                             event {} had already received it",
+                            history.origin(other)
+                        )
                     });
                 }
                 if let Some((larger, other)) = before.filter(|(larger, _)| *larger > number) {
                     findings.add("token-not-increasing", &[other, call], || {
                         format!(
-                            "token {number} was given out at event {shown}, though {larger} had been given out before, to the acquire begun at event {}",
+                            "token {number} was issued at event {shown}, after the acquire invoked at \
+                             event {} had received token {larger}",
                             history.origin(other)
                         )
                     });
@@ -228,7 +234,8 @@ impl LockSafety {
             for (number, call) in used.iter().filter(|(number, _)| !granted.contains_key(number)) {
                 findings.add("unissued-token", &[*call], || {
                     format!(
-                        "token {number}, accepted by the operation begun at event {}, was given to no client; if it was issued before the history, say so with --initial",
+                        "token {number} was accepted by the operation invoked at event {}, but no \
+                         client received it; if it was issued before the history, say so with --initial",
                         history.origin(*call)
                     )
                 });
@@ -236,9 +243,9 @@ impl LockSafety {
         }
         let result = findings.conclude(ALGORITHM, || {
             let reason = if acquired + used.len() == 0 {
-                Some("nobody was given the lock")
+                Some("no client acquired the lock")
             } else if acquired + used.len() == 1 {
-                Some("the lock was given once only; nothing was at stake")
+                Some("the lock was acquired only once, so mutual exclusion was not tested")
             } else {
                 None
             };

@@ -1,15 +1,15 @@
-//! Several locks: clients never wait for each other in a circle.
+//! Detects deadlocks between clients that take several locks.
 //!
-//! Whoever has one lock and wants another may wait for somebody who waits for the first one (Coffman, Elphick and
-//! Shoshani: System deadlocks, 1971). A lease does not help if its holder renews it while it waits. Locks that all
-//! take in one order make no circle.
+//! A client that holds one lock and waits for another can be part of a circular wait (Coffman, Elphick
+//! and Shoshani: System deadlocks, 1971). Leases do not break the cycle if holders renew them while
+//! waiting. No cycle can form if all clients take the locks in the same order.
 //!
-//! Values are `[lock, …]`; operations and answers are those of `lock-safety`. A refusal is a `fail` whose error
-//! begins with `held`.
+//! Values are `[lock, …]`, with the operations and answers of `lock-safety`. A client is waiting if its
+//! acquire failed with an error that starts with `held`.
 //!
-//! | problem | meaning |
+//! | anomaly | meaning |
 //! |---|---|
-//! | `deadlock` | a circle of clients, each of which had been refused for a long time what the next one had |
+//! | `deadlock` | a cycle of clients, each of which has long been waiting for a lock that the next one holds |
 
 use std::collections::HashMap;
 
@@ -27,21 +27,21 @@ use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "lock-waits";
-/// For how long everybody in a circle must have been refused. Whoever waits in turn is served sooner.
+/// The minimum wait of every client in a deadlock cycle. Ordinary contention resolves sooner.
 const MIN_WAIT_NS: u64 = 3_000_000_000;
 
-/// Judges whether clients that want several locks get on.
+/// Checks that clients that take several locks do not deadlock.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LockWaits;
 
-/// Somebody who is refused a lock.
+/// A client's wait for a lock.
 struct Wait<'h> {
     lock: ValueRef<'h>,
     since: u64,
     call: usize,
 }
 
-/// Who has which lock, and who waits for which.
+/// The current holders and waiters.
 #[derive(Default)]
 struct Table<'h> {
     holders: HashMap<&'h [u8], (Process, usize), FastHash>,
@@ -58,7 +58,7 @@ impl<'h> Table<'h> {
         self.holders.get(lock.as_bytes()).is_some_and(|(holder, _)| *holder == process)
     }
 
-    /// The circle that begins and ends at this client, if everybody in it has waited long enough.
+    /// Returns the wait cycle through `from`, if all its clients have waited long enough.
     fn cycle(&self, from: Process, now: u64) -> Option<Vec<Process>> {
         let mut cycle = vec![from];
         loop {
@@ -68,9 +68,9 @@ impl<'h> Table<'h> {
             }
             let (holder, _) = self.holders.get(wait.lock.as_bytes())?;
             match cycle.iter().position(|process| process == holder) {
-                // Whoever waits for what it had itself waits for the end of a lease.
+                // A cycle of one client is only waiting for its own lease to expire.
                 Some(0) if cycle.len() > 1 => return Some(cycle),
-                // Another circle, at which this one only waits.
+                // `from` waits for a cycle that it is not part of.
                 Some(_) => return None,
                 None => cycle.push(*holder),
             }
@@ -84,7 +84,7 @@ impl Checker for LockWaits {
     }
 
     fn understands(&self, history: &History) -> Result<(), DecodeError> {
-        validate_operations(self, history, "several locks", FUNCTIONS)
+        validate_operations(self, history, "a set of locks", FUNCTIONS)
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
@@ -136,12 +136,12 @@ impl LockWaits {
                         let (holder, held) = table.holders[wait.lock.as_bytes()];
                         calls.extend([wait.call, held]);
                         steps.push(format!(
-                            "process {process} waits for {}, which process {holder} has",
+                            "process {process} waits for {}, which process {holder} holds",
                             shorten(&wait.lock)
                         ));
                     }
                     findings.add("deadlock", &calls, || steps.join("; "));
-                    // Told once: it goes on.
+                    // The deadlock persists, so forget it to report it only once.
                     cycle.into_iter().for_each(|process| table.forget(process));
                 }
                 ("release", _) | ("renew", EventType::Fail) if table.has(process, lock) => {
@@ -151,7 +151,7 @@ impl LockWaits {
             }
         }
         let result = findings.conclude(ALGORITHM, || {
-            let reason = (most_at_once < 2).then(|| "nobody had two locks at once".to_owned());
+            let reason = (most_at_once < 2).then(|| "no client held two locks at once".to_owned());
             valid_unless(ALGORITHM, reason)
         });
         Ok(result.with("most_locks_at_once", most_at_once))
@@ -164,12 +164,12 @@ mod tests {
     use crate::jsonl::{self, TruncatedTail};
     use crate::verdict::Verdict;
 
-    /// Two clients; each takes the first lock named, and then asks for the second one every second.
+    /// Checks two clients that each take their first lock and then repeatedly request their second.
     fn check_orders(one: [&str; 2], two: [&str; 2]) -> CheckResult {
         let mut lines = String::new();
         let mut time = 0_u64;
         let mut ask = |process: usize, lock: &str, held: bool| {
-            let end = if held { r#""fail","error":"held by somebody""# } else { r#""ok""# };
+            let end = if held { r#""fail","error":"held by another client""# } else { r#""ok""# };
             for kind in [r#""invoke""#, end] {
                 time += 100_000_000;
                 lines += &format!(
@@ -189,10 +189,10 @@ mod tests {
     }
 
     #[test]
-    fn two_who_want_what_the_other_has_wait_for_ever_and_in_one_order_they_do_not() {
+    fn only_opposite_lock_orders_deadlock() {
         let result = check_orders(["a", "b"], ["b", "a"]);
         assert_eq!(result.verdict, Verdict::Invalid, "{result:?}");
-        assert!(result.reason.contains("waits for \"b\", which process 1 has"), "{}", result.reason);
+        assert!(result.reason.contains("waits for \"b\", which process 1 holds"), "{}", result.reason);
         assert_eq!(check_orders(["a", "b"], ["a", "b"]).verdict, Verdict::Valid);
     }
 }

@@ -1,23 +1,22 @@
-//! Long forks: two reads, of which one sees the first of two writes without the second, and the
-//! other the second without the first.
+//! Detects long forks: two reads that see two writes in opposite orders.
 //!
-//! After Jepsen's `tests/long-fork`; parallel snapshot isolation allows them, snapshot isolation
-//! does not (Sovran, Power, Aguilera, Li: Transactional storage for geo-replicated systems, SOSP
-//! 2011, §3.2). Values are transactions: a write `[["w", k, v]]`, each key written once, or a read
-//! of a group of keys `[["r", k1, v1], …]`.
+//! Based on Jepsen's `tests/long-fork`. Parallel snapshot isolation allows long forks, and snapshot
+//! isolation does not (Sovran, Power, Aguilera, Li: Transactional storage for geo-replicated systems,
+//! SOSP 2011, §3.2). Each value is a transaction: either one write `[["w", k, v]]`, or a read of a group
+//! of keys `[["r", k1, v1], …]`. Each key is written once.
 //!
-//! Since a key goes from nil to its value once, the reads of one group of keys must form a chain:
-//! of any two, one sees all that the other does. Sorted by how much they see, each need only be
-//! compared with the next: O(r log r) for r reads, where Jepsen compares all pairs.
+//! A key changes only once, from nil to its value, so the reads of a group must form a chain by
+//! inclusion. After sorting them by the number of writes they see, only neighbours need to be compared.
+//! This takes O(r log r) for r reads; Jepsen compares all pairs.
 //!
-//! | problem | meaning |
+//! | anomaly | meaning |
 //! |---|---|
-//! | `long-fork` | two reads of a group that see what the other one misses |
-//! | `unwritten-value` | a read sees a value that nobody wrote to this key (only asked if the history has writes) |
+//! | `long-fork` | two reads of a group each see a write that the other misses |
+//! | `unwritten-value` | a read sees a value that was never written to that key (only if the history has writes) |
 //! | `aborted-read` | a read sees a value whose write failed |
 //!
-//! A key that is written twice, or read with two values, says nothing of forks; such groups are
-//! left out, and the judgement is `unknown` unless another group is wrong.
+//! A key that is written twice, or read with two values, cannot prove a fork. Its groups are skipped,
+//! and the verdict is `unknown` unless there is another violation.
 
 use std::collections::HashMap;
 
@@ -34,14 +33,13 @@ use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "long-fork";
 
-/// Judges groups of keys that are written once.
+/// Checks that all reads agree on the order of writes to write-once keys.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LongFork {
-    /// How many keys a read must have; any number if absent.
+    /// The number of keys that each read must have. `None` allows any number.
     pub group_size: Option<usize>,
 }
 
-/// A transaction as this checker knows it.
 enum Txn<'h> {
     Write(ValueRef<'h>, ValueRef<'h>),
     Read(Vec<(ValueRef<'h>, ValueRef<'h>)>),
@@ -80,7 +78,7 @@ fn parse<'h>(history: &'h History, operation: &Operation<'h>) -> Result<Txn<'h>,
     let bad = || {
         let shown = shorten(&event.value);
         let problem =
-            format!("long-fork knows one write [[\"w\", k, v]] or reads [[\"r\", k, v], …], not {shown}");
+            format!("long-fork expects one write [[\"w\", k, v]] or reads [[\"r\", k, v], …], not {shown}");
         decode_error(history, position, problem)
     };
     let mut reads = Vec::new();
@@ -99,19 +97,19 @@ fn parse<'h>(history: &'h History, operation: &Operation<'h>) -> Result<Txn<'h>,
 
 #[derive(Clone, Copy)]
 struct Key<'h> {
-    /// The write that did not fail, and how many there are.
+    /// The first write that did not fail. `writes` counts all such writes.
     write: Option<(usize, ValueRef<'h>)>,
     writes: u32,
     failed: Option<(usize, ValueRef<'h>)>,
-    /// The value with which it was read first.
+    /// A value that a read returned for this key.
     seen: Option<ValueRef<'h>>,
-    /// It was written twice, or read with two values.
+    /// Whether reads returned two different values.
     ambiguous: bool,
 }
 
 struct Read {
     call: usize,
-    /// The keys that it sees, sorted.
+    /// The sorted keys whose writes the read sees.
     sees: Vec<u32>,
 }
 
@@ -151,7 +149,7 @@ impl LongFork {
             }
         }
         let any_write = keys.iter().any(|key| key.writes > 0);
-        // Reads by the keys that they ask for.
+        // Reads grouped by their set of keys.
         let mut groups: HashMap<Vec<u32>, Vec<Read>, FastHash> = HashMap::default();
         let mut order: Vec<Vec<u32>> = Vec::new();
         let mut bad_values = Findings::new(history);
@@ -172,7 +170,7 @@ impl LongFork {
                 known.seen = Some(*value);
                 let what = || {
                     let read = history.origin(*call);
-                    format!("the read at event {read} sees {} in {}", shorten(value), shorten(key))
+                    format!("the read at event {read} sees {} for key {}", shorten(value), shorten(key))
                 };
                 match (known.write, known.failed) {
                     (Some((_, written)), _) if written == *value || known.writes > 1 => {}
@@ -231,7 +229,11 @@ impl LongFork {
                 findings.add("long-fork", &calls, || {
                     let (first, second) = (history.origin(less.call), history.origin(more.call));
                     let (one, other) = (name(one), name(other));
-                    format!("the read at event {first} sees the write of {one} and not that of {other}; the read at event {second} sees that of {other} and not that of {one}")
+                    format!(
+                        "the read at event {first} sees the write to key {one} but not to key \
+                         {other}; the read at event {second} sees the write to key {other} but not to \
+                         key {one}"
+                    )
                 });
             }
         }
@@ -243,7 +245,7 @@ impl LongFork {
         findings.append(bad_values);
         let result = findings.conclude(ALGORITHM, || {
             let nothing = || {
-                let reason = "no two answered reads looked at the same two or more keys";
+                let reason = "no two successful reads covered the same group of two or more keys";
                 (compared == 0).then(|| reason.to_owned())
             };
             valid_unless(ALGORITHM, unclear.or_else(nothing))

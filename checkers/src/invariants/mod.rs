@@ -1,10 +1,12 @@
-//! Promises that have a checker of their own, one per file, each near-linear in the size of the
-//! history and of what its reads answered.
+//! Checkers for specific invariants. Each runs in near-linear time in the size of the history, including
+//! its values.
 //!
-//! Nothing here searches: a verdict follows from counting, sorting and comparing. Where no read was
-//! answered, or nothing was at stake, the judgement is `unknown`. The names are those under which
-//! [`registry`](crate::registry) has the checkers; any of them with `per-key-` before it judges each key of values
-//! `[key, value]` apart (see [`PerKeyChecker`]), and [`Composition`] puts several together.
+//! These checkers only count, sort and compare; none of them searches. The verdict is `unknown` if the
+//! history does not exercise the invariant, for example because no read succeeded.
+//!
+//! The table gives each checker's name in the [`registry`](crate::registry). The prefix `per-key-`
+//! checks each key of `[key, value]` operations separately (see [`PerKeyChecker`]). [`Composition`]
+//! combines several checkers.
 //!
 //! | workload | checker | source |
 //! |---|---|---|
@@ -23,13 +25,13 @@
 //! | rows written in sequence, read backwards | [`SequentialWrites`] `sequential-writes` | CockroachDB's `sequential` |
 //! | sends to and polls of partitioned logs | [`Kafka`] `kafka` | Jepsen, `tests/kafka` |
 //! | acquire, release, use of a fenced resource | [`LockSafety`] `lock-safety` | Kleppmann 2016 |
-//! | the same of several locks, of which clients want two | [`LockWaits`] `lock-waits` | Coffman et al. 1971 |
-//! | the same of one, after holders have crashed | [`LockProgress`] `lock-progress` | Redis, Distributed locks (liveness property A) |
+//! | clients that take several locks | [`LockWaits`] `lock-waits` | Coffman et al. 1971 |
+//! | a lock whose holders crash | [`LockProgress`] `lock-progress` | Redis, Distributed locks (liveness property A) |
 //! | asking nodes for their leader | [`LeaderElection`] `leader-election` | Ongaro and Ousterhout 2014, figure 3 |
 //! | updates, final reads of every replica | [`Convergence`] `convergence` | Shapiro et al. 2011 |
 //! | writes, final reads | [`Durability`] `durability` | Jepsen's final reads, for registers |
 //! | commits, votes, outcomes | [`AtomicCommit`] `atomic-commit` | Bernstein, Hadzilacos, Goodman 1987, §7.3 |
-//! | writes, watchers of them | [`WatchDelivery`] `watch` | etcd's watch guarantees; Jepsen's etcd `watch` |
+//! | writes and watches | [`WatchDelivery`] `watch` | etcd's watch guarantees; Jepsen's etcd `watch` |
 
 mod adya_g2;
 mod answers;

@@ -1,21 +1,21 @@
-//! Values that transactions derive from the largest so far go up with the database's timestamps.
+//! Checks that values derived from the current maximum increase with the database's timestamps.
 //!
-//! After CockroachDB's `monotonic` test. `add` inserts a row whose value is one more than the
-//! largest there is, with the timestamp of its transaction, and is answered with the row: a map
-//! with `val`, `sts` and perhaps `proc` (or `process`) and `node`. `read` is answered with all rows in the order of
-//! `sts`. Rows may also be plain integers: then only their values are judged.
+//! Based on CockroachDB's `monotonic` test. `add` inserts a row with the current maximum plus one and
+//! the timestamp of its transaction. It returns the row: a map with `val`, `sts`, and optionally `proc`
+//! (or `process`) and `node`. `read` returns all rows ordered by `sts`. If rows are plain integers, only
+//! their values are checked.
 //!
-//! Judged are the answered read that was invoked last and those that overlap it.
+//! The checker uses the last successful read invoked and the reads that overlap it.
 //!
-//! | problem | meaning |
+//! | anomaly | meaning |
 //! |---|---|
-//! | `timestamp-order` | a row's timestamp is smaller than that of the row before it |
-//! | `value-order` | a row's value is not larger than that of the row before it (of the same process, unless [`Monotonic::global`]) |
-//! | `duplicated` | a value stands in one read twice |
-//! | `lost` | a row whose add was answered before the read began is not there |
-//! | `revived` | a row is there whose add failed, and no other add that had begun may have made it |
+//! | `timestamp-order` | a row has a smaller timestamp than the previous row |
+//! | `value-order` | a row has a smaller value than the previous row (of the same process, unless [`Monotonic::global`]) |
+//! | `duplicated` | a value appears twice in one read |
+//! | `lost` | a row acknowledged before the read began is missing |
+//! | `revived` | a read contains a row whose add failed, and no other add can have created it |
 //!
-//! An add without an answer may have made any row, unless it says which it asked for.
+//! An indeterminate add may have created any row, unless its request names one.
 
 use std::cmp::Ordering;
 use std::collections::HashMap;
@@ -36,10 +36,10 @@ use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "monotonic";
 
-/// Judges that values and timestamps have one order.
+/// Checks that values increase in timestamp order.
 #[derive(Clone, Copy, Debug)]
 pub struct Monotonic {
-    /// Whether values must go up over all processes, or only within each.
+    /// Whether values must increase across all processes, rather than only within each.
     pub global: bool,
 }
 
@@ -71,7 +71,7 @@ impl Checker for Monotonic {
     }
 }
 
-/// What of a row is judged.
+/// The checked fields of a row.
 #[derive(Clone, Copy)]
 struct Row<'h> {
     value: ValueRef<'h>,
@@ -88,7 +88,7 @@ fn row(value: ValueRef<'_>) -> Option<Row<'_>> {
     Some(Row { value: field(value, "val").filter(|value| value.as_int().is_some())?, stamp, process })
 }
 
-/// Compares timestamps: integers, or text with digits and perhaps a fraction, of any length.
+/// Compares two timestamps, which are integers or decimal strings of any length.
 fn compare(one: ValueRef<'_>, other: ValueRef<'_>) -> Option<Ordering> {
     if let (Some(one), Some(other)) = (one.as_int(), other.as_int()) {
         return Some(one.cmp(&other));
@@ -109,10 +109,10 @@ fn compare(one: ValueRef<'_>, other: ValueRef<'_>) -> Option<Ordering> {
 
 #[derive(Clone, Copy)]
 struct Added {
-    /// The add that was answered first.
+    /// The add that was acknowledged first.
     call: u32,
     answered: u32,
-    /// The first add that failed, and the first that did not.
+    /// The first add that failed. `attempt` is the first that did not.
     failed: u32,
     attempt: u32,
     last_read: u32,
@@ -126,7 +126,7 @@ impl Monotonic {
         let mut numbering = Numbering::of(history);
         let mut rows: Vec<Added> = Vec::new();
         let none = Added { call: NONE, answered: NONE, failed: NONE, attempt: NONE, last_read: NONE };
-        // The first add that did not fail and that says nothing of its row.
+        // The first indeterminate add whose row is unknown.
         let mut first_unknown_add = usize::MAX;
         let mut reads = Vec::new();
         for operation in history.operations() {
@@ -169,10 +169,7 @@ impl Monotonic {
             }
         }
         let Some(&(last_call, _)) = reads.last() else {
-            return Ok(CheckResult::unknown(
-                ALGORITHM,
-                "no read was answered with ok; nobody looked at the rows",
-            ));
+            return Ok(CheckResult::unknown(ALGORITHM, "no read succeeded, so the rows were never observed"));
         };
         reads.retain(|(_, ret)| *ret > last_call);
         let mut findings = Findings::new(history);
@@ -194,13 +191,13 @@ impl Monotonic {
                 let value = || shorten(&this.value);
                 if known.last_read == read_index as u32 {
                     findings.add_about("duplicated", &calls, &[this.value], || {
-                        format!("the read at event {read} has the value {} twice", value())
+                        format!("the read at event {read} contains the value {} twice", value())
                     });
                 } else if (known.failed as usize) < *ret
                     && (known.attempt as usize).min(first_unknown_add) > *ret
                 {
                     findings.add_about("revived", &[known.failed as usize, *call], &[this.value], || {
-                        format!("the read at event {read} has the value {}, whose add failed", value())
+                        format!("the read at event {read} contains the value {}, whose add failed", value())
                     });
                 }
                 known.last_read = read_index as u32;
@@ -209,7 +206,8 @@ impl Monotonic {
                         None => return Err(bad().into()),
                         Some(Ordering::Greater) => findings.add("timestamp-order", &calls, || {
                             format!(
-                                "the read at event {read} has a row with timestamp {} behind one with {}",
+                                "the read at event {read} returned a row with timestamp {} after one \
+                                 with timestamp {}",
                                 shorten(&stamp),
                                 shorten(&previous)
                             )
@@ -225,7 +223,7 @@ impl Monotonic {
                     let about = [previous.value, this.value];
                     findings.add_about("value-order", &calls, &about, || {
                         format!(
-                            "the read at event {read} has the value {} behind {}, in the order of timestamps",
+                            "the read at event {read} returned the value {} after {} in timestamp order",
                             value(),
                             shorten(&previous.value)
                         )
@@ -245,7 +243,7 @@ impl Monotonic {
             let value = numbering.value(number);
             findings.add_about("lost", &[row.call as usize, last_call], &[value], || {
                 format!(
-                    "the value {} was added, answered at event {}, but the read at event {} lacks it",
+                    "value {} was acknowledged at event {}, but is missing from the read at event {}",
                     shorten(&value),
                     history.origin(row.answered as usize),
                     history.origin(last_call)
@@ -255,10 +253,11 @@ impl Monotonic {
         let result = findings.conclude(ALGORITHM, || {
             let reason = if unproved > 0 {
                 Some(format!(
-                    "the last read began before {unproved} adds were answered; nobody looked for their rows"
+                    "{unproved} adds completed after the last read began, so their rows were never \
+                     observed"
                 ))
             } else if length == 0 {
-                Some("the last read has no rows, and no add was answered".to_owned())
+                Some("the last read returned no rows, and no add succeeded".to_owned())
             } else {
                 None
             };

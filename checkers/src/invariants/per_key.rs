@@ -1,4 +1,4 @@
-//! Any checker, for each of several independent objects.
+//! Applies a checker to each of several independent objects.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,39 +17,40 @@ use crate::value::Value;
 use crate::verdict::{CheckResult, Verdict};
 
 const ALGORITHM: &str = "per-key";
-/// How many keys of one verdict are named, and how many pieces of evidence are told.
+/// The maximum number of keys listed per verdict, and of pieces of evidence.
 const MAX_REPORTED: usize = 16;
 
-/// Judges the operations on each key apart; every value is `[key, value]`, as in Jepsen's
-/// `independent`. The worst verdict wins, and evidence names its key.
+/// Checks the operations on each key separately. Every value is `[key, value]`, as in Jepsen's
+/// `independent`. The worst verdict is reported, and evidence names its key.
 ///
-/// Keys are judged on as many threads as the budget has; steps and bytes are shared out among
-/// them by the number of their events. An `ok` answers `[key, value]` too, or nil unless it is to say
-/// what there is; another answer is refused. Without any operation on a key: `unknown`.
+/// Keys are checked in parallel on the budget's threads. Steps are divided among the keys in proportion
+/// to their events, and memory is divided among the threads. An `ok` must also have the value
+/// `[key, value]`; operations that return no state may use nil. A history without operations is
+/// `unknown`.
 ///
-/// A history of which the checker would refuse the part of one key is refused as a whole, as the
-/// checker refuses one with a single operation that it does not know: `unknown`, with the event.
+/// If the inner checker rejects the operations of any key, the whole history is `unknown`, and the
+/// reason names the event.
 ///
-/// Other than in Jepsen, client operations without a key do not go to every key, which costs as
-/// many copies as there are keys; they are refused. The nemesis' events are left out.
+/// Client operations without a key are rejected. Jepsen copies them to every key, which is expensive.
+/// Nemesis events are ignored.
 pub struct PerKeyChecker {
     name: String,
     inner: Box<dyn Checker>,
 }
 
 impl PerKeyChecker {
-    /// This checker, for each key.
+    /// Creates a checker that runs `inner` on each key.
     pub fn new(inner: Box<dyn Checker>) -> Self {
         PerKeyChecker { name: format!("per-key-{}", inner.name()), inner }
     }
 }
 
-/// Which events belong to which key.
+/// The events of a history, grouped by key.
 struct Split<'h> {
     keys: Numbering<'h>,
-    /// Positions of events, those of one key together, in their order.
+    /// Event positions, sorted by key and then by position.
     events: Vec<u32>,
-    /// Where the events of each key begin, and the end of the last.
+    /// The start of each key's range in `events`, followed by the total length.
     starts: Vec<usize>,
 }
 
@@ -66,7 +67,8 @@ fn split<'h>(history: &'h History, budget: &Budget<'_>) -> Result<Split<'h>, Und
             let shown = shorten(&operation.invocation.value);
             let f = operation.invocation.f;
             let problem = format!(
-                "`{f}` needs the value [key, value], not {shown}; with one object, take the checker without `per-key-`"
+                "`{f}` needs the value [key, value], not {shown}; for a single object, use the checker \
+                 without `per-key-`"
             );
             return Err(decode_error(history, operation.call, problem).into());
         };
@@ -99,7 +101,7 @@ fn split<'h>(history: &'h History, budget: &Budget<'_>) -> Result<Split<'h>, Und
 }
 
 impl Split<'_> {
-    /// What of the budget is for the key with this number.
+    /// Returns one key's share of the budget.
     fn share<'b>(&self, number: usize, budget: &Budget<'b>) -> Budget<'b> {
         let size = (self.starts[number + 1] - self.starts[number]) as u128;
         let steps = u128::from(budget.max_steps) * size / self.events.len().max(1) as u128;
@@ -112,10 +114,10 @@ impl Split<'_> {
     }
 }
 
-/// What came of one key.
+/// The verdict for one key, with the full result if it was kept.
 type KeyResult = Result<(Verdict, Option<Box<CheckResult>>), Box<DecodeError>>;
 
-/// The history of the key with this number, its values without the key.
+/// Returns the history of one key, with the key removed from the values.
 fn part(history: &History, split: &Split<'_>, number: usize) -> Result<History, DecodeError> {
     let key = split.keys.value(number);
     let positions = &split.events[split.starts[number]..split.starts[number + 1]];
@@ -134,7 +136,7 @@ fn part(history: &History, split: &Split<'_>, number: usize) -> Result<History, 
             let EventRef { time, process, event_type, .. } = event;
             builder.push(EventHead { time, process, event_type, f, node, extra })
         });
-        // A part of a history is one: this would be a mistake of ours, and is told as such.
+        // A subhistory is always well-formed, so an error here is a bug in this function.
         pushed.map_err(|error| decode_error(history, position, error.to_string()))?;
     }
     Ok(builder.finish().part_from(positions.iter().map(|at| history.origin(*at as usize) as u32).collect()))
@@ -197,7 +199,7 @@ impl PerKeyChecker {
                 continue;
             }
             let key = split.keys.value(number).to_value();
-            // What was not kept is found again: a check is deterministic.
+            // Checks are deterministic, so a discarded result can be recomputed.
             let result = match kept {
                 Some(kept) => *kept,
                 None => self.check_key(history, &split, number, &split.share(number, budget))?,
@@ -221,7 +223,10 @@ impl PerKeyChecker {
         let result = if invalid > 0 {
             CheckResult::invalid(ALGORITHM, evidence)
         } else if let Some(reason) = first_unknown {
-            CheckResult::unknown(ALGORITHM, format!("{unknown} of {count} keys cannot be judged; {reason}"))
+            CheckResult::unknown(
+                ALGORITHM,
+                format!("{unknown} of {count} keys could not be checked; {reason}"),
+            )
         } else if count == 0 {
             CheckResult::unknown(ALGORITHM, "there is no operation on any key")
         } else {
@@ -234,8 +239,7 @@ impl PerKeyChecker {
         Ok(result.with("unknown_keys", unknown).with("failures", failures))
     }
 
-    /// The verdicts by key and the first judgements that are not plainly valid, or why the checker
-    /// refuses the key.
+    /// Checks all keys. Keeps the full results only for the first few that are not valid.
     fn check_keys(
         &self,
         history: &History,
@@ -256,7 +260,7 @@ impl PerKeyChecker {
                 let outcome = self.check_key(history, split, number, &split.share(number, budget));
                 let outcome = outcome.map(|result| {
                     let verdict = result.verdict;
-                    // A million keys need not keep a million pieces of evidence.
+                    // Bound memory use when very many keys have evidence.
                     let keep =
                         verdict != Verdict::Valid && kept.fetch_add(1, Ordering::Relaxed) < 4 * MAX_REPORTED;
                     (verdict, keep.then(|| Box::new(result)))

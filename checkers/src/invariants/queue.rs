@@ -1,24 +1,23 @@
-//! Queues whose order is not judged: what comes out was put in, and what was put in comes out.
+//! Checks queues for lost, duplicated and unexpected elements, ignoring order.
 //!
-//! After Jepsen's `checker/queue` and `checker/total-queue`. Operations are `enqueue x`; `dequeue`,
-//! answered with an element (nil, or `fail`, if there is none); `drain`, answered with a list of
-//! all that was left. Elements should be unique.
+//! Based on Jepsen's `checker/queue` and `checker/total-queue`. The operations are `enqueue x`,
+//! `dequeue` and `drain`. A dequeue returns an element; on an empty queue it returns nil or fails. A
+//! drain returns a list of all remaining elements. Elements should be unique.
 //!
-//! | problem | of | meaning |
+//! | anomaly | checker | meaning |
 //! |---|---|---|
-//! | `unexpected` | both | dequeued, though nobody tried to enqueue it before |
-//! | `duplicated` | queue | dequeued more often than anybody tried to enqueue it before |
-//! | `lost` | total-queue | an enqueue was answered, and nobody dequeued the element |
+//! | `unexpected` | both | an element was dequeued before any attempt to enqueue it |
+//! | `duplicated` | queue | an element was dequeued more often than it had been enqueued |
+//! | `lost` | total-queue | an acknowledged element was never dequeued |
 //!
-//! `queue` needs no drain. `total-queue` needs a history that ends with one: an element whose
-//! enqueue was answered after the last dequeue or drain began was never looked for, and then the
-//! judgement is `unknown`. Duplicates are told by `total-queue` and break nothing, as in Jepsen:
-//! many queues promise delivery at least once.
+//! `queue` needs no drain. `total-queue` needs a history that ends with one: the verdict is `unknown` if
+//! a missing element was acknowledged after the last dequeue or drain began. As in Jepsen, `total-queue`
+//! counts duplicates but allows them, because many queues guarantee at-least-once delivery.
 //!
-//! A dequeue without an answer may have taken an element, a drain any number of them. Jepsen counts
-//! such elements as lost, and refuses histories with such drains; here no more than what
-//! unanswered dequeues cannot have taken is lost, and otherwise the judgement is `unknown`.
-//! [`TotalQueue::redelivers`] says that the system gives unacknowledged elements back.
+//! An indeterminate dequeue may have removed one element, and an indeterminate drain any number. Jepsen
+//! counts such elements as lost and rejects histories with such drains. Here elements are only lost if
+//! more are missing than those operations can explain; otherwise the verdict is `unknown`. Set
+//! [`TotalQueue::redelivers`] if the system redelivers unacknowledged elements.
 
 use super::findings::{Findings, MAX_REPORTED, shorten, valid_unless};
 use super::shape::{
@@ -34,32 +33,35 @@ use crate::verdict::CheckResult;
 
 const FUNCTIONS: &[&str] = &["enqueue", "dequeue", "drain"];
 
-/// Judges that every dequeued element was enqueued before, once for each time.
+/// Checks that every dequeue of an element is matched by an earlier enqueue.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Queue;
 
-/// Judges that every acknowledged element is dequeued, and none that was never enqueued.
+/// Checks that every acknowledged element is dequeued, and that every dequeued element was enqueued.
+///
+/// Drain the queue at the end of the test. Elements that are still in it may be reported as lost.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TotalQueue {
-    /// A dequeue without an answer takes nothing: the system waits for an acknowledgement and
-    /// delivers again.
+    /// Whether the system redelivers unacknowledged elements, so that an indeterminate dequeue removes
+    /// nothing.
     pub redelivers: bool,
-    /// A dequeue that finds nothing answers nil. Then nothing is lost of which nobody knows that the queue was
-    /// empty after it; otherwise a queue counts as emptied when the last dequeue or drain is over.
+    /// Whether a dequeue returns nil when the queue is empty. If set, an element is only lost if the
+    /// queue was later seen to be empty. Otherwise the queue is assumed to be empty after the last
+    /// dequeue or drain.
     pub tells_empty: bool,
 }
 
 #[derive(Clone, Copy)]
 struct Element {
-    /// The first attempt that did not fail, and the first that did.
+    /// The first enqueue that did not fail. `failed` is the first that did.
     attempt: u32,
     failed: u32,
     attempts: u32,
-    /// How many enqueues were answered; the one that was answered first, and that answer.
+    /// The number of acknowledged enqueues, then the invocation and completion of the first.
     acks: u32,
     acked: u32,
     answered: u32,
-    /// How many times it came out, and the dequeue that had it first and last.
+    /// The number of times it was dequeued, then the first and the last of those dequeues.
     out: u32,
     first_out: u32,
     last_out: u32,
@@ -68,15 +70,15 @@ struct Element {
 struct Survey<'h> {
     numbering: Numbering<'h>,
     all: Vec<Element>,
-    /// The answered dequeue or drain that was invoked last.
+    /// The last successful dequeue or drain invoked.
     last_dequeue: u32,
     dequeued: usize,
-    /// Unanswered dequeues and drains.
+    /// The numbers of indeterminate dequeues and drains.
     open_dequeues: usize,
     open_drains: usize,
 }
 
-/// Walks through the events; `strict` reports a second time out as a problem at once.
+/// Tallies each element and reports unexpected ones. With `strict`, also reports duplicates.
 fn survey<'h>(
     history: &'h History,
     findings: &mut Findings<'_>,
@@ -103,7 +105,7 @@ fn survey<'h>(
         open_dequeues: 0,
         open_drains: 0,
     };
-    // Attempts first: a later one is part of the sentence about an element that came out too early.
+    // Collect the enqueues first: the evidence for a premature dequeue cites the later enqueue.
     let mut outs = Vec::new();
     for operation in history.operations() {
         let call = operation.call as u32;
@@ -140,7 +142,7 @@ fn survey<'h>(
         }
     }
     outs.sort_unstable();
-    // How many attempts on each element were begun, walking through answers in their order.
+    // The number of enqueues invoked so far for each element, as dequeues complete.
     let mut begun: Vec<u32> = vec![0; survey.all.len()];
     let mut position = 0;
     let mut pace = Pace::new(budget);
@@ -187,16 +189,13 @@ fn survey<'h>(
                     (NONE, NONE) => (vec![call], format!("which no client enqueued{HINT}")),
                     (NONE, later) => (
                         vec![call, later as usize],
-                        format!("which nobody tried to enqueue before event {}", at(later)),
+                        format!("which no client tried to enqueue before event {}", at(later)),
                     ),
-                    (failed, _) => (
-                        vec![failed as usize, call],
-                        "which is not in the queue: its enqueue failed".to_owned(),
-                    ),
+                    (failed, _) => (vec![failed as usize, call], "whose enqueue failed".to_owned()),
                 };
                 findings.add_about("unexpected", &calls, &[value], || {
                     format!(
-                        "the {} at event {} has {shown}, {why}",
+                        "the {} at event {} returned {shown}, {why}",
                         history.event(call).f,
                         history.origin(call)
                     )
@@ -205,7 +204,8 @@ fn survey<'h>(
                 let attempt = element.attempt as usize;
                 findings.add_about("duplicated", &[attempt, previous as usize, call], &[value], || {
                     format!(
-                        "{shown} comes out at event {} for time {}, but only {} had been begun to put it in",
+                        "by event {}, {shown} had been dequeued {} times, but only {} had been invoked \
+                         for it",
                         history.origin(ret),
                         element.out,
                         if begun[number] == 1 {
@@ -291,11 +291,11 @@ impl Checker for TotalQueue {
 }
 
 const TOTAL: &str = "total-queue";
-/// How many operations on one element are quoted at most.
+/// The maximum number of operations quoted for one element.
 const MAX_QUOTED: usize = 32;
 
-/// Of an element that came out, if not as often as it went in: all that it came out of, and one
-/// enqueue more than these, unless they are too many to be read.
+/// Returns evidence for an element that was dequeued less often than enqueued: its n dequeues and n + 1
+/// enqueues. Returns nothing if that would be too long to read.
 fn deficit_evidence(history: &History, value: ValueRef<'_>, element: &Element) -> Vec<usize> {
     let mut enqueues = vec![element.acked as usize];
     let mut outs = Vec::new();
@@ -328,7 +328,7 @@ impl TotalQueue {
         require_invocations(history)?;
         let mut findings = Findings::new(history);
         let survey = survey(history, &mut findings, false, self.tells_empty, budget)?;
-        // Elements that nobody dequeued, in the order in which they were met.
+        // Acknowledged elements that were never dequeued, in order of first appearance.
         let mut missing = Vec::new();
         let mut unobserved = 0;
         for (number, element) in survey.all.iter().enumerate() {
@@ -359,15 +359,25 @@ impl TotalQueue {
                     let added = history.origin(element.answered as usize);
                     let last_dequeue = history.origin(last_dequeue);
                     let mut sentence = if element.out == 0 && self.tells_empty {
-                        format!("{shown} was enqueued, answered at event {added}, and never came out, though the queue was found empty by the dequeue at event {last_dequeue}")
+                        format!(
+                            "element {shown} was acknowledged at event {added} and never dequeued, \
+                             although the dequeue at event {last_dequeue} found the queue empty"
+                        )
                     } else if element.out == 0 {
-                        format!("{shown} was enqueued, answered at event {added}, and no dequeue or drain had it, the last of them begun at event {last_dequeue}")
+                        format!(
+                            "element {shown} was acknowledged at event {added} and never dequeued; \
+                             the last dequeue or drain began at event {last_dequeue}"
+                        )
                     } else {
-                        format!("{shown} was enqueued {} times, but came out {} times only", element.acks, element.out)
+                        format!(
+                            "element {shown} was enqueued {} times, but dequeued only {} times",
+                            element.acks, element.out
+                        )
                     };
                     if may_have_taken > 0 {
                         sentence.push_str(&format!(
-                            "; {missing_count} elements are missing so, and {may_have_taken} unanswered dequeues cannot have taken them all"
+                            "; {missing_count} elements are missing, more than the {may_have_taken} \
+                             dequeues with an unknown outcome can explain"
                         ));
                     }
                     sentence
@@ -380,13 +390,25 @@ impl TotalQueue {
             let reason = if survey.dequeued == 0 && missing_count == 0 {
                 Some("nothing was dequeued".to_owned())
             } else if missing_count > 0 && drains > 0 {
-                Some(format!("{missing_count} elements never came out, but a drain without an answer may have had them"))
+                Some(format!(
+                    "{missing_count} elements were never dequeued, but a drain with an unknown \
+                     outcome may have removed them"
+                ))
             } else if missing_count > 0 {
-                Some(format!("{missing_count} elements never came out, but {may_have_taken} dequeues without an answer may have had them"))
+                Some(format!(
+                    "{missing_count} elements were never dequeued, but {may_have_taken} dequeues with \
+                     an unknown outcome may have removed them"
+                ))
             } else if unobserved > 0 && self.tells_empty {
-                Some(format!("{unobserved} elements never came out, and nobody found the queue empty after they were enqueued"))
+                Some(format!(
+                    "{unobserved} elements were never dequeued, but no later dequeue found the \
+                     queue empty"
+                ))
             } else if unobserved > 0 {
-                Some(format!("{unobserved} elements were enqueued after the last dequeue or drain began; nobody looked for them"))
+                Some(format!(
+                    "{unobserved} elements were enqueued after the last dequeue or drain began, so \
+                     they were never observed"
+                ))
             } else {
                 None
             };

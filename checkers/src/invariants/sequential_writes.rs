@@ -1,9 +1,9 @@
-//! The writes of one client become visible in their order.
+//! Checks that the writes of one client become visible in order.
 //!
-//! After CockroachDB's `sequential` test. `write k` inserts the rows k₀ … kₙ in this order, in a
-//! transaction each; `read k` asks for them in the opposite order, kₙ first, and answers
-//! `[k, [row or nil, …]]` in the order in which it asked. Once a row was found, those asked for
-//! later were written earlier and must be there too: a nil behind a row is **out-of-order**.
+//! Based on CockroachDB's `sequential` test. `write k` inserts the rows k₀ … kₙ in order, each in its
+//! own transaction. `read k` reads them in reverse and returns `[k, [row or nil, …]]`, with kₙ first.
+//! Once a row is found, the remaining rows were written earlier and must exist too. A nil after a row is
+//! **out-of-order**.
 
 use super::findings::{Findings, shorten, valid_unless};
 use super::shape::{Pace, Undecided, or_unknown, shape_error, validate_operations};
@@ -16,7 +16,7 @@ use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "sequential-writes";
 
-/// Judges the order in which a client's writes are seen.
+/// Checks that a client's writes become visible in order.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SequentialWrites;
 
@@ -46,7 +46,7 @@ impl SequentialWrites {
         let (mut none, mut some, mut all) = (0_usize, 0_usize, 0_usize);
         for operation in history.operations().filter(|operation| operation.invocation.f == "read") {
             let (OpStatus::Ok, Some(ret)) = (operation.status(), operation.ret()) else { continue };
-            let bad = || shape_error(history, ret, "the answer [key, rows, the last written first]");
+            let bad = || shape_error(history, ret, "the answer [key, rows], with the newest row first");
             let (key, rows) = operation
                 .completion
                 .and_then(|(_, event)| event.value.as_pair())
@@ -65,7 +65,7 @@ impl SequentialWrites {
             if let Some(gap) = gap {
                 findings.add("out-of-order", &[operation.call], || {
                     format!(
-                        "the read answered at event {} finds row {} of the key {}, but not row {}, which was written before it",
+                        "the read completed at event {} found row {} of key {}, but not the earlier row {}",
                         history.origin(ret),
                         count - 1 - first_found,
                         shorten(&key),
@@ -77,7 +77,7 @@ impl SequentialWrites {
         let bad = findings.count("out-of-order");
         let result = findings.conclude(ALGORITHM, || {
             let reason = if none + some + all == 0 {
-                Some("no read was answered with ok")
+                Some("no read succeeded")
             } else if some + all == 0 {
                 Some("no read found any row")
             } else {

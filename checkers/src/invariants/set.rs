@@ -1,20 +1,17 @@
-//! A set to which elements were added and which was read at the end: nothing acknowledged is lost,
-//! nothing is made up.
+//! Checks the final read of a grow-only set for lost and unexpected elements.
 //!
-//! After Jepsen's `checker/set`. Operations are `add x` and `read`, answered with a list. The
-//! *final read* is the answered read that was invoked last, together with those that overlap it:
-//! what one of them has was there. An element is then
+//! Based on Jepsen's `checker/set`. The operations are `add x` and `read`, which returns a list. The
+//! *final reads* are the last successful read invoked and those that overlap it. An element is
 //!
-//! - **lost** if its add was answered before the last of them began, and none of them has it;
-//! - **unexpected** if a final read has it, and every attempt to add it failed, or came later, or
-//!   there was none;
-//! - **duplicated** if one final read has it twice;
-//! - *recovered* (a count, no problem) if it was read, and no attempt to add it was answered.
+//! - **lost** if it was acknowledged before the last final read began, and no final read contains it;
+//! - **unexpected** if a final read contains it, but every add of it, if any, failed or began later;
+//! - **duplicated** if one final read contains it twice;
+//! - *recovered* if it was read but never acknowledged. This is counted and allowed.
 //!
-//! Jepsen forgives elements whose only add failed, and does not see duplicates; `fail` means that
-//! an operation did not happen, and a set has an element once, so both are problems here. Elements
-//! whose add was answered after the final read began were never looked for: then the judgement is
-//! `unknown` unless something else is wrong.
+//! Jepsen accepts elements whose only add failed, and does not detect duplicates. Both are violations
+//! here: `fail` means that the operation had no effect, and a set holds each element once. If a missing
+//! element was acknowledged after the final read began, the verdict is `unknown` unless there is a
+//! violation.
 
 use super::findings::{Findings, shorten, valid_unless};
 use super::shape::{
@@ -30,23 +27,23 @@ use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "set";
 
-/// Judges a set by its final read.
+/// Checks a grow-only set against its final read.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FinalSet;
 
 #[derive(Clone)]
 struct Element {
-    /// The first attempt that did not fail, and the first that did.
+    /// The first add that did not fail. `failed` is the first that did.
     attempt: u32,
     failed: u32,
-    /// The answered add that was answered first: invocation and answer.
+    /// The invocation and completion of the first acknowledged add.
     added: u32,
     answered: u32,
-    /// A final read with it, by invocation.
+    /// The invocation of a final read that contains the element.
     seen: u32,
-    /// The last final read in which it was met, by number.
+    /// The index of the last final read that contained it.
     last_read: u32,
-    /// It was told as unexpected.
+    /// Whether it has been reported as unexpected.
     reported: bool,
 }
 
@@ -64,7 +61,7 @@ impl Checker for FinalSet {
     }
 
     fn compare_answer(&self, f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Result<(), Mismatch> {
-        // Clients read null before the set exists. Only final reads are judged, and those need a list.
+        // Clients read null before the set exists. Only final reads are checked, and those need a list.
         if answer.is_nil() {
             return Ok(());
         }
@@ -118,10 +115,7 @@ impl FinalSet {
             }
         }
         let Some(&(last_call, _)) = reads.last() else {
-            return Ok(CheckResult::unknown(
-                ALGORITHM,
-                "no read was answered with ok; nobody looked at the set",
-            ));
+            return Ok(CheckResult::unknown(ALGORITHM, "no read succeeded, so the set was never observed"));
         };
         let attempted = all.len();
         reads.retain(|(_, ret)| *ret > last_call);
@@ -136,7 +130,7 @@ impl FinalSet {
                 if element.last_read == read_index as u32 {
                     findings.add_about("duplicated", &[*call], &[value], || {
                         let read = history.origin(*call);
-                        format!("the final read at event {read} has {} twice", shorten(&value))
+                        format!("the final read at event {read} contains {} twice", shorten(&value))
                     });
                     continue;
                 }
@@ -150,14 +144,12 @@ impl FinalSet {
                         (NONE, NONE) => (vec![*call], format!("which no client added{HINT}")),
                         (NONE, later) => (
                             vec![*call, later as usize],
-                            format!("which nobody tried to add before event {}", at(later)),
+                            format!("which no client tried to add before event {}", at(later)),
                         ),
-                        (failed, _) => {
-                            (vec![failed as usize, *call], "which was not added: its add failed".to_owned())
-                        }
+                        (failed, _) => (vec![failed as usize, *call], "whose add failed".to_owned()),
                     };
                     findings.add_about("unexpected", &calls, &[value], || {
-                        format!("the final read at event {read} has {shown}, {why}")
+                        format!("the final read at event {read} contains {shown}, {why}")
                     });
                 }
             }
@@ -174,7 +166,8 @@ impl FinalSet {
             let value = numbering.value(number);
             findings.add_about("lost", &[element.added as usize, last_call], &[value], || {
                 format!(
-                    "{} was added, answered at event {}, but the final read, begun at event {}, lacks it",
+                    "element {} was acknowledged at event {}, but is missing from the final read at \
+                     event {}",
                     shorten(&value),
                     at(element.answered),
                     history.origin(last_call)
@@ -198,9 +191,12 @@ impl FinalSet {
         ];
         let result = findings.conclude(ALGORITHM, || {
             let reason = if unproved > 0 {
-                Some(format!("the final read began before {unproved} adds were answered; nobody looked for their elements"))
+                Some(format!(
+                    "{unproved} adds completed after the final read began, so their elements were \
+                     never observed"
+                ))
             } else if ok == 0 {
-                Some(format!("none of {attempted} elements was there to be read by the final read"))
+                Some(format!("the final read contains none of {attempted} attempted elements"))
             } else {
                 None
             };

@@ -1,32 +1,28 @@
-//! What became of every element added to a set.
+//! Checks every element of a grow-only set against all reads.
 //!
-//! After Jepsen's `checker/set-full`. Operations are `add x` and `read`, which answers with a list.
-//! An element is *known* from the completion of its `ok` add, or of the first read that has it,
-//! whichever was first. It is then
+//! Based on Jepsen's `checker/set-full`. The operations are `add x` and `read`, which returns a list. An
+//! element is *known* as soon as an `ok` add of it, or a read that contains it, completes. It is
 //!
-//! - **lost** if some read lacks it that began after it was known and after every read that has
-//!   it had ended;
-//! - **stale** if it is not lost, but some read lacks it that began after it was known: it came
-//!   back, or two overlapping reads disagree;
+//! - **lost** if it is missing from a read that began after it was known and after every read that
+//!   contains it completed;
+//! - **stale** if it is not lost, but is missing from a read that began after it was known: it
+//!   reappeared, or two overlapping reads disagree;
 //! - **stable** if it was read and is not lost (so a stale element is stable as well);
-//! - **never read** otherwise: no read could be expected to have it.
+//! - **never read** otherwise: no read was required to contain it.
 //!
-//! An element is **duplicated** if one read has it twice, and **unexpected** if a read has it that
-//! ended before anybody tried to add it, or that nobody did; an add with `fail` did not happen. An
-//! add with `info` may take effect whenever it likes, or never, so it is expected by no read until
-//! one has had it.
+//! An element is **duplicated** if one read contains it twice. It is **unexpected** if a read that
+//! contains it completed before any add of it began; failed adds do not count. An indeterminate add may
+//! take effect at any time or never, so its element is only required once a read has returned it.
 //!
-//! A history in which an *answered* add was never read shows nothing of that element, so it is
-//! `unknown` unless something else was broken.
+//! If an *acknowledged* element was never read, the verdict is `unknown` unless there is a violation.
 //!
-//! What is promised decides what a violation is ([`SetGuarantee`]). A store that keeps each element by
-//! itself, and reads them one after the other, may still promise that none is stale. If adds and reads
-//! are to have one order, reads that no order of adds explains are violations as well (see `order.rs`):
-//! all together are exactly linearizability.
+//! [`SetGuarantee`] selects which of these are violations. A store that keeps elements separately and
+//! reads them one at a time can still guarantee that none is stale. The strongest level also rejects
+//! reads that no order of adds explains (see `order.rs`). Together these checks are equivalent to
+//! linearizability.
 //!
-//! Jepsen orders reads by invocation, so of two overlapping last reads that disagree the order of
-//! invocations decides whether an element is lost. Here that is stale, because the system may
-//! still have it.
+//! Jepsen orders reads by invocation, so if the last two reads overlap and disagree, their invocation
+//! order decides whether an element is lost. Here it is stale, because the system may still have it.
 
 use std::collections::HashMap;
 
@@ -47,56 +43,56 @@ mod order;
 
 use order::OrderViolation;
 
-/// Which algorithm answers.
 const ALGORITHM: &str = "set-full";
-/// How many elements of one fate are named, and have evidence.
+/// The maximum number of elements listed, and given evidence, in each category.
 const MAX_REPORTED: usize = 16;
-/// How many elements of a read pass between two questions whether to stop.
+/// The number of elements read between checks of the stop signal.
 const POLL_INTERVAL: usize = 1 << 20;
 /// No operation.
 const NONE: u32 = u32::MAX;
 
-/// What a system says of its sets. Each promise contains the one before it.
+/// The guarantee that a set provides. Each level includes the previous one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SetGuarantee {
-    /// No acknowledged element is lost; reads may be behind.
+    /// No acknowledged element is lost, but reads may be stale.
     #[default]
     Durable,
-    /// A read has every element that was known before it began. Two reads at a time may differ in what
-    /// else they have: each element is linearizable, the set is not.
+    /// A read contains every element that was known before it began. Concurrent reads may disagree about
+    /// other elements: each element is linearizable, but the set is not.
     PerElement,
     /// All adds and reads take effect in one order.
     Linearizable,
 }
 
-/// Judges a set that only grows.
+/// Checks all reads of a grow-only set.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SetFull {
-    /// What it is held to.
+    /// The guarantee to check.
     pub promise: SetGuarantee,
 }
 
-/// What is known of one element. Positions are event positions, or [`NONE`].
+/// The observations of one element. Positions are event positions, or [`NONE`].
 struct Element {
     value: Value,
     /// The first attempt to add it that did not fail.
     attempt: u32,
-    /// Invocation of the add that was answered first, and that answer.
+    /// The invocation and completion of the first acknowledged add.
     added: u32,
     answered: u32,
-    /// When it was known: position and time of a completion.
+    /// The position and time of the completion that made it known.
     known: u32,
     known_time: u64,
-    /// Invocation of the read with it that completed first, and that completion.
+    /// The invocation and completion of the first read to return it.
     first_present: u32,
     first_present_ret: u32,
-    /// Invocation of the read with it that completed last, and that completion.
+    /// The invocation and completion of the last read to return it.
     last_present: u32,
     last_present_ret: u32,
-    /// The read without it that was invoked last.
+    /// The last read invoked that does not contain it.
     last_absent: u32,
     last_absent_time: u64,
-    /// The last read in which it was met, by number, and one that has it twice.
+    /// The index of the last read that contained it, then the invocation of a read that contains it
+    /// twice.
     last_read: u32,
     duplicated_in: u32,
 }
@@ -127,12 +123,12 @@ impl Element {
         }
     }
 
-    /// Invocation of the add that a person is shown.
+    /// Returns the invocation of the add to cite in evidence.
     fn add(&self) -> u32 {
         if self.added == NONE { self.attempt } else { self.added }
     }
 
-    /// Invocation of the operation by whose answer it was known.
+    /// Returns the invocation of the operation that made the element known.
     fn witness(&self) -> u32 {
         if self.known == self.answered { self.added } else { self.first_present }
     }
@@ -141,7 +137,7 @@ impl Element {
         self.last_present != NONE
     }
 
-    /// A read lacks it that should not have.
+    /// Returns whether it is missing from a read that began after it was known.
     fn missed(&self) -> bool {
         self.known != NONE && self.last_absent != NONE && self.last_absent > self.known
     }
@@ -154,7 +150,7 @@ impl Element {
         self.missed() && !self.lost()
     }
 
-    /// Its add was answered, and no read that could be expected to have it was.
+    /// Returns whether it was acknowledged, but no later read succeeded.
     fn unproved(&self) -> bool {
         self.added != NONE && !self.seen() && !self.lost()
     }
@@ -165,18 +161,18 @@ impl Element {
     }
 }
 
-/// All elements of a history, and where to find them.
+/// All elements of a history, indexed by value.
 struct Elements {
     all: Vec<Element>,
     by_value: HashMap<Box<[u8]>, u32, FastHash>,
-    /// For numbers from 0 to below `direct`, which most workloads add: faster than the table.
+    /// A direct index for the integers in `0..direct`, which most workloads use. Faster than hashing.
     by_number: Vec<u32>,
     direct: i64,
 }
 
 impl Elements {
     fn of(history: &History) -> Self {
-        // It may cost as much as the history itself, not more: there may be one of these for each key.
+        // Keep the index proportional to the history, because there may be one per key.
         let direct = (8 * history.len() as i64).min(1 << 22);
         Elements { all: Vec::new(), by_value: HashMap::default(), by_number: Vec::new(), direct }
     }
@@ -223,7 +219,8 @@ impl Checker for SetFull {
             Some(operation) => Err(DecodeError {
                 position: history.origin(operation.call),
                 problem: format!(
-                    "a set has no `{}`, only `add` and `read`; choose the workload that this history is of",
+                    "a set has no `{}`, only `add` and `read`; choose the workload that produced this \
+                     history",
                     operation.invocation.f
                 ),
             }),
@@ -240,7 +237,8 @@ impl Checker for SetFull {
 
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         if history.completions_only() {
-            let reason = "the history has no invocations, so it does not say what came before what";
+            let reason =
+                "the history has no invocations, so the real-time order of its operations is unknown";
             return CheckResult::unknown(ALGORITHM, reason);
         }
         match survey(history, self.promise == SetGuarantee::Linearizable, budget) {
@@ -250,23 +248,22 @@ impl Checker for SetFull {
     }
 }
 
-/// What one walk through the operations found.
+/// The results of one pass over the operations.
 struct Survey {
     elements: Vec<Element>,
     reads: usize,
-    /// Two reads, or a read and an add, that cannot be put in order; not looked for unless the set
-    /// is to be linearizable.
+    /// Operations that cannot be ordered. Only computed when checking linearizability.
     order_violation: Option<OrderViolation>,
 }
 
-/// An answered read.
+/// A successful read.
 struct Read {
     call: u32,
-    /// How many different elements it has.
+    /// The number of distinct elements.
     size: u32,
 }
 
-/// Goes through all operations. An error is a reason not to judge.
+/// Scans all operations. An error is the reason for an `unknown` verdict.
 fn survey(history: &History, linearizable: bool, budget: &Budget<'_>) -> Result<Survey, String> {
     let mut elements = Elements::of(history);
     for operation in history.operations() {
@@ -287,7 +284,7 @@ fn survey(history: &History, linearizable: bool, budget: &Budget<'_>) -> Result<
             }
             (f, _) => {
                 return Err(format!(
-                    "event {}: `set-full` knows `add` and `read`, not `{f}`; a set that does more needs another checker",
+                    "event {}: `set-full` supports `add` and `read`, not `{f}`; choose another checker",
                     history.origin(operation.call)
                 ));
             }
@@ -315,7 +312,7 @@ fn survey(history: &History, linearizable: bool, budget: &Budget<'_>) -> Result<
     Ok(Survey { elements: elements.all, reads: count, order_violation })
 }
 
-/// How many different elements the read has.
+/// Records the elements of a read and returns how many are distinct.
 fn take_read(
     history: &History,
     operation: &Operation<'_>,
@@ -326,7 +323,7 @@ fn take_read(
     let Some(list) = completion.value.as_list() else {
         let shown: String = completion.value.to_string().chars().take(80).collect();
         return Err(format!(
-            "event {}: an answered `read` of a set needs a list of elements, not {shown}",
+            "event {}: a successful `read` of a set needs a list of elements, not {shown}",
             history.origin(ret)
         ));
     };
@@ -352,11 +349,13 @@ fn take_read(
     Ok(size)
 }
 
-/// For each element the read without it that was invoked last. From the last read back only those are
-/// asked about that all later reads have, so that it costs no more than the reads are long.
+/// Finds, for each element, the last read invoked that does not contain it.
+///
+/// The scan runs backwards and only tracks elements that all later reads contain, so its cost is linear
+/// in the size of the reads.
 fn find_last_absences(history: &History, reads: &[Read], elements: &mut Elements) {
     let mut pending: Vec<u32> = (0..elements.all.len() as u32).collect();
-    // Numbered beyond those by which reads were taken.
+    // Continue after the read indices that `take_read` used.
     for (read_index, read) in (reads.len() as u32..).zip(reads.iter().rev()) {
         if pending.is_empty() {
             break;
@@ -409,19 +408,21 @@ impl SetFull {
         let result = if !evidence.is_empty() {
             CheckResult::invalid(ALGORITHM, evidence)
         } else if *reads == 0 {
-            CheckResult::unknown(ALGORITHM, "no read was answered with ok; nobody looked at the set")
+            CheckResult::unknown(ALGORITHM, "no read succeeded, so the set was never observed")
         } else if stable.is_empty() {
-            let reason = format!("none of {attempted} elements was there to be read by any of {reads} reads");
+            let reason = format!("none of {attempted} elements appeared in any of {reads} reads");
             CheckResult::unknown(ALGORITHM, reason)
         } else if unproved > 0 {
             let (were, they) =
                 if unproved == 1 { ("element was", "it was") } else { ("elements were", "they were") };
-            let reason = format!("{unproved} acknowledged {were} never looked for after {they} added");
+            let reason = format!(
+                "{unproved} acknowledged {were} not checked, because no read succeeded after {they} added"
+            );
             CheckResult::unknown(ALGORITHM, reason)
         } else {
             CheckResult::valid(ALGORITHM)
         };
-        // How long after it was known an element was last missed.
+        // The time from when each element became known to the last read that missed it.
         let mut stable_ns: Vec<u64> = stable
             .iter()
             .map(|element| {
@@ -455,7 +456,7 @@ impl SetFull {
     }
 }
 
-/// The ways in which an element can break the promise.
+/// The anomalies of a single element.
 #[derive(Clone, Copy)]
 enum Problem {
     Lost,
@@ -468,6 +469,7 @@ impl Problem {
     fn evidence(self, history: &History, element: &Element) -> SetElementEvidence {
         let Element { value, .. } = element;
         let add = element.add();
+        let known = if element.known == element.answered { "acknowledged" } else { "read" };
         let at = |position: u32| history.origin(position as usize);
         let later = time_between(history, element.known as usize, element.last_absent as usize);
         let (problem, sentence, calls) = match self {
@@ -476,11 +478,12 @@ impl Problem {
                 match later {
                     Some(later) => {
                         format!(
-                            "{value} was known to be in the set, but the last read, begun {later} after that, lacks it"
+                            "element {value} was {known}, but is missing from the final read {later} later"
                         )
                     }
                     None => format!(
-                        "{value} was known to be in the set at event {}, but the last read, begun at event {}, lacks it",
+                        "element {value} was {known} at event {}, but is missing from the final read at \
+                         event {}",
                         at(element.known),
                         at(element.last_absent)
                     ),
@@ -492,11 +495,13 @@ impl Problem {
                 match later {
                     Some(later) => {
                         format!(
-                            "{value} was known to be in the set, but a read that began {later} after that lacks it"
+                            "element {value} was {known}, but is missing from a read that began {later} \
+                             later"
                         )
                     }
                     None => format!(
-                        "{value} was known to be in the set at event {}, but the read that began at event {} lacks it",
+                        "element {value} was {known} at event {}, but is missing from the read that \
+                         began at event {}",
                         at(element.known),
                         at(element.last_absent)
                     ),
@@ -505,13 +510,13 @@ impl Problem {
             ),
             Problem::Duplicated => (
                 "duplicated",
-                format!("the read at event {} has {value} twice", at(element.duplicated_in)),
+                format!("the read at event {} contains {value} twice", at(element.duplicated_in)),
                 vec![add, element.duplicated_in],
             ),
             Problem::NeverAdded if element.attempt == NONE => (
                 "never-added",
                 format!(
-                    "the read at event {} has {value}, which no client added{HINT}",
+                    "the read at event {} contains {value}, which no client added{HINT}",
                     at(element.first_present)
                 ),
                 vec![element.first_present],
@@ -519,7 +524,7 @@ impl Problem {
             Problem::NeverAdded => (
                 "never-added",
                 format!(
-                    "the read at event {} has {value}, which nobody tried to add before event {}",
+                    "the read at event {} contains {value}, which no client tried to add before event {}",
                     at(element.first_present),
                     at(element.attempt)
                 ),
@@ -530,7 +535,7 @@ impl Problem {
     }
 }
 
-/// Evidence about one element: the operations invoked at `calls`, without the missing ones.
+/// Builds evidence about one element from the operations invoked at `calls`, skipping [`NONE`].
 fn about(
     history: &History,
     value: &Value,
@@ -550,7 +555,7 @@ fn about(
     }
 }
 
-/// A read is quoted with what it says of the element: its list may have any length.
+/// Quotes an operation. A read may be very long, so it is summarised by whether it contains `element`.
 fn quote(history: &History, call: usize, element: &Value) -> QuotedOperation {
     let mut quoted = QuotedOperation::at(history, call, false);
     if let Some(list) = quoted.output.as_ref().and_then(Value::as_list) {

@@ -1,4 +1,4 @@
-//! How values are told apart and numbered, and what is said of one that has another shape.
+//! Validation, decoding and numbering of values, shared by the invariant checkers.
 
 use std::collections::HashMap;
 
@@ -11,14 +11,14 @@ use crate::history::{History, Operation};
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
-/// No number, no position.
+/// The sentinel for a missing index or position.
 pub(super) const NONE: u32 = u32::MAX;
 
-/// Why there is no judgement.
+/// The reason a check could not reach a verdict.
 pub(super) enum Undecided {
-    /// The history is not of the kind that the checker knows.
+    /// The checker does not support this history.
     Shape(DecodeError),
-    /// The budget ended.
+    /// The check was stopped, or the history lacks real-time order.
     Stopped(String),
 }
 
@@ -28,7 +28,7 @@ impl From<DecodeError> for Undecided {
     }
 }
 
-/// The judgement, or `unknown` with the reason why there is none.
+/// Returns the check result, converting an error into `unknown`.
 pub(super) fn or_unknown(algorithm: &'static str, result: Result<CheckResult, Undecided>) -> CheckResult {
     match result {
         Ok(result) => result,
@@ -37,19 +37,20 @@ pub(super) fn or_unknown(algorithm: &'static str, result: Result<CheckResult, Un
     }
 }
 
-/// An error about the event at `position`.
+/// Returns an error about the event at `position`.
 pub(super) fn decode_error(history: &History, position: usize, problem: impl Into<String>) -> DecodeError {
     DecodeError { position: history.origin(position), problem: problem.into() }
 }
 
-/// An error about the value of the event at `position`: what was needed in its place.
+/// Returns an error for a value of the wrong shape. `needed` describes the expected shape.
 pub(super) fn shape_error(history: &History, position: usize, needed: &str) -> DecodeError {
     let event = history.event(position);
     let shown = shorten(&event.value);
     decode_error(history, position, format!("`{}` needs {needed}, not {shown}", event.f))
 }
 
-/// Whether every operation that may have happened is one of `functions`, and every `ok` fits its request.
+/// Verifies that every operation that did not fail is one of `functions`, and that every `ok` matches
+/// its request.
 pub(super) fn validate_operations(
     checker: &impl Checker,
     history: &History,
@@ -73,7 +74,7 @@ pub(super) fn validate_operations(
             let f = history.event(call).f;
             let names: Vec<String> = functions.iter().map(|f| format!("`{f}`")).collect();
             let problem = format!(
-                "{object} has no `{f}`, only {}; choose the checker that this history is for",
+                "{object} has no `{f}`, only {}; choose a checker that matches this history",
                 names.join(", ")
             );
             return Err(decode_error(history, call, problem));
@@ -89,7 +90,7 @@ pub(super) fn validate_operations(
     Ok(())
 }
 
-/// Whether the operation's `ok`, if it has one, fits its request.
+/// Verifies that the operation's `ok`, if it has one, matches its request.
 #[inline]
 pub(super) fn validate_answer(
     checker: &impl Checker,
@@ -104,16 +105,16 @@ pub(super) fn validate_answer(
     }
 }
 
-/// Whether the history says when operations began, which an excerpt without invocations does not.
+/// Fails if the history has no invocations, and therefore no real-time order.
 pub(super) fn require_invocations(history: &History) -> Result<(), Undecided> {
     if history.completions_only() {
-        let reason = "the history has no invocations, so it does not say what came before what";
+        let reason = "the history has no invocations, so the real-time order of its operations is unknown";
         return Err(Undecided::Stopped(reason.to_owned()));
     }
     Ok(())
 }
 
-/// Asks from time to time whether to go on.
+/// Polls the budget's stop signal at intervals.
 pub(super) struct Pace<'b> {
     budget: &'b Budget<'b>,
     done: usize,
@@ -121,14 +122,14 @@ pub(super) struct Pace<'b> {
 }
 
 impl<'b> Pace<'b> {
-    /// How much is done between two questions.
+    /// The amount of work between two polls.
     const STRIDE: usize = 1 << 18;
 
     pub(super) fn new(budget: &'b Budget<'b>) -> Self {
         Pace { budget, done: 0, asked: 0 }
     }
 
-    /// So much more was done.
+    /// Records `work` units, and fails if the check must stop.
     pub(super) fn did(&mut self, work: usize) -> Result<(), Undecided> {
         self.done += work;
         if self.done - self.asked < Self::STRIDE {
@@ -142,20 +143,19 @@ impl<'b> Pace<'b> {
     }
 }
 
-/// Numbers for values, dense from 0, in the order in which they are met.
+/// Assigns consecutive numbers to values in order of first appearance.
 pub(super) struct Numbering<'h> {
     /// Non-negative integers below this are looked up by index.
     direct: i64,
     values: Vec<ValueRef<'h>>,
     by_value: HashMap<&'h [u8], u32, FastHash>,
-    /// For small integers, which most workloads use: faster than the table.
+    /// A direct index for small integers, which most workloads use. Faster than hashing.
     by_integer: Vec<u32>,
 }
 
 impl<'h> Numbering<'h> {
-    /// For values of this history.
     pub(super) fn of(history: &'h History) -> Self {
-        // The table of integers may cost as much as the history itself, not more.
+        // Keep the direct index proportional to the history.
         let direct = (8 * history.len() as i64).min(1 << 22);
         Numbering { direct, values: Vec::new(), by_value: HashMap::default(), by_integer: Vec::new() }
     }
@@ -164,12 +164,11 @@ impl<'h> Numbering<'h> {
         self.values.len()
     }
 
-    /// The value with this number.
     pub(super) fn value(&self, number: usize) -> ValueRef<'h> {
         self.values[number]
     }
 
-    /// The number of the value, if it was met.
+    /// Returns the number of `value`, if it has one.
     pub(super) fn find(&self, value: ValueRef<'_>) -> Option<usize> {
         let number = match value.as_int() {
             Some(n) if (0..self.direct).contains(&n) => *self.by_integer.get(n as usize)?,
@@ -178,7 +177,7 @@ impl<'h> Numbering<'h> {
         (number != NONE).then_some(number as usize)
     }
 
-    /// The number of the value, a new one if it was not met before.
+    /// Returns the number of `value`, assigning a new one if needed.
     pub(super) fn number(&mut self, value: ValueRef<'h>) -> usize {
         let next = self.values.len() as u32;
         let slot = match value.as_int() {
@@ -199,13 +198,13 @@ impl<'h> Numbering<'h> {
     }
 }
 
-/// The elements of an answer that is a list; Jepsen's sets are read as lists.
+/// Returns the elements of the list at `position`. EDN sets are read as lists.
 pub(super) fn elements<'h>(history: &'h History, position: usize) -> Result<Items<'h>, DecodeError> {
     let value = history.event(position).value;
     value.as_list().ok_or_else(|| shape_error(history, position, "a list of elements as its answer"))
 }
 
-/// Entries of a map, or of a list of pairs.
+/// Returns the entries of a map, or of a list of pairs.
 pub(super) fn entries<'h>(value: ValueRef<'h>) -> Option<Vec<(ValueRef<'h>, ValueRef<'h>)>> {
     match value.as_map() {
         Some(entries) => Some(entries.collect()),
@@ -213,12 +212,11 @@ pub(super) fn entries<'h>(value: ValueRef<'h>) -> Option<Vec<(ValueRef<'h>, Valu
     }
 }
 
-/// A key of an account or a partition. In JSON it is text where EDN has an integer, so text that
-/// is an integer's is that integer.
+/// An account or a partition key. JSON writes integer keys as strings, so `"1"` equals `1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum Key<'h> {
     Int(i64),
-    /// Whatever else, as it is encoded.
+    /// The encoding of any other value.
     Other(&'h [u8]),
 }
 
@@ -227,7 +225,7 @@ impl<'h> Key<'h> {
         let integer = value.as_int().or_else(|| {
             let text = value.as_str()?;
             let n: i64 = text.parse().ok()?;
-            // `+7` and `007` are names of their own.
+            // `+7` and `007` stay strings.
             let plain = text == "0" || !text.trim_start_matches('-').starts_with(['0', '+']);
             (plain && !text.starts_with('+')).then_some(n)
         });
@@ -244,14 +242,14 @@ impl std::fmt::Display for Key<'_> {
     }
 }
 
-/// A field of a map by name, however keywords are written.
+/// Returns a field of a map, ignoring leading colons in its keys.
 pub(super) fn field<'h>(value: ValueRef<'h>, name: &str) -> Option<ValueRef<'h>> {
     let mut entries = value.as_map()?;
     let named = |key: ValueRef<'_>| key.as_str().is_some_and(|key| key.trim_start_matches(':') == name);
     entries.find(|(key, _)| named(*key)).map(|(_, value)| value)
 }
 
-/// Text without the colon that a keyword may have kept.
+/// Returns a string without the leading colon of a keyword.
 pub(super) fn word<'h>(value: ValueRef<'h>) -> Option<&'h str> {
     value.as_str().map(|text| text.strip_prefix(':').unwrap_or(text))
 }

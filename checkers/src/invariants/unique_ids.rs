@@ -1,7 +1,7 @@
-//! Ids that a system gives out are distinct.
+//! Checks that generated ids are distinct.
 //!
-//! After Jepsen's `checker/unique-ids`. The operation is `generate`, answered with an id of any
-//! kind. Two answers with one id are **duplicated**.
+//! Based on Jepsen's `checker/unique-ids`. The operation `generate` returns an id of any type. An id
+//! that is returned twice is **duplicated**.
 
 use super::findings::{Findings, shorten, valid_unless};
 use super::shape::{Numbering, Pace, Undecided, or_unknown, shape_error, validate_operations};
@@ -15,7 +15,7 @@ use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "unique-ids";
 
-/// Judges that no id is given out twice.
+/// Checks that no id is issued twice.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UniqueIds;
 
@@ -46,7 +46,7 @@ impl UniqueIds {
         self.understands(history)?;
         let mut pace = Pace::new(budget);
         let mut numbering = Numbering::of(history);
-        // By number of the id, who was given it first.
+        // The first operation that received each id.
         let mut first: Vec<usize> = Vec::new();
         let mut findings = Findings::new(history);
         let (mut attempted, mut acknowledged) = (0_usize, 0_usize);
@@ -68,7 +68,7 @@ impl UniqueIds {
             let before = first[number];
             findings.add("duplicated", &[before, operation.call], || {
                 format!(
-                    "the id {} was given out twice: to the operation begun at event {} and to the one at event {}",
+                    "the id {} was issued twice, to the operations invoked at events {} and {}",
                     shorten(&completion.value),
                     history.origin(before),
                     history.origin(operation.call)
@@ -77,7 +77,7 @@ impl UniqueIds {
         }
         let duplicated = findings.count("duplicated");
         let result = findings.conclude(ALGORITHM, || {
-            valid_unless(ALGORITHM, (acknowledged == 0).then(|| "no id was given out".to_owned()))
+            valid_unless(ALGORITHM, (acknowledged == 0).then(|| "no id was issued".to_owned()))
         });
         let result = result.with("attempted_count", attempted).with("acknowledged_count", acknowledged);
         Ok(result.with("duplicated_count", duplicated))

@@ -1,28 +1,28 @@
-//! Watches: every watcher is told every change once, in order, also across a resumption.
+//! Checks that every watcher receives every change once and in order, even after resuming.
 //!
-//! The promises of etcd's watch API (ordered, unique, reliable, atomic, resumable, bookmarkable),
-//! and the final logs that Jepsen's etcd `watch` workload compares. Operations:
+//! Covers the guarantees of etcd's watch API (ordered, unique, reliable, atomic, resumable,
+//! bookmarkable) and the final logs that Jepsen's etcd `watch` workload compares.
 //!
 //! | operation | value | answer |
 //! |---|---|---|
-//! | `write` | the value | the revision that it made, or `{"revision": r, "value": v}`, or `[r, v]` |
-//! | `watch` | nil, or `{"from": r}`: the first revision that is wanted | the events so far, `[[r, v], …]` in the order in which they came, or `{"events": […], "to": r}`: nothing up to `r` is still to come |
+//! | `write` | the value | the new revision, `{"revision": r, "value": v}`, or `[r, v]` |
+//! | `watch` | nil, or `{"from": r}` to start at revision `r` | the events `[[r, v], …]` in order of arrival, or `{"events": […], "to": r}` if they are complete up to `r` |
 //!
-//! A watcher is a process; its next watch goes on behind what it saw, unless `from` says otherwise. A revision is
-//! one event; if a transaction changes several keys at one revision, its event has them all.
+//! Each process is one watcher. Its next watch resumes after the last revision it saw, unless `from` is
+//! given. Each revision is one event, even if a transaction changes several keys.
 //!
-//! | problem | meaning |
+//! | anomaly | meaning |
 //! |---|---|
-//! | `out-of-order` | a revision behind a larger one, in one answer |
-//! | `duplicated` | a revision twice in one answer |
-//! | `replayed` | a revision that the watcher had seen before it resumed, or that is smaller than the wanted one |
-//! | `gap` | a revision is missing that lies between two that were told in one answer, or is not past `to` |
-//! | `gap-after-resume` | the same, between two answers, or between the wanted revision and the first |
+//! | `out-of-order` | a revision follows a larger one in the same answer |
+//! | `duplicated` | a revision appears twice in one answer |
+//! | `replayed` | a revision was seen before the watcher resumed, or is below `from` |
+//! | `gap` | a revision is missing between two events of one answer, or up to `to` |
+//! | `gap-after-resume` | a revision is missing between two answers, or between `from` and the first event |
 //! | `disagreement` | two operations give one revision different values |
-//! | `future-read` | an event of a revision whose write began after the watch had ended |
-//! | `aborted-event` | an event of a value all of whose writes failed |
+//! | `future-read` | the write of a received revision began after the watch ended |
+//! | `aborted-event` | every write of a received value failed |
 //!
-//! A revision exists if a write was answered with it, or if some watcher saw it.
+//! A revision exists if a write returned it or any watcher saw it.
 
 use std::collections::HashMap;
 
@@ -41,15 +41,15 @@ use crate::verdict::CheckResult;
 
 const ALGORITHM: &str = "watch";
 
-/// Judges what watchers are told.
+/// Checks the events that watchers receive.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct WatchDelivery {
-    /// Whoever watches after the last write has been answered goes on until it has heard of it. If one has not,
-    /// nobody knows what else it was not told.
+    /// Whether watchers that are active after the last write must wait until they receive it. If one
+    /// does not, it may also have missed earlier events, and the verdict is `unknown`.
     pub to_the_end: bool,
 }
 
-/// An answered watch.
+/// A successful watch.
 struct Answer<'h> {
     call: usize,
     process: Process,
@@ -98,14 +98,15 @@ fn answer(history: &History, call: usize, ret: usize) -> Result<Answer<'_>, Deco
     })
 }
 
-/// All revisions that exist, in order, each with its value and who told of it first.
+/// All known revisions in order, each with its value and the first operation that reported it.
 struct Known<'h> {
     revisions: Vec<i64>,
     by_revision: HashMap<i64, (ValueRef<'h>, usize), FastHash>,
 }
 
 impl<'h> Known<'h> {
-    /// Somebody says that a revision exists; two must not disagree on its value. Returns the first such operation.
+    /// Records a revision and checks its value against earlier reports. Returns the first operation that
+    /// reported it.
     fn record(
         &mut self,
         history: &History,
@@ -118,7 +119,8 @@ impl<'h> Known<'h> {
         if other != value {
             findings.add("disagreement", &[source, call], || {
                 format!(
-                    "revision {revision} is {} by the operation at event {} and {} by the one at event {}",
+                    "revision {revision} has the value {} according to the operation at event {}, but \
+                     {} according to the one at event {}",
                     shorten(&other),
                     history.origin(source),
                     shorten(&value),
@@ -129,7 +131,7 @@ impl<'h> Known<'h> {
         source
     }
 
-    /// The first revision in `from..to`, and who told of it.
+    /// Returns the first revision in `from..to`, and the operation that reported it.
     fn first_in(&self, from: i64, to: i64) -> Option<(i64, usize)> {
         let at = self.revisions.partition_point(|revision| *revision < from);
         let revision = *self.revisions.get(at).filter(|revision| **revision < to)?;
@@ -145,10 +147,10 @@ impl WatchDelivery {
         let mut findings = Findings::new(history);
         let mut answers = Vec::new();
         let mut known = Known { revisions: Vec::new(), by_revision: HashMap::default() };
-        // By value, its first write if all of them failed.
+        // For each value, its first write if all of its writes failed.
         let mut failed: HashMap<&[u8], Option<usize>, FastHash> = HashMap::default();
         let mut writes = 0_usize;
-        // The last revision that was answered, and where.
+        // The highest acknowledged revision, and the position of its completion.
         let mut last_write: Option<(i64, usize)> = None;
         for operation in history.operations() {
             let status = operation.status();
@@ -181,14 +183,17 @@ impl WatchDelivery {
                 if source > *ret {
                     findings.add("future-read", &[answer.call, source], || {
                         let (ended, began) = (history.origin(*ret), history.origin(source));
-                        format!("the watch that ended at event {ended} has revision {revision}, whose write began at event {began}")
+                        format!(
+                            "the watch that ended at event {ended} received revision {revision}, \
+                             whose write began at event {began}"
+                        )
                     });
                 }
             }
         }
         known.revisions = known.by_revision.keys().copied().collect();
         known.revisions.sort_unstable();
-        // Where each watcher goes on: behind this revision, told by this operation.
+        // The revision after which each watcher resumes, and the operation that received it.
         let mut seen: HashMap<Process, (i64, usize), FastHash> = HashMap::default();
         answers.sort_by_key(|(at, _)| *at);
         for (_, answer) in &answers {
@@ -210,18 +215,18 @@ impl WatchDelivery {
             let caught_up =
                 |process: &Process| seen.get(process).is_some_and(|(caught_up, _)| *caught_up >= last);
             match late.next() {
-                None => Some("nobody watched after the last write".to_owned()),
+                None => Some("no client watched after the last write".to_owned()),
                 Some(first) => {
                     let lagging = std::iter::once(first).chain(late).find(|process| !caught_up(process))?;
-                    Some(format!("process {lagging} was never told of revision {last}, the last one"))
+                    Some(format!("process {lagging} never received revision {last}, the last one"))
                 }
             }
         });
         let result = findings.conclude(ALGORITHM, || {
             let reason = if answers.is_empty() {
-                Some("no watch was answered".to_owned())
+                Some("no watch succeeded".to_owned())
             } else if received == 0 {
-                Some("no watcher was told any event".to_owned())
+                Some("no watcher received any event".to_owned())
             } else {
                 lagging
             };
@@ -244,35 +249,38 @@ impl WatchDelivery {
     ) {
         let call = answer.call;
         let shown = history.origin(call);
-        // The operation that says where this one goes on, if it does not say so itself.
+        // Without `from`, the previous watch determines where this one resumes.
         let resumed_from = before.map(|(_, call)| call).filter(|_| answer.from.is_none());
         let mut last: Option<i64> = None;
         for (revision, value) in &answer.events {
             let revision = *revision;
             if let Some(Some(write)) = failed.get(value.as_bytes()) {
                 findings.add("aborted-event", &[*write, call], || {
-                    format!("the watch at event {shown} is told of {}, whose write failed", shorten(value))
+                    format!("the watch at event {shown} received {}, whose write failed", shorten(value))
                 });
             }
             match last {
                 Some(last) if revision == last => findings.add("duplicated", &[call], || {
-                    format!("the watch at event {shown} is told of revision {revision} twice")
+                    format!("the watch at event {shown} received revision {revision} twice")
                 }),
                 Some(last) if revision < last => findings.add("out-of-order", &[call], || {
-                    format!("the watch at event {shown} is told of revision {revision} behind {last}")
+                    format!("the watch at event {shown} received revision {revision} after revision {last}")
                 }),
                 None if start.is_some_and(|start| revision < start) => {
                     let calls: Vec<usize> = resumed_from.into_iter().chain([call]).collect();
                     let start = start.unwrap_or_default();
                     findings.add("replayed", &calls, || {
-                        format!("the watch at event {shown}, which goes on from revision {start}, is told of revision {revision} again")
+                        format!(
+                            "the watch at event {shown} resumed from revision {start}, but received \
+                             the earlier revision {revision}"
+                        )
                     });
                 }
                 _ => {}
             }
             last = last.max(Some(revision));
         }
-        // What is missing is asked apart from the order in which the others came.
+        // Look for gaps independently of the order of arrival.
         let mut received: Vec<i64> = answer.events.iter().map(|(revision, _)| *revision).collect();
         received.retain(|revision| start.is_none_or(|start| *revision >= start));
         received.sort_unstable();
@@ -286,14 +294,15 @@ impl WatchDelivery {
                 let calls: Vec<usize> = calls.into_iter().flatten().collect();
                 findings.add(problem, &calls, || {
                     let received = match (last, before) {
-                        (Some(last), _) => format!("told of the revisions {last} and {revision}"),
+                        (Some(last), _) => format!("received revisions {last} and {revision}"),
                         (None, Some((before, _))) => {
-                            format!("told of revision {revision} first, after its watcher had come to {before}")
+                            format!("resumed after revision {before} and first received {revision}")
                         }
-                        (None, None) => format!("told of revision {revision} first"),
+                        (None, None) => format!("first received revision {revision}"),
                     };
                     format!(
-                        "the watch at event {shown} is {received}, but not of {missing} before it, known from the operation at event {}",
+                        "the watch at event {shown} {received}, but missed revision {missing}, which \
+                         the operation at event {} reported",
                         history.origin(source)
                     )
                 });
@@ -306,7 +315,11 @@ impl WatchDelivery {
             let calls = [Some(source), resumed_from.filter(|_| last.is_none()), Some(call)];
             let calls: Vec<usize> = calls.into_iter().flatten().collect();
             findings.add("gap", &calls, || {
-                format!("the watch at event {shown} says that nothing is to come up to revision {}, but was not told of {missing}", answer.to.unwrap_or_default())
+                format!(
+                    "the watch at event {shown} claims to be complete up to revision {}, but missed \
+                     revision {missing}",
+                    answer.to.unwrap_or_default()
+                )
             });
         }
     }

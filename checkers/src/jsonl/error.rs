@@ -1,56 +1,56 @@
-//! What is wrong with a file.
+//! Errors of the `history.jsonl` reader.
 
 use std::{fmt, io};
 
 use super::MAX_LINE_BYTES;
 use crate::history::HistoryError;
 
-/// Why a file is not a history.
+/// An error from reading `history.jsonl`.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum ReadError {
-    /// The operating system's word.
+    /// The input could not be read.
     Io {
-        /// The line being read, from 1.
+        /// The 1-based number of the line being read.
         line: usize,
-        /// What it said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// Not JSON, or not an event.
+    /// A line is invalid JSON or a malformed event.
     Syntax {
-        /// From 1.
+        /// The 1-based line number.
         line: usize,
-        /// From 1.
+        /// The 1-based column.
         column: usize,
-        /// What was expected, or what is wrong.
+        /// A description of the problem.
         reason: String,
     },
-    /// Longer than [`MAX_LINE_BYTES`].
+    /// A line is longer than [`MAX_LINE_BYTES`].
     LineTooLong {
-        /// From 1.
+        /// The 1-based line number.
         line: usize,
     },
-    /// The last line has no line end.
+    /// The last line has no newline.
     Truncated {
-        /// From 1.
+        /// The 1-based line number.
         line: usize,
-        /// How many bytes there are of it.
+        /// The length of the incomplete line.
         bytes: usize,
     },
-    /// An index that is not the line's.
+    /// An event's index does not match its position.
     Index {
-        /// From 1.
+        /// The 1-based line number.
         line: usize,
         /// The index found.
         index: u64,
-        /// The index that belongs here.
+        /// The index expected on this line.
         expected: u64,
     },
-    /// Well-formed events that are not a history.
+    /// The events are valid individually but form an ill-formed history.
     History {
-        /// From 1.
+        /// The 1-based line of the offending event.
         line: usize,
-        /// The rule broken.
+        /// The rule that the event violates.
         error: HistoryError,
     },
 }
@@ -62,18 +62,19 @@ impl fmt::Display for ReadError {
             ReadError::Syntax { line, column, reason } => write!(f, "line {line}, column {column}: {reason}"),
             ReadError::LineTooLong { line } => write!(
                 f,
-                "line {line}: longer than {} MiB; an event is far shorter, is this a history in JSON lines?",
+                "line {line}: longer than {} MiB, the limit for one event; is this a history in JSON \
+                 lines?",
                 MAX_LINE_BYTES >> 20
             ),
             ReadError::Truncated { line, bytes } => write!(
                 f,
-                "line {line}: the file is cut off in the middle of this line ({bytes} bytes without a line end); \
-                 remove the line to judge what precedes it"
+                "line {line}: the file is cut off in the middle of this line ({bytes} bytes without a \
+                 newline); remove the line to check the rest"
             ),
             ReadError::Index { line, index, expected } => write!(
                 f,
-                "line {line}: index {index} where {expected} was expected; \
-                 lines are missing, doubled or out of order"
+                "line {line}: index {index} where {expected} was expected; lines are missing, \
+                 duplicated or out of order"
             ),
             ReadError::History { line, error } => write!(f, "line {line}: {error}"),
         }

@@ -1,4 +1,4 @@
-//! What can be found to be wrong, by name, with what it means to somebody who does not know the field's names.
+//! The names of anomalies, with summaries for non-specialists.
 
 use super::Listed;
 use crate::transactions::consistency::Anomaly;
@@ -7,104 +7,105 @@ const fn listed(name: &'static str, summary: &'static str) -> Listed {
     Listed { name, summary }
 }
 
-/// Everything that checkers report but anomalies of transactions, of which [`Anomaly`] knows the names.
+/// The anomalies that checkers report, except for the transaction anomalies in [`Anomaly`].
 pub const ANOMALIES: &[Listed] = &[
     // Registers: `linearizability::symptoms`.
     listed("lost-write", "an acknowledged write was lost"),
-    listed("stale-read", "a read found an old value"),
+    listed("stale-read", "a read returned an outdated value"),
     listed("lost-update", "an update was lost"),
-    listed("aborted-read", "a read found what had failed"),
-    listed("non-monotonic-read", "a value came back after it had been replaced"),
-    listed("not-linearizable", "no order explains what was seen"),
+    listed("aborted-read", "a read returned the value of a failed write"),
+    listed("non-monotonic-read", "a value reappeared after it was overwritten"),
+    listed("not-linearizable", "no order of the operations explains the results"),
     // Sets, queues, logs and streams.
-    listed("lost", "something acknowledged is gone"),
-    listed("stale", "something acknowledged was not there for a while"),
-    listed("duplicate", "something was given out twice"),
-    listed("duplicated", "something was there twice"),
-    listed("never-added", "something was there that nobody had put there"),
-    listed("never-sent", "something was received that nobody had sent"),
-    listed("never-written", "something was read that nobody had written"),
-    listed("unwritten-value", "something was read that nobody had written"),
-    listed("unexpected", "something was there that nobody had put there"),
-    listed("unexpected-key", "there was a key that nobody had made"),
-    listed("unexpected-write", "a write was seen that nobody had asked for"),
-    listed("unseen", "something acknowledged was never delivered"),
-    listed("gap", "something in between was left out"),
-    listed("gap-after-resume", "what happened while nobody watched was left out"),
-    listed("replayed", "something was delivered again"),
-    listed("revived", "something deleted came back"),
-    listed("out-of-order", "things came in another order than they were sent in"),
-    listed("inconsistent-offsets", "one place of a log held two things"),
-    listed("precommitted-read", "something was read that was not committed yet"),
-    listed("aborted-event", "something was delivered that had been rolled back"),
+    listed("lost", "acknowledged data was lost"),
+    listed("stale", "acknowledged data was temporarily missing"),
+    listed("duplicate", "an element appeared twice"),
+    listed("duplicated", "an element appeared twice"),
+    listed("never-added", "an element appeared that no client had added"),
+    listed("never-sent", "a message was received that no client had sent"),
+    listed("never-written", "a read returned a value that no client had written"),
+    listed("unwritten-value", "a read returned a value that no client had written"),
+    listed("unexpected", "an element appeared that no client had added"),
+    listed("unexpected-key", "a read returned an account that does not exist"),
+    listed("unexpected-write", "a client wrote a value out of sequence"),
+    listed("unseen", "an acknowledged message was never delivered"),
+    listed("gap", "a watcher missed an event"),
+    listed("gap-after-resume", "a watcher missed an event when it resumed"),
+    listed("replayed", "an event was delivered again"),
+    listed("revived", "a row appeared although its insert had failed"),
+    listed("out-of-order", "writes were observed out of order"),
+    listed("inconsistent-offsets", "one log offset held two different messages"),
+    listed("precommitted-read", "a message was read before it was committed"),
+    listed("aborted-event", "a watcher received a failed write"),
     // Counters, ids, values.
-    listed("above-upper-bound", "a counter was higher than it can have been"),
-    listed("below-lower-bound", "a counter was lower than it can have been"),
-    listed("wrong-value", "a value was not what had been written"),
-    listed("wrong-initial-value", "a value was wrong before anybody wrote it"),
-    listed("value-order", "values came in another order than they were made in"),
-    listed("timestamp-order", "timestamps came in another order than transactions"),
-    listed("broken-link", "something was seen without what it follows from"),
+    listed("above-upper-bound", "a counter was higher than its updates allow"),
+    listed("below-lower-bound", "a counter was lower than its updates allow"),
+    listed("wrong-value", "a read did not return the latest written value"),
+    listed("wrong-initial-value", "a read returned the wrong initial value"),
+    listed("value-order", "values decreased in timestamp order"),
+    listed("timestamp-order", "rows were not in timestamp order"),
+    listed("broken-link", "an operation did not follow its causal predecessor"),
     listed("causal-reverse", "a later write was seen without an earlier one"),
-    listed("g2", "two inserts that exclude each other were both committed"),
+    listed("g2", "two mutually exclusive inserts both committed"),
     listed("long-fork", "two reads saw two writes in opposite orders"),
     // Accounts.
     listed("wrong-total", "money appeared or vanished"),
     listed("negative-value", "an account was overdrawn"),
     listed("nil-balance", "an account had no balance"),
-    listed("unexplained-balance", "a balance was one that no transfers lead to"),
+    listed("unexplained-balance", "no combination of transfers explains a balance"),
     // Locks and leaders.
     listed("two-holders", "two clients held one lock"),
-    listed("held-twice", "a lock was given to somebody who had it"),
+    listed("held-twice", "a client acquired a non-reentrant lock that it already held"),
     listed("renewed-after-loss", "a client renewed a lock that another client had held in between"),
-    listed("deadlock", "clients waited for each other for ever"),
-    listed("stale-token-accepted", "somebody wrote who had lost the lock"),
-    listed("token-not-increasing", "a fencing token was not higher than the one before"),
-    listed("token-reused", "a fencing token was given out twice"),
-    listed("unissued-token", "a fencing token was used that nobody had been given"),
+    listed("deadlock", "clients waited indefinitely for a lock"),
+    listed("stale-token-accepted", "a write with a stale fencing token was accepted"),
+    listed("token-not-increasing", "a fencing token was lower than an earlier one"),
+    listed("token-reused", "a fencing token was issued twice"),
+    listed("unissued-token", "a fencing token was accepted that was never issued"),
     listed("two-leaders", "two nodes were leader in one term"),
-    listed("term-decreased", "a term went back"),
+    listed("term-decreased", "a node's term decreased"),
     // Replicas and commits.
     listed("diverged", "replicas hold different data"),
-    listed("disagreement", "participants decided differently"),
-    listed("split-decision", "participants decided differently"),
-    listed("decision-changed", "a decision was changed"),
-    listed("committed-despite-no", "a transaction committed though somebody had voted against it"),
-    listed("acknowledged-but-aborted", "a transaction was acknowledged and rolled back"),
-    listed("refused-but-committed", "a transaction was refused and committed"),
+    listed("disagreement", "one revision had two different values"),
+    listed("split-decision", "one participant committed and another aborted"),
+    listed("decision-changed", "a participant changed its decision"),
+    listed("committed-despite-no", "a transaction committed although a participant voted no"),
+    listed("acknowledged-but-aborted", "an acknowledged transaction was rolled back"),
+    listed("refused-but-committed", "a rejected transaction was committed"),
 ];
 
-/// The families of transaction anomalies; the first whose name begins a name says what that means.
+/// Families of transaction anomalies. An anomaly belongs to the first family that is a prefix of its
+/// name.
 const FAMILIES: &[Listed] = &[
-    listed("G0", "writes of transactions were mixed"),
-    listed("G1a", "a transaction read what was rolled back"),
-    listed("G1b", "a transaction read what another one had not finished"),
-    listed("G1c", "transactions saw each other in a circle"),
-    listed("G-single", "a transaction saw only some of what another one did"),
+    listed("G0", "transactions overwrote each other's writes in a cycle"),
+    listed("G1a", "a transaction read an aborted write"),
+    listed("G1b", "a transaction read another's intermediate write"),
+    listed("G1c", "transactions depended on each other's writes in a cycle"),
+    listed("G-single", "a transaction saw only some of another's effects"),
     listed("G-nonadjacent", "transactions missed each other's writes"),
     listed("G2", "transactions missed each other's writes"),
     listed("incompatible-order", "two reads saw writes in different orders"),
-    listed("dirty-update", "a transaction built on what was rolled back"),
-    listed("garbage-read", "something was read that nobody had written"),
-    listed("duplicate-elements", "something was there twice"),
+    listed("dirty-update", "a transaction built on an aborted write"),
+    listed("garbage-read", "a read returned a value that no client had written"),
+    listed("duplicate-elements", "a list contained an element twice"),
     listed("lost-append", "an acknowledged write was lost"),
     listed("internal", "a transaction did not see its own writes"),
-    listed("future-read", "a client read what was written only later"),
-    listed("cyclic-versions", "values replaced each other in a circle"),
+    listed("future-read", "a client read a value before it was written"),
+    listed("cyclic-versions", "the versions of a key formed a cycle"),
 ];
 
-/// What an anomaly is, in half a sentence that begins with a small letter; `None` for an unknown name.
+/// Returns a short lowercase description of an anomaly, or `None` if the name is unknown.
 pub fn anomaly_summary(name: &str) -> Option<&'static str> {
     let exactly = ANOMALIES.iter().find(|listed| listed.name == name);
-    // Real time is what makes these one of a kind: what was missed had been committed before.
+    // With a real-time edge, these families all mean that an earlier commit was missed.
     let late = name.ends_with("-realtime")
         && ["G-single", "G2", "G-nonadjacent"].iter().any(|of| name.starts_with(of));
     if late {
-        return Some("a transaction missed what had been committed before it began");
+        return Some("a transaction missed a write that committed before it began");
     }
     let family = || FAMILIES.iter().find(|family| name.starts_with(family.name));
     let known = exactly.or_else(family).map(|listed| listed.summary);
-    known.or_else(|| Anomaly::by_name(name).map(|_| "transactions were not as isolated as promised"))
+    known.or_else(|| Anomaly::by_name(name).map(|_| "transactions violated their isolation level"))
 }
 
 #[cfg(test)]
@@ -112,12 +113,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_anomaly_has_a_meaning_and_nothing_else_has() {
+    fn only_known_anomalies_have_a_summary() {
         for anomaly in Anomaly::all() {
             assert!(anomaly_summary(anomaly.name()).is_some(), "{anomaly}");
         }
         assert_eq!(anomaly_summary("lost-write"), Some("an acknowledged write was lost"));
-        assert_eq!(anomaly_summary("G0-process"), Some("writes of transactions were mixed"));
+        assert_eq!(
+            anomaly_summary("G0-process"),
+            Some("transactions overwrote each other's writes in a cycle")
+        );
         assert_eq!(anomaly_summary("lost-wirte"), None);
     }
 }

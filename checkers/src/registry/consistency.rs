@@ -1,67 +1,73 @@
-//! What may be asked of a history beside the promise of one checker, by name.
+//! Consistency models and isolation levels by name.
 
 use super::Listed;
 
-/// What may be asked of the operations on the objects of a model; the first one, if nothing is said.
+/// The consistency models for operations on objects. The first is the default.
 pub const OBJECT_CONSISTENCY: &[Listed] = &[
     Listed {
         name: "linearizable",
-        summary: "each seems to take effect at one instant between call and answer",
+        summary: "every operation appears to take effect atomically while it runs",
     },
     Listed {
         name: "sequential",
-        summary: "all in one order that keeps what each process did; times say nothing",
+        summary: "all operations fit one order that respects each process's order; ignores real time",
     },
-    Listed { name: "sequential-per-key", summary: "the same for each key by itself, which is less" },
-    Listed { name: "staleness", summary: "by how many writes and milliseconds reads are behind; a measure" },
+    Listed {
+        name: "sequential-per-key",
+        summary: "sequential consistency of each key separately, which is weaker",
+    },
+    Listed { name: "staleness", summary: "measures how far reads lag, in writes and milliseconds" },
 ];
 
-/// The levels of isolation of transactions that are decided, the weaker before the stronger; those from
-/// `snapshot-isolation` on by a bounded search. [`isolation_by_name`](super::isolation_by_name) has them.
+/// The levels that [`isolation_by_name`](super::isolation_by_name) accepts, from weaker to stronger.
+/// `snapshot-isolation` and the levels after it use a bounded search.
 pub const TRANSACTION_CONSISTENCY: &[Listed] = &[
     Listed {
         name: "read-your-writes",
         summary: "a session reads its own last write to a key, or a later one",
     },
-    Listed { name: "monotonic-reads", summary: "what a session reads of a key never goes back" },
-    Listed { name: "monotonic-writes", summary: "no write of a session is seen without its earlier ones" },
+    Listed {
+        name: "monotonic-reads",
+        summary: "a session never reads an older version of a key than before",
+    },
+    Listed { name: "monotonic-writes", summary: "a session's writes become visible in order" },
     Listed {
         name: "writes-follow-reads",
-        summary: "no write is seen without what its session had read before",
+        summary: "a write is only visible together with the writes that its session had read",
     },
-    Listed {
-        name: "pram",
-        summary: "each session sees the writes of every other in the order in which they were made",
-    },
+    Listed { name: "pram", summary: "each session sees every other session's writes in order" },
     Listed {
         name: "read-committed",
-        summary: "whoever read from a transaction reads nothing that it overwrote",
+        summary: "after reading from a transaction, a reader sees no value that it overwrote",
     },
     Listed {
         name: "read-atomic",
-        summary: "all or nothing of another transaction is seen, and all of the session",
+        summary: "a transaction sees all or none of another's writes, and all of its session's",
     },
     Listed { name: "weak-causal", summary: "causes are seen before effects" },
     Listed {
         name: "causal-memory",
-        summary: "the same, and each session has one order that explains all it saw",
+        summary: "weak-causal, and each session has one order that explains all its reads",
     },
-    Listed { name: "causal", summary: "the same, and all sessions have that order in common" },
+    Listed { name: "causal", summary: "weak-causal, and all sessions agree on the order of writes" },
     Listed {
         name: "snapshot-isolation",
-        summary: "all reads are of one snapshot; of two writers of a key one saw the other",
+        summary: "each transaction reads from one snapshot; concurrent ones write different keys",
     },
     Listed {
         name: "strong-session-snapshot-isolation",
-        summary: "the same, and snapshots contain what the session did before",
+        summary: "snapshot isolation, with snapshots that include the session's earlier transactions",
     },
     Listed {
         name: "strong-snapshot-isolation",
-        summary: "the same, and snapshots contain whatever had been answered before",
+        summary: "snapshot isolation, with snapshots that include all completed transactions",
     },
-    Listed { name: "serializable", summary: "some order of the transactions, one at a time, explains all" },
-    Listed { name: "strong-session-serializable", summary: "one that keeps the order of each session" },
-    Listed { name: "strict-serializable", summary: "one that keeps the order of time" },
+    Listed { name: "serializable", summary: "some serial order of the transactions explains all reads" },
+    Listed {
+        name: "strong-session-serializable",
+        summary: "serializable, in an order that respects each session",
+    },
+    Listed { name: "strict-serializable", summary: "serializable, in an order that respects real time" },
 ];
 
 #[cfg(test)]

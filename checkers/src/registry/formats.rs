@@ -1,20 +1,20 @@
-//! The formats of histories by name.
+//! History formats by name.
 
 use super::Listed;
 
 /// All formats; [`Format`](crate::formats::Format) has them by their names.
 pub const FORMATS: &[Listed] = &[
-    Listed { name: "jsonl", summary: "our own history.jsonl, an event a line" },
-    Listed { name: "edn", summary: "Jepsen's, Knossos' and Elle's" },
-    Listed { name: "json", summary: "the same as JSON, as elle-cli takes it" },
-    Listed { name: "jepsen-log", summary: "the lines of Jepsen's loggers; Porcupine's etcd logs" },
-    Listed { name: "porcupine-kv", summary: "Porcupine's tests of a key-value store" },
-    Listed { name: "histgen", summary: "registers, as our generator writes them" },
+    Listed { name: "jsonl", summary: "Stormglass's history.jsonl, one event per line" },
+    Listed { name: "edn", summary: "the EDN of Jepsen, Knossos and Elle" },
+    Listed { name: "json", summary: "Jepsen's operations as JSON, as used by elle-cli" },
+    Listed { name: "jepsen-log", summary: "Jepsen's log lines, including Porcupine's etcd logs" },
+    Listed { name: "porcupine-kv", summary: "Porcupine's key-value test histories" },
+    Listed { name: "histgen", summary: "register histories from the benchmark generator" },
     Listed { name: "awdit", summary: "AWDIT's test format" },
-    Listed { name: "plume", summary: "Plume's, PolySI's and AWDIT's text" },
-    Listed { name: "dbcop-json", summary: "dbcop's JSON" },
-    Listed { name: "dbcop-text", summary: "dbcop's text" },
-    Listed { name: "csv", summary: "comma-separated values with a heading" },
+    Listed { name: "plume", summary: "the text format of Plume and PolySI, also read by AWDIT" },
+    Listed { name: "dbcop-json", summary: "dbcop's JSON format" },
+    Listed { name: "dbcop-text", summary: "dbcop's text format" },
+    Listed { name: "csv", summary: "comma-separated values with a header row" },
 ];
 
 #[cfg(test)]

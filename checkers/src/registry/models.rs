@@ -6,37 +6,37 @@ use crate::models::{
     PriorityQueue, Register, Semaphore, Set, Stack, UnorderedQueue, VersionedKv,
 };
 
-/// All models for `linearizable`. Before each name may stand `per-key-`, for one object per key and
-/// values that are [key, value]; the two that most histories need are listed.
+/// All models. Any name can take the prefix `per-key-` for one object per key, with `[key, value]`
+/// operations. Only the two most common per-key models are listed.
 pub const MODELS: &[Listed] = &[
-    Listed { name: "register", summary: "`read` answers the last `write`" },
+    Listed { name: "register", summary: "`read` returns the last `write`" },
     Listed { name: "cas-register", summary: "a register with `cas` [from, to]" },
     Listed { name: "per-key-register", summary: "a register per key; every value is [key, value]" },
     Listed { name: "per-key-cas-register", summary: "a cas-register per key; every value is [key, value]" },
-    Listed { name: "multi-register", summary: "several registers read and written at once, by `txn`" },
+    Listed { name: "multi-register", summary: "several registers that `txn` reads and writes atomically" },
     Listed { name: "kv", summary: "`get`, `put`, `append`, `delete`, `cas`, `increment` of [key, value]" },
     Listed {
         name: "versioned-kv",
-        summary: "a store with revisions, comparisons and transactions, as etcd's",
+        summary: "an etcd-like store with revisions, comparisons and transactions",
     },
-    Listed { name: "mutex", summary: "`acquire` and `release`, by whomever" },
-    Listed { name: "owned-mutex", summary: "a mutex that only the process which acquired it releases" },
-    Listed { name: "semaphore-2", summary: "two permits; any other number may stand for 2" },
-    Listed { name: "fenced-lock", summary: "a mutex whose `acquire` answers tokens that grow" },
+    Listed { name: "mutex", summary: "`acquire` and `release`; any process may release" },
+    Listed { name: "owned-mutex", summary: "a mutex that only its holder may release" },
+    Listed { name: "semaphore-2", summary: "a semaphore with 2 permits; replace 2 with any number" },
+    Listed { name: "fenced-lock", summary: "a mutex whose `acquire` returns increasing tokens" },
     Listed { name: "set", summary: "`add`, `remove`, `contains` and `read` of elements" },
-    Listed { name: "multiset", summary: "a set whose elements may be there more than once, with `count`" },
+    Listed { name: "multiset", summary: "a set that allows duplicates, with `count`" },
     Listed { name: "fifo-queue", summary: "`enqueue` and `dequeue`, in order" },
     Listed { name: "unordered-queue", summary: "`enqueue` and `dequeue`, in any order" },
-    Listed { name: "priority-queue", summary: "`insert` and `dequeue` of the smallest, or of the largest" },
+    Listed { name: "priority-queue", summary: "`insert`, and `dequeue` of the smallest or largest element" },
     Listed { name: "stack", summary: "`push` and `pop`" },
-    Listed { name: "log", summary: "`append` at an offset, `read`, `range` and `poll` from one" },
+    Listed { name: "log", summary: "`append`, and `read`, `range` and `poll` by offset" },
     Listed { name: "counter", summary: "`add`, `read`, `fetch-and-add`" },
 ];
 
-/// The model of that name; `None` if there is none.
+/// Returns the named model, or `None` if the name is unknown.
 pub fn model_by_name(name: &str) -> Option<AnyModel> {
     match name.strip_prefix("per-key-") {
-        // Once: a key of keys is a key.
+        // The prefix cannot be repeated; use a composite key instead.
         Some(inner) => Some(AnyModel::new(PerKey::new(one(inner)?))),
         None => one(name),
     }

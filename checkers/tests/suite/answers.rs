@@ -1,4 +1,4 @@
-//! An answer that does not belong to its request is refused, and never judged.
+//! Checkers reject an answer that does not match its request.
 
 use checkers::sequential::Scope;
 use checkers::transactions::history::Holds;
@@ -6,7 +6,7 @@ use checkers::{Budget, Checker, History, Verdict, answers, registry};
 
 use crate::invariants::script;
 
-/// One client's operations `f request answer; …`, with the key added to every value if there is one.
+/// Builds one client's history from `f request answer; …`, adding `key` to every value if given.
 pub fn serial(operations: &str, key: Option<&str>) -> History {
     let keyed = |value: &str| key.map_or_else(|| value.to_owned(), |key| format!("[\"{key}\",{value}]"));
     let lines = operations.split_terminator("; ").map(|operation| {
@@ -30,7 +30,7 @@ fn assert_rejected(checker: Box<dyn Checker>, history: &History) {
 }
 
 #[test]
-fn a_transaction_is_answered_step_by_step() {
+fn transaction_answer_must_match_every_step() {
     let request = r#"[["W","a",256],["W","a",2],["r","b",null]]"#;
     for answer in [
         "[]",
@@ -57,7 +57,7 @@ fn a_transaction_is_answered_step_by_step() {
 }
 
 #[test]
-fn a_transaction_without_an_ok_may_have_done_what_was_requested() {
+fn indeterminate_transaction_uses_its_request() {
     let history = script(
         r#"0 invoke txn [["w","a",1]]
            0 info txn [["w","a",2]]
@@ -76,7 +76,7 @@ fn every_checker_compares_answer_and_request() {
         ("sequential-writes", "read 1 [2,[1]]"),
         ("bank", r#"transfer {"from":0,"to":1,"amount":1} {"from":0,"to":2,"amount":1}"#),
         ("long-fork", r#"read [["r",1,null],["r",2,null]] [["r",1,1]]"#),
-        // On the tape, 200 ends like nil and 456 begins like 200.
+        // When encoded, 200 ends like nil and 456 begins like 200.
         ("long-fork rw-register", r#"txn [["w",1,200]] [["w",1,456]]"#),
         ("adya-g2", "insert [1,[1,null]] [2,[1,null]]"),
         ("kafka", r#"send [["send","x",1]] [["send","x",[0,2]]]"#),

@@ -1,4 +1,4 @@
-//! Recorded histories with known verdicts, where the corpus is at hand.
+//! Register histories with known verdicts. Skipped if the corpus is absent.
 
 use checkers::formats::Format;
 use checkers::models::CasRegister;
@@ -7,11 +7,11 @@ use checkers::{Budget, Checker, Linearizability};
 use crate::corpus_path::corpus;
 use crate::formats_corpus::read;
 
-/// In these every operation failed. Knossos calls that linearizable; nothing was observed, we say.
+/// Every operation fails in these files. Knossos reports linearizable; Stormglass reports `unknown`.
 const NOTHING_OBSERVED: [&str; 2] = ["mongodb-v0-ack-rollback-9.edn", "mongodb-v0-ack-rollback-10.edn"];
 
 #[test]
-fn registers_are_judged_as_everybody_judges_them() {
+fn register_verdicts_match_the_corpus() {
     let Some(corpus) = corpus() else {
         println!("skipped: no corpus at ../shared/corpus beside the workspace, nor STORMGLASS_CORPUS");
         return;

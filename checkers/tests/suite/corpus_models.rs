@@ -1,4 +1,4 @@
-//! Histories of mutexes and key-value stores with known verdicts, where the corpus is at hand.
+//! Mutex and key-value histories with known verdicts. Skipped if the corpus is absent.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -11,7 +11,7 @@ use crate::corpus_path::corpus;
 use crate::kv_store::simulate_kv;
 
 #[test]
-fn stores_and_mutexes_are_judged_as_everybody_judges_them() {
+fn store_and_mutex_verdicts_match_the_corpus() {
     let Some(corpus) = corpus() else {
         println!("skipped: no corpus at ../shared/corpus beside the workspace, nor STORMGLASS_CORPUS");
         return;
@@ -36,7 +36,7 @@ fn stores_and_mutexes_are_judged_as_everybody_judges_them() {
 }
 
 #[test]
-fn a_store_with_many_clients_is_judged_in_few_steps() {
+fn store_with_many_clients_is_decided_within_budget() {
     let check = |spoiled| {
         let history = simulate_kv(1_712, 50, 10, spoiled);
         let result = linearizable_by_name("kv").unwrap().check(&history, &Budget::default());

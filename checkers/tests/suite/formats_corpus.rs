@@ -1,4 +1,4 @@
-//! Every file of the corpus is read, with as many events as the index says.
+//! Reads every corpus file and compares its event count with the index.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -26,10 +26,10 @@ fn every_file_of_the_corpus_is_read() {
             "jepsen-log" => (Format::JepsenLog, columns[4]),
             "kv-edn-lines" => (Format::Kv, columns[4]),
             "AWDIT 'test' text" => (Format::Awdit, columns[4]),
-            other => panic!("{}: the format {other}", columns[0]),
+            other => panic!("{}: unknown format {other}", columns[0]),
         };
         let events = match columns[0].rsplit_once('/').map_or("", |(_, name)| name) {
-            // The index counts `:type`, of which an exception in the last event has two more.
+            // The index counts `:type`, which appears twice more in the last event's exception.
             "bank.edn" | "bank.json" => "680",
             // The index counts lines with tabs, and some have spaces.
             "etcd_100.log" => "154",
@@ -49,7 +49,7 @@ fn every_file_of_the_corpus_is_read() {
     assert!(wrong.is_empty(), "{} of {files}:\n{}", wrong.len(), wrong.join("\n"));
 }
 
-/// Events, or, of AWDIT's files, reads and writes.
+/// Counts events, or reads and writes in AWDIT's files.
 fn count(history: &History, format: Format) -> usize {
     let accesses = |event: EventRef<'_>| event.value.as_list().map_or(0, |accesses| accesses.len());
     match format {
@@ -58,13 +58,13 @@ fn count(history: &History, format: Format) -> usize {
     }
 }
 
-/// The history in a file of the corpus, whose format is found as a user's is.
+/// Reads a corpus file and verifies that its format is detected.
 pub fn read(path: &Path, format: Format) -> Result<History, String> {
     let bytes = std::fs::read(path).map_err(|error| error.to_string())?;
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let detected = formats::detect(&bytes, &name).ok_or("no format was detected")?;
     if detected != format {
-        return Err(format!("{detected} was detected, and it is {format}"));
+        return Err(format!("detected {detected} instead of {format}"));
     }
     let file = File::open(path).map_err(|error| error.to_string())?;
     formats::read(format, BufReader::new(file)).map_err(|error| error.to_string())

@@ -1,4 +1,4 @@
-//! Whatever bytes a reader is given, it ends, with a history or with a sentence.
+//! Every reader terminates on arbitrary input, with a history or an error message.
 
 use std::io::{BufReader, Read};
 
@@ -8,7 +8,7 @@ use proptest::prelude::*;
 
 use crate::corpus_path::corpus;
 
-/// A small history in each format, with as much of its syntax as there is.
+/// Small histories that cover most of each format's syntax.
 const SEEDS: &[(Format, &str)] = &[
     (
         Format::Edn,
@@ -58,7 +58,7 @@ const SEEDS: &[(Format, &str)] = &[
     (Format::Csv, "op,key,value,start,end,type\nput,1,[1 2],0.5,1,\nget,1,,1,2,info\n"),
 ];
 
-/// A change of bytes; positions count from the beginning and around.
+/// A mutation of the input. Positions wrap around.
 #[derive(Clone, Debug)]
 enum Edit {
     Replace(usize, u8),
@@ -130,7 +130,7 @@ fn apply(bytes: &mut Vec<u8>, edits: &[Edit]) {
     }
 }
 
-/// Gives few bytes at a time.
+/// A reader that returns a few bytes at a time.
 struct Trickle<'a>(&'a [u8], usize);
 
 impl Read for Trickle<'_> {
@@ -147,7 +147,7 @@ fn events(history: &History) -> Vec<Event> {
     history.events().map(|event| event.to_event()).collect()
 }
 
-/// Reads in one piece and in small ones, which must be the same, and writes what was read.
+/// Asserts that whole and chunked reads agree, and that the history round-trips through EDN.
 fn read(format: Format, bytes: &[u8]) {
     let whole =
         formats::read(format, bytes).map(|history| events(&history)).map_err(|error| error.to_string());
@@ -178,7 +178,7 @@ fn cases(ordinary: u32, nightly: u32) -> ProptestConfig {
 }
 
 #[test]
-fn the_seeds_are_histories() {
+fn seeds_are_valid_histories() {
     for (format, text) in SEEDS {
         let history =
             formats::read(*format, text.as_bytes()).unwrap_or_else(|error| panic!("{format}: {error}"));
@@ -191,17 +191,17 @@ proptest! {
     #![proptest_config(cases(5_000, 100_000))]
 
     #[test]
-    fn a_mutated_history_is_read_or_refused(seed in 0..SEEDS.len(), other in 0..SEEDS.len(), edits in edits()) {
+    fn mutated_history_is_read_or_rejected(seed in 0..SEEDS.len(), other in 0..SEEDS.len(), edits in edits()) {
         let (format, text) = SEEDS[seed];
         let mut bytes = text.as_bytes().to_vec();
         apply(&mut bytes, &edits);
         read(format, &bytes);
-        // A history of one format in the hands of another's reader.
+        // Also feed the input to the reader of another format.
         let _ = formats::read(SEEDS[other].0, &bytes[..]);
     }
 
     #[test]
-    fn random_bytes_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..200), format in 0..Format::ALL.len()) {
+    fn random_bytes_are_read_or_rejected(bytes in prop::collection::vec(any::<u8>(), 0..200), format in 0..Format::ALL.len()) {
         read(Format::ALL[format], &bytes);
     }
 }
@@ -210,7 +210,7 @@ proptest! {
     #![proptest_config(cases(200, 10_000))]
 
     #[test]
-    fn a_mutated_file_of_the_corpus_is_read_or_refused(file in any::<usize>(), edits in edits()) {
+    fn mutated_corpus_file_is_read_or_rejected(file in any::<usize>(), edits in edits()) {
         let Some(corpus) = corpus() else { return Ok(()) };
         let index = std::fs::read_to_string(corpus.join("INDEX.tsv")).unwrap();
         let rows: Vec<&str> = index.lines().skip(1).collect();
@@ -223,7 +223,7 @@ proptest! {
     }
 }
 
-/// Gives a beginning, and then the same bytes for ever.
+/// A reader that returns a prefix and then repeats the same bytes forever.
 struct Endless {
     beginning: &'static [u8],
     again: Vec<u8>,
@@ -237,7 +237,7 @@ impl Read for Endless {
         }
         let count = out.len().min(self.again.len());
         out[..count].copy_from_slice(&self.again[..count]);
-        // What comes next is what would have come.
+        // Continue the pattern where this read stopped.
         let passed = count % self.again.len();
         self.again.rotate_left(passed);
         self.given += count;
@@ -247,7 +247,7 @@ impl Read for Endless {
 }
 
 #[test]
-fn what_does_not_end_is_refused_before_it_fills_the_memory() {
+fn endless_event_is_rejected_with_bounded_memory() {
     for (format, beginning, again) in [
         (Format::Edn, "{:type :invoke :process 0 :f :w :value \"", &b"abc"[..]),
         (Format::Edn, "{:type :invoke :process 0 :f :w :value [", b"1 "),

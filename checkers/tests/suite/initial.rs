@@ -18,7 +18,8 @@ fn check_from(checker: &dyn Checker, history: &History, json: &str) -> CheckResu
     initial(json).check(checker, history, &Budget::default())
 }
 
-/// The history is valid from the right state and invalid from the wrong one, with evidence about recorded events.
+/// Asserts that the history is valid from `right` and invalid from `wrong`, and that the evidence cites
+/// only recorded events.
 fn assert_depends(checker: &dyn Checker, history: &History, right: &str, wrong: &str) {
     let case = format!("{} of {:?}", checker.name(), checker.state());
     let valid = check_from(checker, history, right);
@@ -91,7 +92,7 @@ const REGISTERS: &str =
     r#"txn [["r",1,null],["w",1,3]] [["r",1,0],["w",1,3]]; txn [["r",1,null]] [["r",1,3]]"#;
 const LISTS: &str = r#"txn [["append",1,1]] [["append",1,1]]; txn [["r",1,null]] [["r",1,[1,2,1]]]"#;
 
-/// The case as it is, and for the key `k`.
+/// Runs the case on a single object and under the key `k`.
 fn alone_and_per_key(
     [name, right, wrong, operations]: [&str; 4],
     checker: impl Fn(&str) -> Box<dyn Checker>,
@@ -147,7 +148,7 @@ fn no_order_puts_an_operation_before_the_initial_state() {
 }
 
 #[test]
-fn a_state_that_does_not_settle_the_question_gives_no_verdict() {
+fn unusable_initial_state_gives_unknown() {
     for (name, state, operations, reason) in [
         ("counter", r#""a""#, "read null 1", "must be an integer"),
         ("set", "1", "read null [1]", "must be a list"),
@@ -165,7 +166,7 @@ fn a_state_that_does_not_settle_the_question_gives_no_verdict() {
 }
 
 #[test]
-fn a_value_without_a_source_names_the_option() {
+fn unwritten_value_suggests_initial_flag() {
     for [name, right, _, operations] in OF_CHECKERS {
         let checker = registry::checker_by_name(name).unwrap();
         let result = checker.check(&serial(operations, None), &Budget::default());

@@ -1,11 +1,11 @@
-//! As much EDN as the corpus of transactions has: maps, vectors, lists, keywords, integers, nil, booleans.
+//! A minimal EDN parser for the transaction corpus: maps, vectors, lists, keywords, integers, nil and
+//! booleans.
 
 use std::collections::VecDeque;
 
 use checkers::history::{HistoryBuilder, Rules};
 use checkers::{Event, EventType, History, Process, Value};
 
-/// A term of EDN.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Edn {
     Nil,
@@ -17,7 +17,7 @@ pub enum Edn {
     Map(Vec<(Edn, Edn)>),
 }
 
-/// All terms of a text.
+/// Parses all top-level values.
 pub fn terms(text: &str) -> Vec<Edn> {
     let bytes = text.as_bytes();
     let (mut at, mut out) = (0, Vec::new());
@@ -88,26 +88,24 @@ fn term(bytes: &[u8], at: &mut usize) -> Edn {
 }
 
 impl Edn {
-    /// The value of a key of a map.
+    /// Looks up `key` in a map.
     pub fn get(&self, key: &str) -> Option<&Edn> {
         let Edn::Map(entries) = self else { return None };
         entries.iter().find(|(name, _)| *name == Edn::Word(key.to_owned())).map(|(_, value)| value)
     }
-    /// The words of a sequence, sorted.
+    /// Returns the sorted words of a sequence.
     pub fn words(&self) -> Vec<String> {
         let Edn::Seq(all) = self else { return Vec::new() };
         let mut words: Vec<String> = all.iter().filter_map(Edn::word).map(str::to_owned).collect();
         words.sort();
         words
     }
-    /// The word, if it is one.
     pub fn word(&self) -> Option<&str> {
         match self {
             Edn::Word(word) => Some(word),
             _ => None,
         }
     }
-    /// The integer, if it is one.
     pub fn int(&self) -> Option<i64> {
         match self {
             Edn::Int(n) => Some(*n),
@@ -130,8 +128,8 @@ impl Edn {
     }
 }
 
-/// A history of operations of clients. Two of Elle's have a process with several operations outstanding,
-/// answered in the order in which they were asked; here each becomes a process of its own.
+/// Parses a history of client operations. In two of Elle's files a process has several outstanding
+/// operations, which complete in order. Each of those gets its own process.
 pub fn history(text: &str) -> History {
     let all = match &terms(text)[..] {
         [Edn::Seq(all)] => all.clone(),

@@ -2,16 +2,17 @@
 
 use std::borrow::Cow;
 
-/// The reason for a row that ends inside quotes. It may continue on the next line.
+/// The error for a row that ends inside quotes. Such a row may continue on the next line.
 pub(super) const OPEN_QUOTE: &str = "this quote is not closed";
 
-/// As many as a spreadsheet has. A cell takes far more memory than its separator.
+/// The column limit of common spreadsheets. It bounds memory, as a cell is far larger than its
+/// separator.
 const MAX_COLUMNS: usize = 16_384;
 
-/// Column and reason.
+/// A byte offset in the row, and the error message.
 pub(super) type RowError = (usize, String);
 
-/// Where a cell begins, and what is in it.
+/// The byte offset and the text of a cell.
 pub(super) type Cell<'a> = (usize, Cow<'a, str>);
 
 pub(super) fn cells(line: &[u8], separator: char) -> Result<Vec<Cell<'_>>, RowError> {
@@ -44,7 +45,7 @@ pub(super) fn cells(line: &[u8], separator: char) -> Result<Vec<Cell<'_>>, RowEr
         match text.as_bytes().get(at) {
             None => return Ok(cells),
             Some(byte) if char::from(*byte) == separator => at += 1,
-            Some(_) => return Err((at, format!("expected `{}` behind the quote", separator.escape_debug()))),
+            Some(_) => return Err((at, format!("expected `{}` after the quote", separator.escape_debug()))),
         }
     }
 }

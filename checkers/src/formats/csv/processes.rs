@@ -7,12 +7,12 @@ use crate::event::Process;
 use crate::formats::events::ProcessField;
 use crate::hash::FastHash;
 
-/// Who is in the middle of an operation, walking through time.
+/// Tracks which processes have an open operation during a sweep through time.
 pub(super) struct Processes {
-    /// The row that each is at.
+    /// The open row of each process.
     busy: HashMap<Process, usize, FastHash>,
     named: HashSet<Process, FastHash>,
-    /// The next one that is made up, counted down.
+    /// The bound below which the next synthetic process number is chosen.
     next_synthetic: u32,
 }
 
@@ -29,9 +29,10 @@ impl Processes {
         }
     }
 
-    /// The row begins, or ends. A process that is at an operation without an end, or at one that begins or
-    /// ends at this very time, is not asked to wait: the row is a process of its own, of which nothing
-    /// is claimed but its times.
+    /// Records the start or the end of row `at`.
+    ///
+    /// The row moves to a new process if its process has an open operation that never ends, or that
+    /// starts or ends at the same time. Only its timestamps then order the row.
     pub(super) fn assign(&mut self, rows: &mut [Row], at: usize, ends: bool) {
         let ProcessField::Known(mut process) = rows[at].process else { return };
         if ends {

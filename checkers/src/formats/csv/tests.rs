@@ -1,4 +1,4 @@
-//! Tables with known events, and tables with known mistakes.
+//! Tests of the CSV reader.
 
 use super::*;
 
@@ -20,7 +20,7 @@ fn events(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_row_is_an_event_or_an_operation() {
+fn reads_rows_as_events_or_operations() {
     assert_eq!(
         events(
             "process,type,f,value,time\n0,invoke,write,1,10\nnemesis,info,kill,\"n1, n2\",15\n0,ok,write,1,20\n"
@@ -49,7 +49,7 @@ fn a_row_is_an_event_or_an_operation() {
         ]
     );
     assert!(read(&b"\n"[..]).unwrap().is_empty());
-    // What touches overlaps; what was never answered keeps nobody waiting; no digit is lost.
+    // Touching operations overlap, an incomplete one does not block its process, and times stay exact.
     let process = Process::MAX_CLIENT / 2 - 1;
     assert_eq!(
         events(
@@ -65,21 +65,21 @@ fn a_row_is_an_event_or_an_operation() {
 }
 
 #[test]
-fn what_is_wrong_is_named_with_its_place() {
+fn errors_include_line_and_column() {
     let header = "process,type,f,value\n";
     for (text, expected) in [
         ("a,b\n".into(), "line 1, column 1: expected a header with the columns process,type,f,value"),
         ("op,f,type\n".into(), "two columns mean the same as `f`"),
         (format!("{header}0,invoke,w\n"), "line 2, column 1: 3 cells, but the header has 4"),
-        (format!("{header}x,invoke,w,1\n"), "line 2, column 1: a process is a number"),
-        (format!("{header}0,begin,w,1\n"), "line 2, column 3: the type is invoke"),
+        (format!("{header}x,invoke,w,1\n"), "line 2, column 1: a process must be a number"),
+        (format!("{header}0,begin,w,1\n"), "line 2, column 3: the type must be invoke"),
         (format!("{header}0,invoke,,1\n"), "this row has no function"),
         (
             format!("{header}0,invoke,w,99999999999999999999\n"),
             "column 12: the number 99999999999999999999 does not fit",
         ),
         (format!("{header}0,invoke,w,\"1\n"), "column 12: this quote is not closed"),
-        (format!("{header}0,invoke,w,\"1\"2\n"), "column 15: expected `,` behind the quote"),
+        (format!("{header}0,invoke,w,\"1\"2\n"), "column 15: expected `,` after the quote"),
         (format!("{header}0,ok,w,1\n0,invoke,w,1"), "line 3: process 0 invokes, but"),
         (
             "process,op,value,start,end\n0,w,1,2,1\n".into(),

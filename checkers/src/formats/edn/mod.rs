@@ -1,28 +1,28 @@
-//! Jepsen's histories: `history.edn`, the histories of Knossos, Elle and elle-cli.
+//! Reads and writes Jepsen's `history.edn`, which Knossos, Elle and elle-cli also use.
 //!
 //! ```text
 //! {:type :invoke, :f :txn, :value [[:r 3 nil] [:append 3 2]], :process 0, :time 3291485317, :index 0}
 //! {:type :ok, :f :txn, :value [[:r 3 [1]] [:append 3 2]], :process 0, :time 3292000000, :index 1}
 //! {:process :nemesis, :type :info, :f :start-partition, :value :majority, :time 5000000000, :index 2}
 //! ```
-//! A vector of maps or a stream of maps, laid out in whatever way. What is made of it:
+//! The input is a vector or a stream of maps, in any layout. It is converted as follows:
 //!
-//! | there | here |
+//! | EDN | result |
 //! |---|---|
-//! | keywords, symbols, characters | text without the mark; a namespace stays: `:a/b` is `a/b` |
-//! | `nil`, `true`, numbers, strings, vectors, lists, maps | the same |
-//! | a set | a list, sorted |
+//! | keywords, symbols, characters | strings without the prefix; the namespace is kept: `:a/b` is `a/b` |
+//! | `nil`, `true`, numbers, strings, vectors, lists, maps | the equivalent value |
+//! | a set | a sorted list |
 //! | a tagged value, `#inst "…"`, `#jepsen.history.Op{…}` | the value without its tag |
 //! | a ratio | `4/2` is 2, `2/3` is the text `2/3` |
 //! | an integer beyond 64 bits, a decimal beyond 15 digits | an error; never rounded |
 //! | `:process :nemesis` | the nemesis, whose events are not operations |
-//! | no `:process`, or nil, in the whole history | every operation a process of its own; a completion belongs to the one outstanding operation of its function that asked the same. If that is not one, it is an error: nothing is guessed |
+//! | `:process` missing or nil throughout | each operation gets its own process. A completion is paired with the only outstanding operation that has the same function and arguments; an ambiguous completion is an error |
 //! | no `:f` | `txn`, if the value is a list |
-//! | no `:index`, a gap, a negative one | nothing; the order is that of the file. An index that goes back is an error |
-//! | no `:time` | that of the event before |
-//! | times that go back | a [warning](crate::History::warnings); client logs that follow one another are sorted by time |
+//! | `:index` missing, negative or with gaps | accepted; file order is used. A decreasing index is an error |
+//! | no `:time` | the time of the previous event |
+//! | decreasing times | a [warning](crate::History::warnings); concatenated client logs are sorted by time |
 //! | `:key k, :value v` | the value `[k v]` |
-//! | a process that goes on after `:info` | accepted, as a new one would |
+//! | a process that continues after `:info` | treated like a new process |
 //! | completions without any invocation | [`History::completions_only`](crate::History::completions_only) |
 //! | `:error`, other keys | [`Extra`](crate::Extra) |
 
@@ -39,17 +39,17 @@ use super::operation::{Keyed, SyntaxOf, read_stream};
 use crate::history::History;
 use text::Cursor;
 
-/// EDN as a syntax of operations.
+/// Selects the EDN parser for [`read_stream`].
 pub(crate) struct Edn;
 
 impl<'a> SyntaxOf<'a> for Edn {
     type Cursor = Cursor<'a>;
 }
 
-/// Reads a history.
+/// Reads a history from EDN.
 ///
 /// # Errors
-/// The first place that is not EDN, not an operation, or breaks a rule of histories.
+/// Fails on invalid EDN, a malformed operation or an ill-formed history.
 pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     read_stream::<Edn>(input, Keyed::No)
 }

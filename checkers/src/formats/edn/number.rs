@@ -1,22 +1,19 @@
-//! Numbers of EDN: integers of any length, decimals, floats, ratios. None is ever rounded.
+//! Parses EDN numbers. Integers, decimals and ratios are never rounded.
 
 use crate::formats::source::{shortened, too_large};
 
-/// A number that is not a short positive integer.
+/// A number that the fast path for short unsigned integers does not handle.
 pub(super) enum Number {
-    /// Within 64 bits.
     Int(i64),
-    /// With a fraction or an exponent.
     Float(f64),
-    /// In lowest terms, `2/3`.
+    /// A ratio in lowest terms, such as `2/3`.
     Ratio(String),
 }
 
-/// So many digits name a float of their own.
+/// Distinct decimals with up to this many digits convert to distinct floats.
 const EXACT_DIGITS: usize = 15;
 
 impl Number {
-    /// The number that `text` is, or why it is none.
     pub(super) fn parse(text: &str) -> Result<Number, String> {
         let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
         let negative = text.starts_with('-');
@@ -80,7 +77,7 @@ fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Digits, maybe with a fraction, maybe with an exponent.
+/// Returns whether `text` is digits with an optional fraction and an optional exponent.
 fn is_float(text: &str) -> bool {
     let (mantissa, exponent) = match text.split_once(['e', 'E']) {
         Some((mantissa, exponent)) => (mantissa, exponent.strip_prefix(['+', '-']).unwrap_or(exponent)),

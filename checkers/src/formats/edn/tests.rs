@@ -16,13 +16,13 @@ fn error_of(text: &str) -> String {
     }
 }
 
-/// The value of an invocation, as JSON.
+/// Parses `edn` as the value of an invocation and returns it as JSON.
 fn value(edn: &str) -> String {
     history(&format!("{{:type :invoke, :process 0, :f :f, :value {edn}}}")).event(0).value.to_string()
 }
 
 #[test]
-fn a_history_is_a_vector_or_a_stream_laid_out_in_whatever_way() {
+fn reads_vectors_and_streams_in_any_layout() {
     let invoke = "{:type :invoke, :process 0, :f :read, :value nil, :time 5}";
     let ok = "{:process 0 :f :read :value 7 :time 9 :type :ok}";
     for text in [
@@ -50,7 +50,7 @@ fn a_history_is_a_vector_or_a_stream_laid_out_in_whatever_way() {
 }
 
 #[test]
-fn values_become_the_nearest_thing() {
+fn converts_edn_values() {
     for (edn, json) in [
         ("nil", "null"),
         ("true", "true"),
@@ -91,7 +91,7 @@ fn values_become_the_nearest_thing() {
 }
 
 #[test]
-fn what_is_wrong_is_named_with_its_place() {
+fn errors_include_line_and_column() {
     let op = |value: &str| format!("{{:type :invoke, :process 0, :f :w,\n :value {value}}}");
     let cases = [
         (
@@ -108,26 +108,29 @@ fn what_is_wrong_is_named_with_its_place() {
         (op("1/0"), "divides by zero"),
         (op("1e999"), "too large for a float"),
         (op("{1 2 1 3}"), "the key 1 stands twice in one object"),
-        (op("{1}"), "a map ends behind a key without a value"),
+        (op("{1}"), "a map ends after a key without a value"),
         (op("[1 }"), "line 2, column 12: `}` closes a bracket that is not open here"),
         (op("'a"), "is Clojure and not EDN"),
-        (op("#'a"), "`#` begins a tag, a set or `#_`"),
-        (op("[#a]"), "a tag stands before a value"),
-        (op("\"\\q\""), "behind a backslash"),
-        (op("\"\\ud800\""), "half a character"),
+        (op("#'a"), "expected a tag, a set or `_` after `#`"),
+        (op("[#a]"), "expected a value after the tag"),
+        (op("\"\\q\""), "after a backslash"),
+        (op("\"\\ud800\""), "unpaired surrogate"),
         (op("\\abc"), "`\\abc` is not a character"),
         (op(":"), "a colon without a name"),
-        (op("a\u{0}b"), "a byte 0x00, which no text has"),
+        (op("a\u{0}b"), "unexpected control byte 0x00"),
         (op(&"[".repeat(200)), "more than 128 brackets are open"),
         (op("[1"), "closes a bracket that is not open here"),
-        (op("\"abc"), "line 1: the file ends in the middle of what begins here"),
+        (op("\"abc"), "line 1: the file ends in the middle of the entry that starts here"),
         (op("1").replace('}', ""), "line 1: the file ends in the middle"),
-        (op("1").replace(":w", ":w :f :w"), "line 1, column 35: the key `f` stands twice"),
+        (op("1").replace(":w", ":w :f :w"), "line 1, column 35: the key `f` appears twice"),
         (
             op("1").replace(":invoke", ":start"),
-            "line 1, column 8: the type is invoke, ok, fail or info, not `start`",
+            "line 1, column 8: the type must be invoke, ok, fail or info, not `start`",
         ),
-        (op("1").replace("s 0", "s -1"), "a process is a number from 0 to 4294967294 or nemesis, not -1"),
+        (
+            op("1").replace("s 0", "s -1"),
+            "a process must be a number from 0 to 4294967294 or nemesis, not -1",
+        ),
         (op("1").replace("s 0", "s :a"), "not \"a\""),
         (op("1").replace(":type :invoke,", ""), "line 1, column 1: this operation has no `type`"),
         (op("1").replace(":f :w", ""), "this operation has no `f`"),
@@ -160,8 +163,8 @@ fn what_is_wrong_is_named_with_its_place() {
 }
 
 #[test]
-fn the_quirks_of_other_peoples_histories() {
-    // A process that goes on after `:info`; the nemesis; a nameless transaction; sparse indices.
+fn accepts_common_irregularities() {
+    // Covers a process that continues after `:info`, the nemesis, a missing `:f` and sparse indices.
     let history = history(
         "{:type :invoke :process 0 :value [[:w :x 1]] :index 3}
          {:type :info :process 0 :value [[:w :x 1]] :index 9 :error [:timeout \"x\"] :exception {:a 1}}
@@ -181,7 +184,7 @@ fn the_quirks_of_other_peoples_histories() {
 }
 
 #[test]
-fn nobody_is_guessed() {
+fn pairs_events_without_process_only_if_unambiguous() {
     let unambiguous = history(
         "{:type :invoke :f :read :value nil} {:type :invoke :f :write :value 1} {:type :invoke :f :write :value 2}
          {:type :ok :f :write :value 2} {:type :ok :f :read :value 2} {:type :invoke :f :write :value 3}
@@ -193,11 +196,11 @@ fn nobody_is_guessed() {
     let reads = "{:type :invoke :f :read} {:type :invoke :f :read} {:type :ok :f :read :value 1}";
     let error = error_of(reads);
     assert!(
-        error.contains("column 51: this operation has no `process`, and it cannot be told which of 2"),
+        error.contains("column 51: this operation has no `process`, and it could complete any of 2"),
         "{error}"
     );
     let error = error_of("{:type :invoke :f :read} {:type :ok :f :read} {:type :ok :f :read}");
-    assert!(error.contains("completes an operation that nobody has invoked"), "{error}");
+    assert!(error.contains("completes an operation that was never invoked"), "{error}");
     let error = error_of("{:type :invoke :f :read} {:type :ok :f :read :process 1}");
     assert!(error.contains("some operations have a `process` and some have none"), "{error}");
 
@@ -207,7 +210,7 @@ fn nobody_is_guessed() {
 }
 
 #[test]
-fn a_process_with_several_operations_is_accepted_if_it_can_be_told_which_is_which() {
+fn accepts_overlapping_operations_of_a_process_if_unambiguous() {
     let overlapping = history(
         "{:type :invoke :process 0 :value [[:r :x nil] [:r :y nil]]}
          {:type :invoke :process 0 :value [[:w :y 1] [:w :x 2]] :node n1 :why 7}
@@ -229,7 +232,7 @@ fn a_process_with_several_operations_is_accepted_if_it_can_be_told_which_is_whic
 }
 
 #[test]
-fn a_window_that_ends_anywhere_changes_nothing() {
+fn window_boundaries_do_not_affect_parsing() {
     struct Drop1<'a>(&'a [u8], usize);
     impl std::io::Read for Drop1<'_> {
         fn read(&mut self, out: &mut [u8]) -> std::io::Result<usize> {
@@ -244,7 +247,7 @@ fn a_window_that_ends_anywhere_changes_nothing() {
     let expected = history(line).len();
     for cut in 0..=line.len() {
         let window = &line.as_bytes()[..cut];
-        // Of what a window ends in the middle nothing is concluded.
+        // A truncated window must ask for more input, never report an error.
         let mut cursor = Cursor::new(window, false);
         let (mut events, mut operations, mut open) = (Events::new(), Operations::new(Keyed::No), None);
         let mut read = 0;
@@ -265,7 +268,7 @@ fn a_window_that_ends_anywhere_changes_nothing() {
 }
 
 #[test]
-fn what_is_written_is_read_again() {
+fn written_history_round_trips() {
     let text = "{:index 0, :type :invoke, :process 0, :f :txn, :value [[:r 5 nil] [:append \"k\" 1]], :time 1}\n\
                 {:index 1, :type :info, :process 0, :f :txn, :value [[:r 5 [1 2]] [:append \"k\" 1]], :time 2, :node \"n1\", \
                 :error \"a\\\"b\\n\", :more {\"x\" [1 nil true 1.5e0]}}\n\
@@ -278,6 +281,6 @@ fn what_is_written_is_read_again() {
     let again = history(&written);
     let events = |history: &History| history.events().map(|event| event.to_event()).collect::<Vec<_>>();
     assert_eq!(events(&first), events(&again));
-    // Maps come sorted, numbers before text; all else is to the letter.
+    // Map keys are sorted, numbers before strings. Everything else is identical.
     assert_eq!(written, text.replace("{\"n\" 1.5e0, 2 \"x y\"}", "{2 \"x y\", \"n\" 1.5e0}"));
 }

@@ -1,8 +1,7 @@
-//! The syntax of EDN, from bytes onto a tape.
+//! Parses EDN directly into encoded values.
 //!
-//! What EDN has and a [`Value`](crate::Value) has not becomes the nearest thing: keywords, symbols and
-//! characters are text without their mark, sets are sorted lists, a tag is dropped and its value kept,
-//! a ratio is the text `2/3`. Numbers are never rounded: an integer beyond 64 bits is refused.
+//! EDN types that [`Value`](crate::Value) lacks are converted as described in the [parent
+//! module](super).
 
 use std::borrow::Cow;
 
@@ -13,10 +12,10 @@ use crate::formats::json::text::{unicode_escape, utf8};
 use crate::formats::operation::{Syntax, encoded};
 use crate::formats::source::{Parse, Stop, shortened, syntax_error};
 
-/// Deepest nesting that is read; no operation comes near it.
+/// The nesting limit. Real operations stay far below it.
 pub(crate) const MAX_DEPTH: usize = 128;
 
-/// Longest namespace of a map, which every key of it gets.
+/// The maximum length of a map's namespace, which is copied into every key.
 const MAX_NAMESPACE: usize = 256;
 
 const SPACE: u8 = 1;
@@ -25,7 +24,7 @@ const CONTROL: u8 = 4;
 /// May begin a comment or a discarded form.
 const COMMENT: u8 = 8;
 
-/// What a byte is outside of strings.
+/// The class of each byte outside strings.
 static CLASS: [u8; 256] = {
     let mut class = [0; 256];
     let mut byte = 0;
@@ -43,11 +42,11 @@ static CLASS: [u8; 256] = {
     class
 };
 
-/// Bytes being parsed.
+/// A position in EDN input.
 pub(crate) struct Cursor<'a> {
     bytes: &'a [u8],
     at: usize,
-    /// Whether nothing comes after `bytes`.
+    /// Whether the input ends with `bytes`.
     ended: bool,
 }
 
@@ -135,12 +134,11 @@ impl<'a> Syntax<'a> for Cursor<'a> {
 }
 
 impl<'a> Cursor<'a> {
-    /// Goes on at `offset`.
     pub(crate) fn seek(&mut self, offset: usize) {
         self.at = offset;
     }
 
-    /// Passes white space, comments and discarded forms; tags stay.
+    /// Skips whitespace, comments and discarded forms, but not tags.
     pub(crate) fn skip_space(&mut self) -> Parse<()> {
         self.skip_at(0)
     }
@@ -149,10 +147,10 @@ impl<'a> Cursor<'a> {
         syntax_error(self.at, reason)
     }
 
-    /// Passes white space, comments and discarded forms. Where only those are left it stops at the end.
+    /// Skips whitespace, comments and discarded forms, at most to the end of the input.
     #[inline]
     fn skip_at(&mut self, depth: usize) -> Parse<()> {
-        // Between most things stands one space, or nothing.
+        // Fast path: most tokens are separated by at most one space.
         while let Some(byte) = self.bytes.get(self.at) {
             match CLASS[usize::from(*byte)] {
                 SPACE => self.at += 1,
@@ -185,7 +183,7 @@ impl<'a> Cursor<'a> {
                 Some(_) if discards > 0 => self.discard(&mut discards, depth)?,
                 Some(_) => return Ok(()),
                 None if self.ended && discards > 0 => {
-                    return self.syntax_error("`#_` discards what follows, and nothing does");
+                    return self.syntax_error("expected a value to discard after `#_`");
                 }
                 None if self.ended => return Ok(()),
                 None => return Err(Stop::More),
@@ -200,7 +198,7 @@ impl<'a> Cursor<'a> {
         Ok(())
     }
 
-    /// Passes the tags at which the cursor stands: `#jepsen.history.Op{…}` is the map.
+    /// Skips tags, so that `#jepsen.history.Op{…}` is read as a map.
     fn skip_tags(&mut self, depth: usize) -> Parse<()> {
         while let Some(b'#') = self.bytes.get(self.at) {
             match self.bytes.get(self.at + 1) {
@@ -216,13 +214,13 @@ impl<'a> Cursor<'a> {
                     self.token()?;
                     self.skip_at(depth)?;
                 }
-                Some(_) => return self.syntax_error("`#` begins a tag, a set or `#_`; this is none of them"),
+                Some(_) => return self.syntax_error("expected a tag, a set or `_` after `#`"),
             }
         }
         Ok(())
     }
 
-    /// Writes one value; the cursor stands on its first byte.
+    /// Parses the value at the cursor into `writer`.
     fn any_value(&mut self, writer: &mut ValueWriter<'_>, depth: usize) -> Parse<()> {
         match self.peek()? {
             b'[' => self.list(writer, b']', depth),
@@ -261,7 +259,7 @@ impl<'a> Cursor<'a> {
         encoded(at, writer.end_list(list, elements))
     }
 
-    /// Values up to `end`; returns how many.
+    /// Parses values up to the bracket `end` and returns their count.
     fn elements(&mut self, writer: &mut ValueWriter<'_>, end: u8, depth: usize) -> Parse<usize> {
         let mut elements = 0;
         loop {
@@ -278,7 +276,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// `namespace` is what keys without one get, as in `#:jepsen{:a 1}`.
+    /// Parses a map. Unqualified keys get `namespace`, as in `#:jepsen{:a 1}`.
     fn map(&mut self, writer: &mut ValueWriter<'_>, namespace: &str, depth: usize) -> Parse<()> {
         let at = self.at;
         let depth = self.deeper(depth)?;
@@ -303,7 +301,7 @@ impl<'a> Cursor<'a> {
             }
             self.skip_at(depth)?;
             if self.peek()? == b'}' {
-                return self.syntax_error("a map ends behind a key without a value");
+                return self.syntax_error("a map ends after a key without a value");
             }
             self.any_value(writer, depth)?;
             entries += 1;
@@ -315,7 +313,7 @@ impl<'a> Cursor<'a> {
     fn deeper(&self, depth: usize) -> Parse<usize> {
         if depth >= MAX_DEPTH {
             return self.syntax_error(format!(
-                "more than {MAX_DEPTH} brackets are open; no operation nests so deep"
+                "more than {MAX_DEPTH} brackets are open; the value is nested too deeply"
             ));
         }
         Ok(depth + 1)
@@ -339,7 +337,7 @@ impl<'a> Cursor<'a> {
                     "Inf" => writer.float(f64::INFINITY),
                     "-Inf" => writer.float(f64::NEG_INFINITY),
                     "NaN" => writer.float(f64::NAN),
-                    _ => return syntax_error(at, "`##` begins ##Inf, ##-Inf or ##NaN; this is none of them"),
+                    _ => return syntax_error(at, "expected ##Inf, ##-Inf or ##NaN"),
                 }
                 Ok(())
             }
@@ -347,29 +345,29 @@ impl<'a> Cursor<'a> {
                 self.at += 1;
                 let namespace = self.keyword()?;
                 if namespace.len() > MAX_NAMESPACE {
-                    return syntax_error(at, format!("a namespace of more than {MAX_NAMESPACE} bytes"));
+                    return syntax_error(at, format!("the namespace is longer than {MAX_NAMESPACE} bytes"));
                 }
                 self.skip_at(depth)?;
                 if self.peek()? != b'{' {
-                    return self.syntax_error("`#:` and a namespace stand before a map; this is none");
+                    return self.syntax_error("expected a map after `#:` and its namespace");
                 }
                 self.map(writer, namespace, depth)
             }
             _ => {
                 self.skip_tags(depth)?;
-                // One tag behind the other needs no recursion, and then it is not a tag any more,
-                // unless a set, a symbolic number or a map with a namespace follows.
+                // `skip_tags` consumes consecutive tags without recursion. A remaining `#` starts a set,
+                // a symbolic number or a namespaced map.
                 let deeper = self.deeper(depth)?;
                 match self.peek()? {
                     b'#' => self.dispatched(writer, deeper),
-                    b']' | b')' | b'}' => self.syntax_error("a tag stands before a value; here is none"),
+                    b']' | b')' | b'}' => self.syntax_error("expected a value after the tag"),
                     _ => self.any_value(writer, deeper),
                 }
             }
         }
     }
 
-    /// Passes a token: what goes on until a space, a bracket, a quote or a semicolon.
+    /// Consumes input up to the next space, bracket, quote or semicolon.
     fn token(&mut self) -> Parse<&'a str> {
         let start = self.at;
         utf8(start, self.token_bytes()?)
@@ -386,7 +384,7 @@ impl<'a> Cursor<'a> {
                     CONTROL => {
                         return syntax_error(
                             at,
-                            format!("a byte {byte:#04x}, which no text has; is this a text file?"),
+                            format!("unexpected control byte {byte:#04x}; is this a text file?"),
                         );
                     }
                     _ => break,
@@ -399,7 +397,7 @@ impl<'a> Cursor<'a> {
         Ok(&self.bytes[start..at])
     }
 
-    /// A keyword without its colon.
+    /// Consumes a keyword and returns it without the colon.
     fn keyword(&mut self) -> Parse<&'a str> {
         let at = self.at;
         utf8(at + 1, self.keyword_bytes()?)
@@ -444,7 +442,7 @@ impl<'a> Cursor<'a> {
         Ok(())
     }
 
-    /// A string without its quotes.
+    /// Consumes a string and returns it without the quotes.
     fn string(&mut self) -> Parse<Cow<'a, str>> {
         let start = self.at + 1;
         let Some(end) = find_quote(&self.bytes[start.min(self.bytes.len())..]) else {
@@ -484,7 +482,7 @@ impl<'a> Cursor<'a> {
                     at += length;
                     continue;
                 }
-                _ => return syntax_error(at, "expected \\n, \\t, \\r, \\b, \\f, \\\", \\\\ or \\u and four digits behind a backslash"),
+                _ => return syntax_error(at, "expected \\n, \\t, \\r, \\b, \\f, \\\", \\\\ or \\u and four digits after a backslash"),
             });
             at += 2;
         }
@@ -492,7 +490,7 @@ impl<'a> Cursor<'a> {
 
     fn character(&mut self, writer: &mut ValueWriter<'_>) -> Parse<()> {
         let at = self.at;
-        // The character itself may be one that ends tokens: `\(`.
+        // The character may itself be a delimiter, as in `\(`.
         let Some(first) = self.bytes.get(at + 1) else { return Err(Stop::More) };
         let start = at + 1;
         self.at = start + usize::from(CLASS[usize::from(*first)] & DELIMITER != 0);
@@ -521,8 +519,8 @@ impl<'a> Cursor<'a> {
         encoded(at, writer.str(named))
     }
 
-    /// An integer without a sign, of at most 18 digits, which fit whatever they are, with its end in
-    /// the window. `None` leaves the cursor where it is.
+    /// Consumes an unsigned integer that ends within the window and has at most 18 digits, so it cannot
+    /// overflow. Otherwise returns `None` without moving the cursor.
     #[inline]
     fn short_integer(&mut self) -> Option<i64> {
         let rest = self.bytes.get(self.at..)?;
@@ -568,7 +566,7 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// Where the next quote or backslash is.
+/// Returns the offset of the next quote or backslash.
 fn find_quote(bytes: &[u8]) -> Option<usize> {
     bytes.iter().position(|byte| matches!(byte, b'"' | b'\\'))
 }

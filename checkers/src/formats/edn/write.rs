@@ -1,4 +1,4 @@
-//! Histories as Elle and Knossos read them.
+//! Writes histories as EDN for Elle and Knossos.
 
 use std::io::{self, Write};
 
@@ -7,10 +7,10 @@ use crate::event::EventRef;
 use crate::history::History;
 use crate::value::Value;
 
-/// Writes every event of `history` as a line of its own.
+/// Writes `history` with one event per line.
 ///
 /// # Errors
-/// Those of `out`.
+/// Fails if writing to `out` fails.
 pub fn write_history(out: &mut impl Write, history: &History) -> io::Result<()> {
     let mut line = Vec::new();
     for (index, event) in history.events().enumerate() {
@@ -21,13 +21,13 @@ pub fn write_history(out: &mut impl Write, history: &History) -> io::Result<()> 
     Ok(())
 }
 
-/// Appends the line of `event` at `index`, with its line end, to `out`.
+/// Writes `event` as one line, including the newline.
 ///
-/// Functions, types and the functions of micro-operations (`[:append 3 2]`) are keywords, because
-/// Jepsen's checkers look for them as such. All other text is a string.
+/// Functions, types and the functions of micro-operations (`[:append 3 2]`) are written as keywords,
+/// which Jepsen's checkers require. All other text is written as strings.
 ///
 /// # Errors
-/// Those of `out`.
+/// Fails if writing to `out` fails.
 pub fn write_event(out: &mut impl Write, index: u64, event: &EventRef<'_>) -> io::Result<()> {
     write!(out, "{{:index {index}, :type :{}, :process ", event.event_type.as_str())?;
     match event.process.number() {
@@ -78,7 +78,7 @@ pub fn write_event(out: &mut impl Write, index: u64, event: &EventRef<'_>) -> io
     out.write_all(b"}\n")
 }
 
-/// `["r", 3, null]` as `[:r 3 nil]`.
+/// Writes `["r", 3, null]` as `[:r 3 nil]`.
 fn write_micro_operation(out: &mut impl Write, value: ValueRef<'_>) -> io::Result<()> {
     let Some(parts) = value.as_list() else { return write_value(out, value) };
     out.write_all(b"[")?;
@@ -94,7 +94,7 @@ fn write_micro_operation(out: &mut impl Write, value: ValueRef<'_>) -> io::Resul
     out.write_all(b"]")
 }
 
-/// A keyword, if the text can be one; otherwise a string.
+/// Writes `text` as a keyword if it is a valid one, and otherwise as a string.
 fn write_keyword(out: &mut impl Write, text: &str) -> io::Result<()> {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.?!*+<>=$&/".contains(&byte);
     if text.starts_with(|first: char| first.is_ascii_alphabetic())
@@ -165,7 +165,7 @@ fn write_float(out: &mut impl Write, x: f64) -> io::Result<()> {
         _ if x.is_nan() => out.write_all(b"##NaN"),
         f64::INFINITY => out.write_all(b"##Inf"),
         f64::NEG_INFINITY => out.write_all(b"##-Inf"),
-        // With an exponent it is a float whatever its size.
+        // The exponent makes whole numbers parse as floats too.
         _ => write!(out, "{x:e}"),
     }
 }

@@ -1,19 +1,19 @@
-//! A line of `history.jsonl` as our recorder lays it out, straight onto a tape.
+//! The fast path for lines of `history.jsonl` that have exactly the recorder's layout.
 //!
-//! Whatever else is JSON, and whatever is wrong, is left to serde_json, which then has the last word:
-//! a line means the same on both ways.
+//! All other lines, including malformed ones, fall back to serde_json. Both paths must give the same
+//! result for a line.
 
 use super::text::{Cursor, Dialect};
 use crate::event::{EventType, Process};
 use crate::history::{EventHead, HistoryBuilder, NameId};
 
-/// Names that came last, so that few of them are looked up in a table.
+/// A small cache of names that avoids most hash table lookups.
 #[derive(Default)]
 pub(crate) struct RecentNames {
     names: Vec<(Box<[u8]>, NameId)>,
 }
 
-/// How many names are remembered.
+/// The capacity of the name cache.
 const RECENT: usize = 8;
 
 impl RecentNames {
@@ -32,10 +32,10 @@ impl RecentNames {
     }
 }
 
-/// How many bytes [`has_recorder_layout`] needs.
+/// The number of bytes that [`has_recorder_layout`] needs.
 pub(super) const LAYOUT_BYTES: u64 = 128;
 
-/// Whether `bytes` start with the fields that the recorder writes first, spelled as it spells them.
+/// Returns whether `bytes` starts with the recorder's first fields, in its exact layout.
 pub(super) fn has_recorder_layout(bytes: &[u8]) -> bool {
     let mut line = Cursor::new(bytes, false, Dialect::Recorder);
     line.eat(b"{\"index\":")
@@ -45,8 +45,10 @@ pub(super) fn has_recorder_layout(bytes: &[u8]) -> bool {
         && line.eat(b",\"process\":")
 }
 
-/// Reads the line with which `bytes` begins, with its line end: its value is written, and its head
-/// and its length are returned. `None` if it is not plain, or does not end in `bytes`.
+/// Parses the first line of `bytes` and writes its value to `builder`.
+///
+/// Returns the other fields and the length of the line, including the newline. Returns `None` if the
+/// line is incomplete or needs the slow path.
 #[inline]
 pub(crate) fn read(
     bytes: &[u8],
@@ -84,7 +86,7 @@ pub(crate) fn read(
     if !line.eat(b",\"value\":") {
         return None;
     }
-    // Nesting that serde_json, which counts otherwise, takes for too deep is left to it.
+    // serde_json counts depth differently. Starting at 2 leaves it every value that it would reject.
     line.value(&mut builder.value(), 2).ok()?;
     let node = if line.eat(b",\"node\":") {
         if line.peek().ok()? != b'"' {

@@ -1,4 +1,4 @@
-//! JSON: our own lines, and what others write.
+//! Reads Jepsen-style histories written as JSON or JSON lines.
 
 #[cfg(feature = "jsonl")]
 pub(crate) mod line;
@@ -14,20 +14,20 @@ use crate::encoding::ValueWriter;
 use crate::history::History;
 use text::{Cursor, Dialect};
 
-/// JSON as a syntax of operations.
+/// Selects the JSON parser for [`read_stream`].
 struct Json;
 
 impl<'a> SyntaxOf<'a> for Json {
     type Cursor = JsonOperations<'a>;
 }
 
-/// Reads a history that Jepsen or elle-cli could read if it were EDN: an array of objects or a
-/// stream of them, with the keys, the leniency and the quirks of [`edn`](super::edn). In the values
-/// of operations, keys of objects that are written as integers are integers: what the accounts of a
-/// bank were before they were written as JSON, which has no such keys.
+/// Reads an array or a stream of JSON objects, with the same fields and rules as [`edn`](super::edn).
+///
+/// Within operation values, object keys that spell an integer become integers. This restores keys such
+/// as bank account numbers, which JSON can only write as strings.
 ///
 /// # Errors
-/// The first place that is not JSON, not an operation, or breaks a rule of histories.
+/// Fails on invalid JSON, a malformed operation or an ill-formed history.
 pub fn read(input: impl BufRead) -> Result<History, FormatError> {
     read_stream::<Json>(input, Keyed::No)
 }
@@ -45,7 +45,7 @@ impl<'a> SyntaxOf<'a> for JsonLines {
     }
 }
 
-/// Reads JSON lines. The recorder's own are held to its stricter rules, so that a lost line is noticed.
+/// Reads JSON lines. Files in the recorder's layout are read strictly, so that a lost line is detected.
 #[cfg(feature = "jsonl")]
 pub(super) fn read_lines(mut input: impl BufRead) -> Result<History, FormatError> {
     use std::io::Read;
@@ -125,7 +125,6 @@ impl<'a> Syntax<'a> for JsonOperations<'a> {
     }
 }
 
-/// The bytes of a text.
 pub(crate) fn bytes(text: Cow<'_, str>) -> Cow<'_, [u8]> {
     match text {
         Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),

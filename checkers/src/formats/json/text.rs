@@ -1,4 +1,4 @@
-//! The syntax of JSON, from bytes onto a tape.
+//! Parses JSON directly into encoded values.
 
 use std::borrow::Cow;
 
@@ -6,26 +6,26 @@ use crate::encoding::ValueWriter;
 use crate::formats::operation::encoded;
 use crate::formats::source::{Parse, Stop, shortened, syntax_error, too_large};
 
-/// Deepest nesting that is read, as in serde_json.
+/// The nesting limit, the same as serde_json's.
 pub(crate) const MAX_DEPTH: usize = 128;
 
-/// What JSON leaves open.
+/// The origin of the JSON text, which determines how it is interpreted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dialect {
-    /// Our own lines: whatever is not plain is left to serde_json, which reads it exactly as before.
+    /// The recorder's lines. Escapes and floats are rejected so that serde_json handles them.
     Recorder,
-    /// What was EDN before it was JSON: a key of a map that is written as an integer was one.
+    /// JSON converted from EDN. Object keys that spell an integer become integers.
     FromEdn,
-    /// JSON lines of other programs: keys of maps stay text, as in the recorder's lines.
+    /// JSON lines from other programs. Object keys stay strings, as in the recorder's lines.
     #[cfg(feature = "jsonl")]
     Lines,
 }
 
-/// Bytes being parsed.
+/// A position in JSON input.
 pub(crate) struct Cursor<'a> {
     bytes: &'a [u8],
     pub(crate) at: usize,
-    /// Whether nothing comes after `bytes`.
+    /// Whether the input ends with `bytes`.
     ended: bool,
     dialect: Dialect,
 }
@@ -39,7 +39,6 @@ impl<'a> Cursor<'a> {
         syntax_error(self.at, reason)
     }
 
-    /// The byte at which the cursor stands.
     #[inline]
     pub(crate) fn peek(&self) -> Parse<u8> {
         match self.bytes.get(self.at) {
@@ -48,12 +47,11 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Whether there is nothing more.
     pub(crate) fn is_at_end(&self) -> bool {
         self.ended && self.at >= self.bytes.len()
     }
 
-    /// Passes white space; stops at the end, and at the end of one of our lines.
+    /// Skips whitespace. In the recorder's dialect, stops at a newline.
     #[inline]
     pub(crate) fn skip(&mut self) {
         loop {
@@ -65,7 +63,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Whether `text` stands here; it is passed then.
+    /// Consumes `text` if it is next, and returns whether it was.
     #[cfg(feature = "jsonl")]
     #[inline]
     pub(crate) fn eat(&mut self, text: &[u8]) -> bool {
@@ -76,7 +74,7 @@ impl<'a> Cursor<'a> {
         found
     }
 
-    /// Passes `byte`, which must stand here, after white space.
+    /// Skips whitespace and consumes `byte`, which must be next.
     #[inline]
     pub(crate) fn expect(&mut self, byte: u8, what: &str) -> Parse<()> {
         self.skip();
@@ -87,8 +85,8 @@ impl<'a> Cursor<'a> {
         Ok(())
     }
 
-    /// Whether another element follows in a list or object that `end` closes; passes the comma or the
-    /// end. `first` is whether none was read yet.
+    /// Consumes a comma or the closing bracket `end`, and returns whether another element follows.
+    /// `first` is true before the first element.
     #[inline]
     pub(crate) fn has_next(&mut self, first: bool, end: u8) -> Parse<bool> {
         self.skip();
@@ -107,7 +105,7 @@ impl<'a> Cursor<'a> {
         Ok(true)
     }
 
-    /// Writes one value; the cursor stands on its first byte.
+    /// Parses the value at the cursor into `writer`.
     pub(crate) fn value(&mut self, writer: &mut ValueWriter<'_>, depth: usize) -> Parse<()> {
         let at = self.at;
         match self.peek()? {
@@ -188,28 +186,28 @@ impl<'a> Cursor<'a> {
         encoded(at, writer.end_map(map, entries))
     }
 
-    /// A key and its colon.
+    /// Consumes a key and its colon.
     #[inline]
     pub(crate) fn key(&mut self) -> Parse<Cow<'a, str>> {
         if self.peek()? != b'"' {
             return self.syntax_error("expected a key in quotes");
         }
         let key = self.string()?;
-        self.expect(b':', " behind the key")?;
+        self.expect(b':', " after the key")?;
         Ok(key)
     }
 
     fn deeper(&self, depth: usize) -> Parse<usize> {
         if depth >= MAX_DEPTH {
             return self.syntax_error(format!(
-                "more than {MAX_DEPTH} brackets are open; no operation nests so deep"
+                "more than {MAX_DEPTH} brackets are open; the value is nested too deeply"
             ));
         }
         Ok(depth + 1)
     }
 
-    /// A string without its quotes, if it is ASCII without escapes and ends in the window. `None`
-    /// leaves the cursor where it is.
+    /// Consumes an ASCII string without escapes that ends within the window, and returns its contents.
+    /// Otherwise returns `None` without moving the cursor.
     #[inline]
     pub(crate) fn plain_string(&mut self) -> Option<&'a [u8]> {
         let rest = self.bytes.get(self.at + 1..)?;
@@ -226,7 +224,7 @@ impl<'a> Cursor<'a> {
         None
     }
 
-    /// A string without its quotes.
+    /// Consumes a string and returns it without the quotes.
     pub(crate) fn string(&mut self) -> Parse<Cow<'a, str>> {
         let start = self.at + 1;
         let mut at = start;
@@ -285,7 +283,7 @@ impl<'a> Cursor<'a> {
                 _ => {
                     return syntax_error(
                         at,
-                        "expected \\n, \\t, \\r, \\b, \\f, \\\", \\\\, \\/ or \\u and four digits behind a backslash",
+                        "expected \\n, \\t, \\r, \\b, \\f, \\\", \\\\, \\/ or \\u and four digits after a backslash",
                     );
                 }
             });
@@ -293,7 +291,8 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// An integer without a sign, of at most 18 digits; `None` leaves the cursor where it is.
+    /// Consumes an unsigned integer of at most 18 digits. Otherwise returns `None` without moving the
+    /// cursor.
     #[inline]
     pub(crate) fn short_integer(&mut self) -> Option<u64> {
         let start = self.at;
@@ -307,7 +306,7 @@ impl<'a> Cursor<'a> {
         if digits == 0 || digits > 18 || (self.bytes[start] == b'0' && digits > 1) {
             return None;
         }
-        // What follows decides whether this was an integer.
+        // The digits may continue in the next window, or start a float.
         if matches!(self.bytes.get(at), None | Some(b'.' | b'e' | b'E')) {
             return None;
         }
@@ -371,8 +370,7 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// RFC 8259, §6, without the sign: digits that do not begin with a needless 0, maybe a point and digits,
-/// maybe an exponent.
+/// Returns whether `unsigned` is a number without a sign as defined in RFC 8259, §6.
 fn is_number(unsigned: &str) -> bool {
     let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let (mantissa, exponent) = match unsigned.split_once(['e', 'E']) {
@@ -389,7 +387,7 @@ fn is_number(unsigned: &str) -> bool {
         && exponent.is_none_or(digits)
 }
 
-/// `12`, `-3`, but not `007`, `+1`, `-0`: what an integer is printed as.
+/// Returns whether `text` is an integer in canonical form: `12` or `-3`, but not `007`, `+1` or `-0`.
 fn written_as_integer(text: &str) -> bool {
     let digits = text.strip_prefix('-').unwrap_or(text);
     match digits.as_bytes() {
@@ -408,7 +406,7 @@ pub(crate) fn utf8(at: usize, bytes: &[u8]) -> Parse<&str> {
     }
 }
 
-/// `\u00e4` at `at`, or two of them for a character beyond 16 bits; and how many bytes that is.
+/// Decodes the `\u` escape or surrogate pair at `at`. Returns the character and the bytes consumed.
 pub(crate) fn unicode_escape(bytes: &[u8], ended: bool, at: usize) -> Parse<(char, usize)> {
     let digits = |at: usize| -> Parse<Option<u32>> {
         let Some(digits) = bytes.get(at + 2..at + 6) else {
@@ -418,7 +416,7 @@ pub(crate) fn unicode_escape(bytes: &[u8], ended: bool, at: usize) -> Parse<(cha
             std::str::from_utf8(digits).ok().filter(|digits| digits.bytes().all(|b| b.is_ascii_hexdigit()));
         Ok(digits.and_then(|digits| u32::from_str_radix(digits, 16).ok()))
     };
-    let Some(first) = digits(at)? else { return syntax_error(at, "expected four digits behind \\u") };
+    let Some(first) = digits(at)? else { return syntax_error(at, "expected four digits after \\u") };
     if let Some(character) = char::from_u32(first) {
         return Ok((character, 6));
     }
@@ -430,6 +428,6 @@ pub(crate) fn unicode_escape(bytes: &[u8], ended: bool, at: usize) -> Parse<(cha
         .and_then(|second| char::decode_utf16([first as u16, u16::try_from(second).ok()?]).next()?.ok());
     match pair {
         Some(character) if first < 0xdc00 => Ok((character, 12)),
-        _ => syntax_error(at, "half a character: \\ud800 to \\udfff mean something only in pairs"),
+        _ => syntax_error(at, "unpaired surrogate: \\ud800 to \\udfff are only valid in pairs"),
     }
 }

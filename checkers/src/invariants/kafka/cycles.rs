@@ -1,10 +1,11 @@
-//! Transactions that read from each other in a circle (G1c of Adya 1999).
+//! Finds cycles of transactions that read from each other (G1c in Adya 1999).
 //!
-//! The graph has an edge from who sent a message to who polled it. It is asked for circles by
-//! itself, then with the order of each process, then with real time, which goes through barriers:
-//! a node per answer, each before the next, so that there are three edges per operation and not one per pair.
-//! Strongly connected components are found by Tarjan's algorithm (1972), without recursion, and the
-//! shortest circle through a node of each by breadth-first search.
+//! The graph has an edge from the sender of a message to each operation that polled it. It is searched
+//! three times: alone, with process order added, and with real-time order added. Real time is a chain of
+//! barrier nodes, one per completion, which needs three edges per operation instead of one per pair.
+//!
+//! An iterative form of Tarjan's algorithm (1972) finds the strongly connected components. Breadth-first
+//! search then finds a shortest cycle through one node of each.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -15,7 +16,7 @@ use crate::event::Process;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
 
-/// Edges by the node that they leave.
+/// A directed graph in compressed sparse row form.
 struct Graph {
     starts: Vec<u32>,
     targets: Vec<u32>,
@@ -48,7 +49,7 @@ impl Graph {
         &self.targets[self.starts[node as usize] as usize..self.starts[node as usize + 1] as usize]
     }
 
-    /// By node the number of its component, and the components of more than one node by number.
+    /// Returns the component of each node, and the sorted members of each component with several nodes.
     fn components(&self) -> (Vec<u32>, Vec<Vec<u32>>) {
         let nodes = self.nodes();
         let mut component = vec![NONE; nodes];
@@ -104,7 +105,7 @@ impl Graph {
         (component, large)
     }
 
-    /// A shortest circle through `start`, which lies on one.
+    /// Returns a shortest cycle through `start`, which must lie on one.
     fn cycle(&self, start: u32, component: &[u32]) -> Vec<u32> {
         let mut came_from: HashMap<u32, u32, FastHash> = HashMap::default();
         let mut queue = VecDeque::from([start]);
@@ -132,11 +133,11 @@ impl Graph {
     }
 }
 
-/// Adds a finding for each group of transactions that read in a circle.
+/// Adds a finding for each strongly connected group of transactions.
 pub(super) fn find(history: &History, operations: &Operations<'_>, findings: &mut Findings<'_>) {
     let count = operations.all.len();
     let mut reads: Vec<(u32, u32)> = Vec::new();
-    // By edge, a message that it stands for.
+    // For each edge, one message that causes it.
     let mut because: HashMap<(u32, u32), u32, FastHash> = HashMap::default();
     for (reader, operation) in operations.all.iter().enumerate() {
         if operation.status != OpStatus::Ok {
@@ -165,7 +166,7 @@ pub(super) fn find(history: &History, operations: &Operations<'_>, findings: &mu
         let graph = Graph::new(nodes, &edges);
         let (component, large) = graph.components();
         for members in large {
-            // A circle that needs less was told already.
+            // A cycle with fewer kinds of edges was already reported.
             if members.iter().any(|node| (*node as usize) < count && reported[*node as usize]) {
                 continue;
             }
@@ -182,14 +183,14 @@ pub(super) fn find(history: &History, operations: &Operations<'_>, findings: &mu
     }
 }
 
-/// Each operation of a process is before its next.
+/// Returns the edges from each operation to the next one of its process.
 fn of_processes(operations: &Operations<'_>) -> Vec<(u32, u32)> {
     let mut last: HashMap<Process, u32, FastHash> = HashMap::default();
     let mut edges = Vec::new();
     for (node, operation) in operations.all.iter().enumerate() {
         if operation.chosen.is_none() && operation.status != OpStatus::Fail {
             let before = last.insert(operation.process, node as u32);
-            // What was never answered may happen later than what its process did next.
+            // An indeterminate operation may take effect after the next operation of its process.
             let before = before.filter(|before| operations.all[*before as usize].status == OpStatus::Ok);
             edges.extend(before.map(|before| (before, node as u32)));
         }
@@ -197,7 +198,7 @@ fn of_processes(operations: &Operations<'_>) -> Vec<(u32, u32)> {
     edges
 }
 
-/// Adds what real time orders, and answers how many barriers that took.
+/// Adds the real-time edges and returns the number of barrier nodes.
 fn real_time(operations: &Operations<'_>, edges: &mut Vec<(u32, u32)>) -> usize {
     let count = operations.all.len() as u32;
     let mut answered: Vec<(u32, u32)> =
@@ -246,7 +247,7 @@ fn sentence(
                     )
                 }
                 None => {
-                    format!("the operation at event {one} was answered before the one at event {other} began")
+                    format!("the operation at event {one} completed before the one at event {other} began")
                 }
             }
         })

@@ -1,4 +1,4 @@
-//! Operations on logs in columns of small numbers, and the order of messages in each log.
+//! Decodes log operations into compact arrays and reconstructs the message order of each log.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -14,7 +14,7 @@ use crate::invariants::answers;
 use crate::model::DecodeError;
 use crate::value::Value;
 
-/// All operations that send, poll or choose partitions, in the order of their invocations.
+/// All sends, polls and partition assignments, in invocation order.
 pub(super) struct Operations<'h> {
     pub all: Vec<LogOperation>,
     pub sends: Vec<Part>,
@@ -32,13 +32,13 @@ pub(super) struct LogOperation {
     pub process: Process,
     pub status: OpStatus,
     pub sends: Range<usize>,
-    /// What it polled, whatever became of it.
+    /// The messages it polled, regardless of its status.
     pub polls: Range<usize>,
-    /// Keys whose partitions moved while it ran, sorted.
+    /// The sorted keys whose partitions were rebalanced during the operation.
     pub rebalanced: Vec<u32>,
-    /// The keys that it chose, of an `assign` or `subscribe` that did not fail.
+    /// The keys of an `assign` or `subscribe` that did not fail.
     pub chosen: Option<Vec<u32>>,
-    /// It polls, and nobody knows what it was told.
+    /// Whether the operation contains a poll whose result is unknown.
     pub unknown_poll: bool,
 }
 
@@ -53,12 +53,12 @@ pub(super) struct Part {
 pub(super) struct Message<'h> {
     pub key: u32,
     pub value: ValueRef<'h>,
-    /// The operation that sent it and did not fail, and one that did.
+    /// The first sending operation that did not fail. `failed` is the first that did.
     pub writer: Option<u32>,
     pub failed: Option<u32>,
-    /// Somebody was told it, whatever became of the poll.
+    /// Whether any poll returned it, regardless of the poll's status.
     pub polled: bool,
-    /// The first `ok` that was told it.
+    /// The first successful operation that polled it.
     pub polled_ok: Option<u32>,
 }
 
@@ -113,7 +113,7 @@ impl<'h> Operations<'h> {
         let keys = operation.invocation.value.as_list();
         let keys = keys.ok_or_else(|| shape_error(history, operation.call, "a list of keys"))?;
         let mut chosen: Vec<u32> = keys.map(|key| self.key(key)).collect();
-        // Who starts again from the beginning goes on from nowhere.
+        // A consumer that seeks to the beginning has no position to continue from.
         let rewinds = operation.invocation.extra.is_some_and(|extra| {
             let rewinds = extra.other.get("seek-to-beginning?");
             rewinds.is_some_and(|rewinds| *rewinds != false && !rewinds.is_nil())
@@ -140,9 +140,9 @@ impl<'h> Operations<'h> {
         let status = operation.status();
         let number = self.all.len() as u32;
         let invoked = operation.invocation.value;
-        // An answer repeats the parts with results; one without parts says nothing new.
+        // A completion repeats the micro-operations with their results. Without a list it adds nothing.
         let answered = operation.completion.filter(|(_, event)| event.value.as_list().is_some());
-        // Without an `ok`, parts that were not requested say nothing either.
+        // Ignore a `fail` or an `info` that does not match its request.
         let answered = answered.filter(|(_, event)| {
             status == OpStatus::Ok || answers::kafka(event.f, invoked, event.value).is_ok()
         });
@@ -213,8 +213,8 @@ impl<'h> Operations<'h> {
         Ok(())
     }
 
-    /// Invocations of the operation and of what shows that its sends count: without an answer of its
-    /// own, that is a poll that has one of them.
+    /// Returns the invocations that prove that an operation's sends committed: its own and, if it is
+    /// indeterminate, a poll that returned one of its messages.
     pub(super) fn shown(&self, number: u32) -> impl Iterator<Item = usize> + use<'_, 'h> {
         let operation = &self.all[number as usize];
         let sends = &self.sends[operation.sends.clone()];
@@ -224,7 +224,7 @@ impl<'h> Operations<'h> {
         calls.into_iter().flatten().map(|call| call as usize)
     }
 
-    /// The keys of the field `rebalance-log`, a list of maps with `keys`.
+    /// Returns the keys in the `rebalance-log` field, which is a list of maps with `keys`.
     fn rebalanced(&self, operation: &Operation<'_>) -> Vec<u32> {
         let Some(extra) = operation.completion_event().and_then(|event| event.extra) else {
             return Vec::new();
@@ -234,7 +234,7 @@ impl<'h> Operations<'h> {
         let number = |key: &Value| {
             let mut encoded = Vec::new();
             ValueWriter::new(&mut encoded).value(key).ok()?;
-            // As on the history's tape, so that it is the same key.
+            // Encoded like the history's values, so that the lookup matches.
             self.key_numbers.get(&Key::of(ValueRef::new(&encoded))).copied()
         };
         let mut keys: Vec<u32> = keys.filter_map(number).collect();
@@ -243,14 +243,14 @@ impl<'h> Operations<'h> {
     }
 }
 
-/// Where messages stand in their logs.
+/// The position of each message in its log.
 pub(super) struct Log {
     pub of: Vec<LogPosition>,
-    /// Which messages certainly committed.
+    /// Whether each message definitely committed.
     pub committed: Vec<bool>,
 }
 
-/// Places among the known offsets of a key, or [`NONE`].
+/// The first and the last rank of a message among the known offsets of its key, or [`NONE`].
 #[derive(Clone, Copy)]
 pub(super) struct LogPosition {
     pub first: u32,
@@ -260,7 +260,7 @@ pub(super) struct LogPosition {
 }
 
 impl LogPosition {
-    /// The place, if there is one and only one.
+    /// Returns the rank if the message has exactly one.
     pub(super) fn unique(&self) -> Option<i64> {
         (self.first != NONE && self.first == self.last).then_some(i64::from(self.first))
     }
@@ -269,7 +269,7 @@ impl LogPosition {
 impl Log {
     pub(super) fn build(history: &History, operations: &Operations<'_>, findings: &mut Findings<'_>) -> Self {
         let mut committed = vec![false; operations.messages.len()];
-        // Key, offset, message, and who says so.
+        // Key, offset, message, and the operation that observed them.
         let mut entries: Vec<(u32, i64, u32, u32)> = Vec::new();
         for (operation, number) in operations.all.iter().zip(0..) {
             let sends = &operations.sends[operation.sends.clone()];
@@ -300,7 +300,7 @@ impl Log {
             let (key, offset, message, observer) = entry;
             let call_of = |number: u32| operations.all[number as usize].call as usize;
             let both = |one: u32, reported: usize| -> Vec<usize> {
-                // Only of what is told: an operation may have any number of sends.
+                // Collect evidence only for reported findings, because an operation may have many sends.
                 let two = [one, observer].into_iter().take(if reported < MAX_REPORTED { 2 } else { 0 });
                 two.flat_map(|number| operations.shown(number)).collect()
             };
@@ -313,7 +313,8 @@ impl Log {
                     let calls = both(by, findings.count("inconsistent-offsets"));
                     findings.add("inconsistent-offsets", &calls, || {
                         format!(
-                            "offset {offset} of the key {} has {} by the operation at event {} and {} by the one at event {}",
+                            "offset {offset} of key {} holds {} according to the operation at event {}, \
+                             but {} according to the one at event {}",
                             name(),
                             shorten(&operations.messages[other as usize].value),
                             history.origin(call_of(by)),
@@ -337,7 +338,8 @@ impl Log {
                 let calls = both(by, findings.count("duplicate"));
                 findings.add("duplicate", &calls, || {
                     format!(
-                        "{} stands in the log of the key {} at offset {first}, by the operation at event {}, and at offset {offset}, by the one at event {}",
+                        "{} appears twice in the log of key {}: at offset {first} (seen at event {}) \
+                         and at offset {offset} (seen at event {})",
                         value(),
                         name(),
                         history.origin(call_of(by)),

@@ -1,38 +1,38 @@
-//! Partitioned logs, such as Kafka: what was sent is polled, once, in one order, without gaps.
+//! Checks partitioned logs such as Kafka: sent messages are polled once, in one order and without gaps.
 //!
-//! After Jepsen's `tests/kafka`. Operations are `send`, `poll` and `txn`, whose values are lists of
-//! `["send", key, message]`, answered with `["send", key, [offset, message]]`, and `["poll"]`,
-//! answered with `["poll", {key: [[offset, message], …]}]`; `assign` and `subscribe` with a list of keys; `crash`
-//! and `debug-topic-partitions`, which say nothing. Messages are unique within a key. An operation with several parts is a
-//! transaction.
+//! Based on Jepsen's `tests/kafka`. The value of a `send`, `poll` or `txn` is a list of
+//! micro-operations, which form a transaction. `["send", key, message]` returns
+//! `["send", key, [offset, message]]`, and `["poll"]` returns `["poll", {key: [[offset, message], …]}]`.
+//! `assign` and `subscribe` take a list of keys. `crash` and `debug-topic-partitions` are ignored.
+//! Messages are unique within a key.
 //!
-//! A message *certainly committed* if its send is `ok`, or if an `ok` poll has some message of its
-//! transaction. The log of a key has the offsets of those, and all that anybody polled (pollers
-//! are told only what is safe, whatever becomes of their own transaction). Gaps between known
-//! offsets mean nothing, since markers of transactions take some; so distances are counted in known offsets.
+//! A message *definitely committed* if its send is `ok`, or if an `ok` poll returned any message of its
+//! transaction. The log of a key consists of those messages and of all polled messages: a poll only
+//! returns committed data, even if its own transaction aborts. Transaction markers consume offsets, so
+//! gaps are normal and distances are measured in known offsets.
 //!
-//! | problem | meaning |
+//! | anomaly | meaning |
 //! |---|---|
 //! | `inconsistent-offsets` | one offset has two messages |
 //! | `duplicate` | one message has two offsets |
-//! | `lost-write` | a message certainly committed, a later one was polled by somebody, and nobody polled it |
-//! | `unseen` | it certainly committed, nobody polled it, nor a later one (only asked with [`Kafka::complete`]) |
-//! | `G1a` | a poll has a message whose send failed |
-//! | `never-sent` | a poll has a message that nobody sent |
-//! | `precommitted-read` | a transaction polls what it sent itself |
-//! | `int-poll-skip`, `int-nonmonotonic-poll` | within one operation a poll jumps over a message, or does not go forward |
+//! | `lost-write` | a message definitely committed and was never polled, although a later one was |
+//! | `unseen` | a message definitely committed, and neither it nor a later one was polled (only with [`Kafka::complete`]) |
+//! | `G1a` | a poll returns a message whose send failed |
+//! | `never-sent` | a poll returns a message that was never sent |
+//! | `precommitted-read` | a transaction polls its own message |
+//! | `int-poll-skip`, `int-nonmonotonic-poll` | within one operation, a poll skips a message or does not advance |
 //! | `poll-skip`, `nonmonotonic-poll` | the same between two operations of a process that stays assigned to the key |
-//! | `int-send-skip`, `int-nonmonotonic-send` | within one operation, two sends to a key have others between them, or do not go forward |
+//! | `int-send-skip`, `int-nonmonotonic-send` | within one operation, two sends to a key are not adjacent or do not advance |
 //! | `nonmonotonic-send` | a process sends to a key at a smaller offset than before |
-//! | `G1c`, `G1c-process`, `G1c-realtime` | transactions read from each other in a circle, alone, with the order of processes, or with real time |
+//! | `G1c`, `G1c-process`, `G1c-realtime` | a cycle of reads alone, with process order, or with real-time order |
 //!
-//! As in Jepsen `int-send-skip` is told and breaks nothing (transactions interleave), nor do
-//! `poll-skip` and `nonmonotonic-poll` where consumers `subscribe`, since the system moves partitions among
-//! them. G0 is not looked for: Kafka does not isolate writes.
+//! As in Jepsen, `int-send-skip` is reported but allowed, because transactions interleave. So are
+//! `poll-skip` and `nonmonotonic-poll` if consumers `subscribe`, because the system rebalances
+//! partitions among them. G0 is not checked, because Kafka does not isolate writes.
 //!
-//! Unlike in Jepsen, `unseen` alone is no problem unless the history is said to be complete, but
-//! `unknown`; and where consumers subscribe, a poll that was never answered may have taken what nobody else saw, so
-//! `lost-write` is `unknown` too.
+//! Unlike in Jepsen, unseen messages give `unknown` unless the history is declared complete. If
+//! consumers subscribe and a poll is indeterminate, that poll may have consumed the missing messages, so
+//! `lost-write` also becomes `unknown`.
 
 use super::findings::{Findings, MAX_REPORTED, shorten, valid_unless};
 use super::shape::{Undecided, or_unknown, require_invocations, validate_operations};
@@ -53,21 +53,22 @@ use log::{Log, Operations};
 const ALGORITHM: &str = "kafka";
 const FUNCTIONS: &[&str] = &["send", "poll", "txn", "assign", "subscribe", "crash", "debug-topic-partitions"];
 
-/// Judges a partitioned log.
+/// Checks a partitioned log for lost, duplicated, reordered and skipped messages.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Kafka {
-    /// How consumers get their partitions; if absent, `subscribe` if the history has it.
+    /// How consumers get their partitions. Defaults to `Subscribe` if the history contains a
+    /// `subscribe`.
     pub subscription: Option<Subscription>,
-    /// The history ends with polls of everything, so that what nobody polled is not there.
+    /// Whether the history ends by polling everything, so that an unpolled message is a violation.
     pub complete: bool,
 }
 
 /// How consumers get their partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subscription {
-    /// They choose them.
+    /// Each consumer chooses its partitions.
     Assign,
-    /// The system distributes them, and may do so again at any time.
+    /// The system assigns the partitions and may rebalance them at any time.
     Subscribe,
 }
 
@@ -118,7 +119,7 @@ impl Kafka {
             let reason = if operations.messages.is_empty() {
                 Some("nothing was sent or polled".to_owned())
             } else if polled == 0 {
-                Some("nothing was polled; nobody looked at the logs".to_owned())
+                Some("nothing was polled, so the logs were never observed".to_owned())
             } else {
                 missing.reason
             };
@@ -129,7 +130,7 @@ impl Kafka {
         Ok(result.with("unseen_count", missing.unseen).with("maybe_lost_count", missing.maybe_lost))
     }
 
-    /// Messages that certainly committed, and that nobody polled.
+    /// Finds messages that definitely committed but were never polled.
     fn missing(
         &self,
         history: &History,
@@ -138,7 +139,7 @@ impl Kafka {
         subscribes: bool,
         findings: &mut Findings<'_>,
     ) -> Missing {
-        // The furthest that anybody polled of each key, and who.
+        // The highest rank polled for each key, and the operation that polled it.
         let mut furthest: Vec<Option<(u32, u32)>> = vec![None; operations.keys.len()];
         for operation in &operations.all {
             for poll in &operations.polls[operation.polls.clone()] {
@@ -168,7 +169,11 @@ impl Kafka {
                 if self.complete {
                     findings.add("unseen", &[writer], || {
                         let sent = history.origin(writer);
-                        format!("{} was sent to the key {} by the operation at event {sent}, and nobody polled it", shown(), key())
+                        format!(
+                            "{} was sent to key {} by the operation at event {sent}, but was never polled",
+                            shown(),
+                            key()
+                        )
                     });
                 }
                 continue;
@@ -182,7 +187,8 @@ impl Kafka {
                 shows.take(if reported { 2 } else { 0 }).chain([reader as usize]).collect();
             findings.add_about("lost-write", &calls, &[message.value], || {
                 format!(
-                    "{} was sent to the key {} by the operation at event {}, at offset {}; the operation at event {} polled a later offset, and nobody polled this one",
+                    "{} was sent to key {} by the operation at event {}, at offset {}, but was never \
+                     polled, although the operation at event {} polled a later offset",
                     shown(),
                     key(),
                     history.origin(writer),
@@ -193,10 +199,14 @@ impl Kafka {
         }
         let reason = if maybe_lost > 0 {
             Some(format!(
-                "{maybe_lost} messages were passed over by everybody, but polls without an answer may have had them"
+                "all consumers skipped {maybe_lost} messages, but polls with an unknown outcome may \
+                 have consumed them"
             ))
         } else if unseen > 0 && !self.complete {
-            Some(format!("{unseen} acknowledged messages were never polled, and nobody polled as far"))
+            Some(format!(
+                "{unseen} acknowledged messages were never polled, because no consumer reached their \
+                 offsets"
+            ))
         } else {
             None
         };
@@ -207,11 +217,11 @@ impl Kafka {
 struct Missing {
     unseen: usize,
     maybe_lost: usize,
-    /// Why the judgement cannot be `valid`.
+    /// The reason the verdict cannot be `valid`.
     reason: Option<String>,
 }
 
-/// Polls of what was not, or not yet, there to be polled.
+/// Finds polls of messages that were aborted, uncommitted or never sent.
 fn reads(history: &History, operations: &Operations<'_>, findings: &mut Findings<'_>) {
     let any_send = operations.messages.iter().any(|message| message.writer.is_some());
     for operation in operations.all.iter().filter(|operation| operation.status == OpStatus::Ok) {
@@ -221,7 +231,7 @@ fn reads(history: &History, operations: &Operations<'_>, findings: &mut Findings
             let message = &operations.messages[poll.message as usize];
             let what = || {
                 let key = operations.keys[poll.key as usize];
-                format!("the operation at event {shown} polls {} of the key {key}", shorten(&message.value))
+                format!("the operation at event {shown} polls {} from key {key}", shorten(&message.value))
             };
             match (message.writer, message.failed) {
                 (Some(writer), _) => {
@@ -237,7 +247,7 @@ fn reads(history: &History, operations: &Operations<'_>, findings: &mut Findings
                         format!("{}, whose send failed", what())
                     });
                 }
-                // An excerpt of polls only says nothing of who sent.
+                // A history without sends may be an excerpt, so it proves nothing about senders.
                 (None, None) if any_send => {
                     findings.add_about("never-sent", &[call], &[message.value], || {
                         format!("{}, which no client sent{HINT}", what())

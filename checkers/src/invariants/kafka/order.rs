@@ -1,4 +1,4 @@
-//! Whether polls and sends go forward through the log, and leave nothing out.
+//! Checks that polls and sends advance through the log without skipping messages.
 
 use std::collections::HashMap;
 
@@ -8,15 +8,17 @@ use crate::event::Process;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
 
-/// The last part of each key in a walk, and the operation that had it.
+/// The last message seen for each key, and its operation.
 type Last = HashMap<u32, (Part, u32), FastHash>;
 
-/// Clearing a table costs as much as it is large, and one large operation may come before many small ones.
+/// Empties the table. Clearing costs its capacity, so a large table is replaced instead: many small
+/// operations may follow one large one.
 fn empty(table: &mut Last) {
     if table.capacity() > 64 { *table = Last::default() } else { table.clear() }
 }
 
-/// How far the log goes on from one message to the next: 1 is right. Unknown places are right.
+/// Returns the distance in the log between two messages. The expected distance is 1, which is also
+/// returned if a position is unknown.
 fn distance(log: &Log, one: Part, next: Part) -> i64 {
     if one.message == next.message {
         return 0;
@@ -29,7 +31,7 @@ fn message_text(operations: &Operations<'_>, part: Part) -> String {
     shorten(&operations.messages[part.message as usize].value)
 }
 
-/// Two parts of one operation after the other.
+/// Checks consecutive messages within each operation.
 pub(super) fn within(history: &History, operations: &Operations<'_>, log: &Log, findings: &mut Findings<'_>) {
     let mut last = Last::default();
     for operation in &operations.all {
@@ -58,7 +60,10 @@ pub(super) fn within(history: &History, operations: &Operations<'_>, log: &Log, 
                     let (one, next) = (message_text(operations, before), message_text(operations, *part));
                     let key = operations.keys[part.key as usize];
                     let movement = movement(distance);
-                    format!("the operation at event {shown} {verb} {one} and then {next} of the key {key}, which {movement}")
+                    format!(
+                        "the operation at event {shown} {verb} {one} and then {next} on key {key}, \
+                         which {movement}"
+                    )
                 });
             }
         }
@@ -67,9 +72,9 @@ pub(super) fn within(history: &History, operations: &Operations<'_>, log: &Log, 
 
 fn movement(distance: i64) -> String {
     match distance {
-        0 => "is the same place in the log".to_owned(),
-        n if n < 0 => format!("is {} back in the log", n.unsigned_abs()),
-        n => format!("leaves {} out that the log has between them", n - 1),
+        0 => "is at the same position in the log".to_owned(),
+        n if n < 0 => format!("moves back by {} in the log", n.unsigned_abs()),
+        n => format!("skips {} of the log's messages", n - 1),
     }
 }
 
@@ -79,7 +84,7 @@ struct Walk {
     sent: Last,
 }
 
-/// One operation of a process after the other.
+/// Checks consecutive operations of each process.
 pub(super) fn between(
     history: &History,
     operations: &Operations<'_>,
@@ -91,7 +96,7 @@ pub(super) fn between(
     for operation in &operations.all {
         let walk = walks.entry(operation.process).or_default();
         if let Some(chosen) = &operation.chosen {
-            // It goes on only where it was before.
+            // The consumer keeps its position only in the partitions that stay assigned.
             let mut kept = Last::default();
             for key in chosen {
                 kept.extend(walk.polled.remove(key).map(|last| (*key, last)));
@@ -113,7 +118,7 @@ pub(super) fn between(
             for part in parts {
                 first.entry(part.key).or_insert((*part, operation.call));
             }
-            // In the order of the answer, so that findings come in one order.
+            // Iterate in answer order to keep the findings deterministic.
             for part in parts {
                 let Some((next, _)) = first.remove(&part.key) else { continue };
                 let Some((before, other)) = last.get(&part.key).copied() else { continue };
@@ -126,7 +131,7 @@ pub(super) fn between(
                 };
                 findings.add(problem, &[other as usize, call], || {
                     format!(
-                        "process {} {verb} {} of the key {} at event {}, and next {} at event {}, which {}",
+                        "process {} {verb} {} on key {} at event {}, and then {} at event {}, which {}",
                         operation.process,
                         message_text(operations, before),
                         operations.keys[part.key as usize],
@@ -137,7 +142,7 @@ pub(super) fn between(
                     )
                 });
             }
-            // Polls of a transaction that did not commit are taken back.
+            // The polls of an uncommitted transaction are rolled back.
             if sends || operation.status == OpStatus::Ok {
                 last.extend(parts.iter().map(|part| (part.key, (*part, operation.call))));
             }

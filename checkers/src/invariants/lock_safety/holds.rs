@@ -1,4 +1,4 @@
-//! Mutual exclusion: which client certainly holds the lock at each point of a history.
+//! Tracks which client definitely holds the lock at each point of a history.
 
 use std::collections::HashMap;
 
@@ -16,16 +16,16 @@ struct Grant {
     process: Process,
     call: usize,
     answered: usize,
-    /// Time of the answer, ns.
+    /// The completion time, in nanoseconds.
     time: u64,
-    /// The earliest time at which its lease can end, ns.
+    /// The earliest time at which the lease can end, in nanoseconds.
     until: u64,
 }
 
-/// An interval in which a client certainly holds the lock.
+/// An interval in which a client definitely holds the lock.
 struct Hold {
     grant: Grant,
-    /// Where its lease was last renewed.
+    /// The invocation of the latest renewal.
     renewed: Option<usize>,
     /// Nesting depth of a reentrant lock; 0 once it is released.
     depth: u32,
@@ -36,13 +36,13 @@ impl Hold {
         self.depth > 0 && time < self.grant.until
     }
 
-    /// The operations which show that the one invoked at `call` succeeded too early.
+    /// Returns the operations that prove that the one invoked at `call` succeeded too early.
     fn against(&self, call: usize) -> Vec<usize> {
         [Some(self.grant.call), self.renewed, Some(call)].into_iter().flatten().collect()
     }
 }
 
-/// What is known of a client that was granted the lock.
+/// The state of a client that was granted the lock.
 struct Client {
     /// Its latest grant.
     grant: Grant,
@@ -61,9 +61,9 @@ pub(super) struct Holds<'h> {
     rules: LockSafety,
     holds: Vec<Hold>,
     clients: HashMap<Process, Client, FastHash>,
-    /// Holds that may still be certain; those that ended are dropped when they are met.
+    /// Holds that may still be active. Ended ones are removed lazily.
     live: Vec<usize>,
-    /// Among the acquires that were answered too late to be a hold, the one invoked last.
+    /// The last acquire invoked among those that completed too late to prove a hold.
     last_late: Option<Grant>,
     /// Acquires that succeeded.
     pub(super) acquired: usize,
@@ -132,10 +132,13 @@ impl<'h> Holds<'h> {
                         let [shown, first] = [answered, own.grant.answered].map(|at| self.history.origin(at));
                         findings.add("held-twice", &own.against(call), || {
                             let holder = grant.process;
-                            format!("process {holder} acquires the lock, answered at event {shown}, while it certainly holds it itself: acquired at event {first}, and neither released nor expired since")
+                            format!(
+                                "process {holder} acquired the lock again at event {shown} while it \
+                                 still held it (acquired at event {first}, not released or expired)"
+                            )
                         });
                     }
-                    hold = Some(self.begin(grant, "acquires", findings));
+                    hold = Some(self.begin(grant, "acquired", findings));
                 }
             }
         }
@@ -167,14 +170,14 @@ impl<'h> Holds<'h> {
                 self.find_loss(before, grant, losses);
             }
             if in_time {
-                hold = Some(self.begin(grant, "renews its lease of", overlaps));
+                hold = Some(self.begin(grant, "renewed", overlaps));
             }
         }
         let client = Client { grant, lease, hold, later_holds: self.holds.len(), unplaced: None };
         self.clients.insert(grant.process, client);
     }
 
-    /// The grant and the length of its lease, which is `inherited` if the operation names none.
+    /// Returns the grant and the length of its lease. `inherited` is the last fallback for the length.
     fn grant(&self, call: usize, answered: usize, inherited: Option<u64>) -> (Grant, u64) {
         let (invocation, event) = (self.history.event(call), self.history.event(answered));
         let default = self.rules.lease_ms.map(|lease| lease.saturating_mul(NS_PER_MS));
@@ -216,7 +219,10 @@ impl<'h> Holds<'h> {
             findings.add("two-holders", &hold.against(grant.call), || {
                 let [shown, answered] = [grant.answered, hold.grant.answered].map(|at| history.origin(at));
                 let (holder, first) = (grant.process, hold.grant.process);
-                format!("process {holder} {verb} the lock, answered at event {shown}, while process {first} certainly holds it: acquired at event {answered}, and neither released nor expired since")
+                format!(
+                    "process {holder} {verb} the lock at event {shown} while process {first} still \
+                     held it (acquired at event {answered}, not released or expired)"
+                )
             });
         }
         let at = self.holds.len();
@@ -239,7 +245,7 @@ impl<'h> Holds<'h> {
         });
     }
 
-    /// A sentence on the acquires that gave no certain hold, if there are any.
+    /// Describes the acquires that could not be checked, if there are any.
     fn left_out(&self) -> Option<String> {
         let Holds { acquired, unplaced, expired, .. } = *self;
         let unplaced = (unplaced > 0).then(|| {
@@ -251,7 +257,7 @@ impl<'h> Holds<'h> {
         unplaced.into_iter().chain(expired).reduce(|first, second| format!("{first}; {second}"))
     }
 
-    /// Why the absence of findings does not show mutual exclusion.
+    /// Returns the reason, if any, that a lack of findings does not prove mutual exclusion.
     pub(super) fn unknown_reason(&self) -> Option<String> {
         let left_out = self.left_out()?;
         if self.suspect > 0 {
@@ -260,7 +266,7 @@ impl<'h> Holds<'h> {
         (2 * (self.unplaced + self.expired) > self.acquired).then_some(left_out)
     }
 
-    /// Adds the counts to the details of a judgement.
+    /// Adds the counts to the details of a check result.
     pub(super) fn describe(&self, result: CheckResult) -> CheckResult {
         let result = result.with("acquired_count", self.acquired);
         let Some(note) = self.left_out() else { return result };

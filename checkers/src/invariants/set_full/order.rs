@@ -1,17 +1,17 @@
-//! Whether some order of adds and reads explains a set that only grows.
+//! Checks whether some total order of adds and reads explains a grow-only set.
 //!
-//! In such an order every read has all that the reads before it had, so the answered reads form a
-//! chain by inclusion: sorted by size, each is a part of the next. An element enters between the
-//! last read without it and the first read with it. Such an order keeps real time unless one
-//! thing that must come earlier began after one that must come later had ended, and of these
-//! - a read after a read that has less, an add after a read that has its element, and a read
-//!   after an answered add that it lacks are found as lost, stale or unexpected elements;
-//! - an add before which an answered add had ended whose element is missing from a read that has
-//!   the later one is found here.
+//! In such an order each read contains all elements of earlier reads, so the successful reads form a
+//! chain: sorted by size, each is a subset of the next. An element is added between the last read
+//! without it and the first read with it. The order respects real time unless an operation that must
+//! come earlier began after one that must come later had completed. The cases are:
+//! - A read follows a larger read, an add follows a read of its element, or a read misses an earlier
+//!   acknowledged add. These are already reported as lost, stale or unexpected elements.
+//! - A read contains one element but misses another that was acknowledged before the add of the first
+//!   began. This module detects that case.
 //!
-//! Longer detours add nothing: what leads from an add through reads to another add leads there
-//! through the last of those reads alone. Several adds of one element are one that begins with the
-//! first and has ended when the first is answered. The tests compare this with all orders.
+//! Longer paths add no constraints: a path from one add through several reads to another add also exists
+//! through the last of those reads alone. Repeated adds of an element act as one add, from the first
+//! invocation to the first acknowledgement. The tests compare this with a brute-force search.
 
 use super::{Element, Elements, NONE, POLL_INTERVAL, Read, about};
 use crate::checker::Budget;
@@ -19,27 +19,27 @@ use crate::encoding::ValueRef;
 use crate::evidence::SetElementEvidence;
 use crate::history::History;
 
-/// What cannot be put in order. Elements are named by index, reads by invocation.
+/// Operations that no order explains. Elements are identified by index, reads by invocation.
 pub(super) enum OrderViolation {
-    /// Two reads, of which neither is a part of the other.
+    /// Neither read is a subset of the other.
     Incomparable { smaller: u32, larger: u32, only_smaller: usize, only_larger: usize },
-    /// A read has `later` without `earlier`, which was in the set before anybody added `later`.
+    /// A read contains `later` but not `earlier`, which was known before the add of `later` began.
     Overtaken { read: u32, later: usize, earlier: usize },
 }
 
-/// The first disorder by size of reads. An error is a reason not to judge.
+/// Returns the first violation in order of read size. An error is the reason for an `unknown` verdict.
 pub(super) fn find(
     history: &History,
     mut reads: Vec<Read>,
     elements: &mut Elements,
     budget: &Budget<'_>,
 ) -> Result<Option<OrderViolation>, String> {
-    // A read that has something twice is a violation already, and its size is not its length.
+    // A read with a duplicate is already a violation, and its size differs from its length.
     if elements.all.iter().any(|element| element.duplicated_in != NONE) {
         return Ok(None);
     }
     reads.sort_unstable_by_key(|read| (read.size, read.call));
-    // For each element the first read that has it, by number in this order.
+    // For each element, the index of the first sorted read that contains it.
     let mut first = vec![NONE; elements.all.len()];
     let mut scanned = 0;
     for (number, read) in reads.iter().enumerate() {
@@ -52,7 +52,7 @@ pub(super) fn find(
                 _ => old += 1,
             }
         }
-        // So far all are parts of the one before, which therefore has all that was met.
+        // The reads so far form a chain, so the previous read contains every element seen.
         if let Some(before) = number.checked_sub(1).map(|before| &reads[before])
             && old != before.size
         {
@@ -69,14 +69,14 @@ pub(super) fn find(
         if scanned >= POLL_INTERVAL {
             scanned = 0;
             if let Some(reason) = budget.stop.and_then(|stop| stop()) {
-                return Err(format!("{reason} after {number} reads were put in order"));
+                return Err(format!("{reason} after ordering {number} reads"));
             }
         }
     }
     Ok(overtaken(&reads, &elements.all, &first))
 }
 
-/// An element that the read at `one` has and the read at `other` lacks.
+/// Returns an element that is in the read at `one` but not in the read at `other`.
 fn only_in(history: &History, one: u32, other: u32, elements: &mut Elements) -> Option<usize> {
     let mut has = vec![false; elements.all.len()];
     for value in list(history, other) {
@@ -85,28 +85,28 @@ fn only_in(history: &History, one: u32, other: u32, elements: &mut Elements) -> 
     list(history, one).map(|value| elements.index(value)).find(|&at| !has[at])
 }
 
-/// What the read invoked at `call` has.
+/// Returns the elements of the read invoked at `call`.
 pub(super) fn list(history: &History, call: u32) -> impl Iterator<Item = ValueRef<'_>> {
     let completion = history.partner(call as usize).map(|at| history.event(at));
     completion.and_then(|event| event.value.as_list()).into_iter().flatten()
 }
 
-/// `reads` form a chain, and `first` tells which of them has an element first.
+/// Finds an overtaken add. `reads` form a chain, and `first` maps each element to its first read.
 fn overtaken(reads: &[Read], elements: &[Element], first: &[u32]) -> Option<OrderViolation> {
-    // For each read, of the elements that it is the first to have: the one that was added last, and
-    // the one that was known first. The last place is that of elements in no read.
+    // Among the elements that first appear in each read, find the one added last and the one known
+    // first. The extra slot is for elements that are in no read.
     let mut added_last = vec![None; reads.len() + 1];
     let mut known_first = vec![None; reads.len() + 1];
     let (attempt, known) = (|at: usize| elements[at].attempt, |at: usize| elements[at].known);
     for (at, &number) in first.iter().enumerate() {
         let place = (number as usize).min(reads.len());
-        // What nobody added is another violation.
+        // An element that was never added is reported separately.
         if attempt(at) != NONE {
             added_last[place] = added_last[place].into_iter().chain([at]).max_by_key(|&at| attempt(at));
         }
         known_first[place] = known_first[place].into_iter().chain([at]).min_by_key(|&at| known(at));
     }
-    // What is missing from a read is what later ones are the first to have.
+    // A read misses exactly the elements that first appear after it.
     let mut missing = vec![None; reads.len()];
     let mut earliest: Option<usize> = known_first[reads.len()];
     for number in (0..reads.len()).rev() {
@@ -133,8 +133,8 @@ impl OrderViolation {
                 let (first, second) = (at(smaller), at(larger));
                 let (one, other) = (&elements[only_smaller].value, &elements[only_larger].value);
                 let sentence = format!(
-                    "no order of the adds explains two reads: the one begun at event {first} has {one} \
-                     without {other}, the one begun at event {second} has {other} without {one}"
+                    "no order of the adds explains two reads: the read at event {first} contains {one} \
+                     but not {other}, and the read at event {second} contains {other} but not {one}"
                 );
                 let calls = vec![elements[only_smaller].add(), elements[only_larger].add(), smaller, larger];
                 about(history, one, "incomparable", sentence, calls)
@@ -142,8 +142,8 @@ impl OrderViolation {
             OrderViolation::Overtaken { read, later, earlier } => {
                 let (later, earlier) = (&elements[later], &elements[earlier]);
                 let sentence = format!(
-                    "the read begun at event {} has {}, which nobody tried to add before event {}, but \
-                     lacks {}, which was known to be in the set at event {}",
+                    "the read that began at event {} contains {}, whose add began at event {}, but not \
+                     {}, which was already in the set at event {}",
                     at(read),
                     later.value,
                     at(later.attempt),

@@ -1,4 +1,4 @@
-//! What a person would say of small histories: Jepsen's shelf.
+//! Small histories with known verdicts for the checkers that Jepsen also has.
 
 use checkers::Verdict::{Invalid, Unknown, Valid};
 
@@ -16,19 +16,19 @@ fn set() {
     assert_cases(
         "set",
         &[
-            ("nobody read", Unknown, "no read", ADD_1),
+            ("no read", Unknown, "no read", ADD_1),
             ("there", Valid, "", &read("[1]")),
             ("lost", Invalid, "lost", &read("[]")),
-            ("made up", Invalid, "unexpected", &read("[1,2]")),
+            ("never added", Invalid, "unexpected", &read("[1,2]")),
             ("twice in one read", Invalid, "duplicated", &read("[1,1]")),
             (
-                "an unanswered add may be there or not",
+                "an indeterminate add may be there or not",
                 Valid,
                 "",
                 "1 invoke add 2\n1 info add 2\n0 invoke add 1\n0 ok add 1\n0 invoke read\n0 ok read [1,2]",
             ),
             (
-                "nothing was there to be read",
+                "no element was read",
                 Unknown,
                 "none of 1",
                 "0 invoke add 1\n0 info add 1\n1 invoke read\n1 ok read []",
@@ -46,9 +46,9 @@ fn set() {
                 "0 invoke add 1\n0 fail add 1\n0 invoke add 1\n0 ok add 1\n0 invoke read\n0 ok read [1]",
             ),
             (
-                "added behind the final read",
+                "added after the final read",
                 Unknown,
-                "nobody looked",
+                "never observed",
                 &after(&read("[1]"), "\n0 invoke add 2\n0 ok add 2"),
             ),
             (
@@ -75,7 +75,7 @@ fn set() {
                 "",
                 "0 invoke add {\"a\":[1]}\n0 ok add {\"a\":[1]}\n0 invoke read\n0 ok read [{\"a\":[1]}]",
             ),
-            ("an answer that is no list", Unknown, "needs a list", &read("7")),
+            ("the answer is not a list", Unknown, "needs a list", &read("7")),
         ],
     );
 }
@@ -83,17 +83,22 @@ fn set() {
 #[test]
 fn queues() {
     let both: &[super::Case<'_>] = &[
-        ("nothing came out", Unknown, "", "0 invoke enqueue 1\n0 ok enqueue 1"),
-        ("in and out", Valid, "", "0 invoke enqueue 1\n0 ok enqueue 1\n0 invoke dequeue\n0 ok dequeue 1"),
+        ("nothing dequeued", Unknown, "", "0 invoke enqueue 1\n0 ok enqueue 1"),
         (
-            "out while it goes in",
+            "enqueued and dequeued",
+            Valid,
+            "",
+            "0 invoke enqueue 1\n0 ok enqueue 1\n0 invoke dequeue\n0 ok dequeue 1",
+        ),
+        (
+            "dequeue overlaps enqueue",
             Valid,
             "",
             "0 invoke enqueue 1\n1 invoke dequeue\n1 ok dequeue 1\n0 ok enqueue 1",
         ),
-        ("out of nothing", Invalid, "unexpected", "0 invoke dequeue\n0 ok dequeue 1"),
+        ("never enqueued", Invalid, "unexpected", "0 invoke dequeue\n0 ok dequeue 1"),
         (
-            "out before it goes in",
+            "dequeued before the enqueue",
             Invalid,
             "unexpected",
             "1 invoke dequeue\n1 ok dequeue 1\n0 invoke enqueue 1\n0 ok enqueue 1",
@@ -105,7 +110,7 @@ fn queues() {
             "0 invoke enqueue 1\n0 fail enqueue 1\n0 invoke dequeue\n0 ok dequeue 1",
         ),
         (
-            "an unanswered enqueue comes out",
+            "an indeterminate enqueue comes out",
             Valid,
             "",
             "0 invoke enqueue 1\n0 info enqueue 1\n1 invoke dequeue\n1 ok dequeue 1",
@@ -129,9 +134,9 @@ fn queues() {
     assert_cases(
         "queue",
         &[
-            ("twice out", Invalid, "duplicated", twice),
+            ("dequeued twice", Invalid, "duplicated", twice),
             (
-                "never out is no matter",
+                "remaining elements are allowed",
                 Valid,
                 "",
                 "0 invoke enqueue 1\n0 ok enqueue 1\n0 invoke enqueue 2\n0 ok enqueue 2\n0 invoke dequeue\n0 ok dequeue 2",
@@ -143,23 +148,23 @@ fn queues() {
     assert_cases(
         "total-queue",
         &[
-            ("twice out is told, no more", Valid, "", twice),
-            ("never out", Invalid, "lost", kept),
+            ("duplicates are allowed", Valid, "", twice),
+            ("never dequeued", Invalid, "lost", kept),
             ("not in the drain either", Invalid, "lost", &after(kept, "0 invoke drain\n0 ok drain []")),
             (
-                "an unanswered dequeue may have had it",
+                "an indeterminate dequeue may have had it",
                 Unknown,
-                "may have had",
+                "may have removed",
                 &after(kept, "1 invoke dequeue\n1 info dequeue"),
             ),
             (
                 "a crashed drain may have had all",
                 Unknown,
-                "a drain without an answer",
+                "a drain with an unknown outcome",
                 &after(kept, "1 invoke drain\n1 info drain"),
             ),
             (
-                "one unanswered dequeue cannot have had two",
+                "one indeterminate dequeue cannot have had two",
                 Invalid,
                 "lost",
                 &after(
@@ -168,9 +173,9 @@ fn queues() {
                 ),
             ),
             (
-                "put in behind the last look",
+                "enqueued after the last drain",
                 Unknown,
-                "nobody looked",
+                "never observed",
                 "0 invoke enqueue 1\n0 ok enqueue 1\n0 invoke drain\n0 ok drain [1]\n0 invoke enqueue 2\n0 ok enqueue 2",
             ),
         ],
@@ -190,15 +195,15 @@ fn counter() {
     assert_cases(
         "counter",
         &[
-            ("nobody read", Unknown, "no read", "0 invoke add 1\n0 ok add 1"),
+            ("no read", Unknown, "no read", "0 invoke add 1\n0 ok add 1"),
             ("nothing added", Unknown, "nothing was added", "0 invoke read\n0 ok read 0"),
-            ("at least what was answered", Valid, "", &read(5)),
-            ("and what was not", Valid, "", &read(8)),
+            ("lower bound", Valid, "", &read(5)),
+            ("upper bound", Valid, "", &read(8)),
             ("too little", Invalid, "below-lower-bound", &read(4)),
             ("too much", Invalid, "above-upper-bound", &read(9)),
-            ("an unanswered decrement", Valid, "", &down(2)),
-            ("or not", Valid, "", &down(5)),
-            ("less than that", Invalid, "below-lower-bound", &down(1)),
+            ("an indeterminate decrement", Valid, "", &down(2)),
+            ("an indeterminate decrement without effect", Valid, "", &down(5)),
+            ("below an indeterminate decrement", Invalid, "below-lower-bound", &down(1)),
             (
                 "a negative add is a decrement",
                 Invalid,
@@ -218,7 +223,7 @@ fn counter() {
                 "0 invoke add 5\n1 invoke read\n1 ok read 5\n0 ok add 5",
             ),
             (
-                "an add that began behind the answer cannot",
+                "an add invoked after the read does not count",
                 Invalid,
                 "above-upper-bound",
                 "1 invoke read\n1 ok read 5\n0 invoke add 5\n0 ok add 5",
@@ -259,14 +264,14 @@ fn bank() {
     assert_cases(
         "bank",
         &[
-            ("nobody read", Unknown, "no read", moved),
-            ("as it was", Valid, "", &then("{\"0\":10,\"1\":0}")),
+            ("no read", Unknown, "no read", moved),
+            ("unchanged", Valid, "", &then("{\"0\":10,\"1\":0}")),
             ("moved", Valid, "", &then("{\"0\":6,\"1\":4}")),
             ("half moved", Invalid, "wrong-total", &then("{\"0\":6,\"1\":0}")),
             ("a new account", Invalid, "unexpected-key", &then("{\"0\":6,\"1\":0,\"2\":4}")),
             ("no balance", Invalid, "nil-balance", &then("{\"0\":10,\"1\":null}")),
             ("below zero", Invalid, "negative-value", &then("{\"0\":11,\"1\":-1}")),
-            ("moved by nobody", Invalid, "unexplained-balance", &then("{\"0\":3,\"1\":7}")),
+            ("no transfer explains it", Invalid, "unexplained-balance", &then("{\"0\":3,\"1\":7}")),
             (
                 "a failed transfer moves nothing",
                 Invalid,
@@ -277,17 +282,12 @@ fn bank() {
                 ),
             ),
             (
-                "an account that came to be by a transfer",
+                "an account created by a transfer",
                 Valid,
                 "",
                 "0 invoke read\n0 ok read {\"0\":10}\n1 invoke transfer {\"from\":0,\"to\":1,\"amount\":4}\n1 ok transfer\n0 invoke read\n0 ok read [[0,6],[1,4]]",
             ),
-            (
-                "balances that are no numbers",
-                Unknown,
-                "integer balances",
-                "0 invoke read\n0 ok read {\"0\":\"ten\"}",
-            ),
+            ("non-numeric balances", Unknown, "integer balances", "0 invoke read\n0 ok read {\"0\":\"ten\"}"),
         ],
     );
 }
@@ -312,7 +312,7 @@ fn long_fork() {
                 &reads("[[\"r\",1,1],[\"r\",2,null]]", "[[\"r\",2,1],[\"r\",1,null]]"),
             ),
             (
-                "of nothing",
+                "a value that was never written",
                 Invalid,
                 "unwritten-value",
                 &reads("[[\"r\",1,1],[\"r\",2,null]]", "[[\"r\",2,7],[\"r\",1,1]]"),
@@ -354,7 +354,7 @@ fn causal() {
                 "0 invoke read-init\n0 ok read-init 0\n0 invoke write 1\n0 ok write 1\n0 invoke read\n0 ok read 1\n0 invoke write 2\n0 ok write 2\n0 invoke read\n0 ok read 2",
             ),
             (
-                "something there before",
+                "non-zero initial value",
                 Invalid,
                 "wrong-initial-value",
                 "0 invoke read-init\n0 ok read-init 1",
@@ -366,19 +366,19 @@ fn causal() {
                 "0 invoke read-init\n0 ok read-init 0\n0 invoke write 1\n0 ok write 1\n0 invoke read\n0 ok read 0",
             ),
             (
-                "an unanswered write shows",
+                "an indeterminate write shows",
                 Valid,
                 "",
                 "0 invoke write 1\n0 info write 1\n1 invoke read\n1 ok read 0\n1 invoke read\n1 ok read 1",
             ),
             (
-                "and does not go again",
+                "an observed write disappears",
                 Invalid,
                 "wrong-value",
                 "0 invoke write 1\n0 info write 1\n1 invoke read\n1 ok read 1\n1 invoke read\n1 ok read 0",
             ),
             ("the client skipped a write", Invalid, "unexpected-write", "0 invoke write 2\n0 ok write 2"),
-            ("nobody read", Unknown, "no read", "0 invoke write 1\n0 ok write 1"),
+            ("no read", Unknown, "no read", "0 invoke write 1\n0 ok write 1"),
         ],
     );
 }
@@ -405,7 +405,7 @@ fn causal_reverse() {
     let writes = "0 invoke write 1\n0 ok write 1\n0 invoke write 2\n0 ok write 2\n";
     let read = |list: &str| format!("{writes}1 invoke read\n1 ok read {list}");
     let cases: &[super::Case<'_>] = &[
-        ("nobody read", Unknown, "no read", writes),
+        ("no read", Unknown, "no read", writes),
         ("both", Valid, "", &read("[2,1]")),
         ("the later without the earlier", Invalid, "causal-reverse", &read("[2]")),
         ("the earlier alone says nothing", Unknown, "no read saw", &read("[1]")),
@@ -416,18 +416,18 @@ fn causal_reverse() {
             "0 invoke write 1\n1 invoke write 2\n0 ok write 1\n1 ok write 2\n2 invoke read\n2 ok read [2]",
         ),
         (
-            "an unanswered write need not show",
+            "an indeterminate write need not show",
             Unknown,
             "no read saw",
             "0 invoke write 1\n0 info write 1\n1 invoke write 2\n1 ok write 2\n2 invoke read\n2 ok read [2]",
         ),
         (
-            "but asks for what came before it",
+            "a visible indeterminate write requires earlier writes",
             Invalid,
             "causal-reverse",
             "0 invoke write 1\n0 ok write 1\n1 invoke write 2\n1 info write 2\n2 invoke read\n2 ok read [2]",
         ),
-        ("what was there before", Valid, "", &read("[1,2,99]")),
+        ("pre-existing elements", Valid, "", &read("[1,2,99]")),
         (
             "a failed write",
             Invalid,
@@ -452,11 +452,11 @@ fn adya_g2() {
             ("one", Valid, "", &pair("ok", "fail")),
             ("both", Invalid, "g2", &pair("ok", "ok")),
             ("perhaps both", Valid, "", &pair("ok", "info")),
-            ("none", Unknown, "nothing was at stake", &pair("fail", "fail")),
+            ("none", Unknown, "no acknowledged insert competed", &pair("fail", "fail")),
             (
-                "no rival",
+                "no competing insert",
                 Unknown,
-                "nothing was at stake",
+                "no acknowledged insert competed",
                 "0 invoke insert [7,[1,null]]\n0 ok insert [7,[1,null]]",
             ),
         ],
@@ -476,7 +476,7 @@ fn monotonic() {
     assert_cases(
         "monotonic",
         &[
-            ("nobody read", Unknown, "no read", &adds),
+            ("no read", Unknown, "no read", &adds),
             ("in order", Valid, "", &read(&format!("[{},{}]", row(1, "10"), row(2, "20.5")))),
             (
                 "values against timestamps",
@@ -525,7 +525,7 @@ fn sequential_writes() {
     assert_cases(
         "sequential-writes",
         &[
-            ("nobody read", Unknown, "no read", "0 invoke write 7\n0 ok write 7"),
+            ("no read", Unknown, "no read", "0 invoke write 7\n0 ok write 7"),
             ("nothing yet", Unknown, "any row", &read("[null,null]")),
             ("all", Valid, "", &read("[\"7_1\",\"7_0\"]")),
             ("the first only", Valid, "", &read("[null,\"7_0\"]")),

@@ -1,4 +1,4 @@
-//! What a person would say of small histories: locks, elections, replicas, commits, watches.
+//! Small histories with known verdicts for locks, elections, replicas, commits and watches.
 
 use checkers::Verdict::{Invalid, Unknown, Valid};
 use checkers::invariants::{
@@ -24,8 +24,8 @@ fn lock_safety() {
     };
     let uses = |rest: &str| format!("{}\n{rest}", tokens(1, 2));
     let cases: &[Case<'_>] = &[
-        ("nobody had it", Unknown, "nobody", "0 invoke acquire\n0 fail acquire"),
-        ("once", Unknown, "once only", held),
+        ("never acquired", Unknown, "no client", "0 invoke acquire\n0 fail acquire"),
+        ("once", Unknown, "only once", held),
         ("two at once", Invalid, "two-holders", &format!("{held}{taken}")),
         ("one after the other", Valid, "", &format!("{held}0 invoke release\n0 ok release\n{taken}")),
         (
@@ -34,16 +34,16 @@ fn lock_safety() {
             "",
             &format!("{held}0 invoke release\n{taken}0 ok release"),
         ),
-        ("an unanswered release too", Valid, "", &format!("{held}0 invoke release\n0 info release\n{taken}")),
+        ("an indeterminate release too", Valid, "", &format!("{held}0 invoke release\n0 info release\n{taken}")),
         (
-            "an unanswered acquire holds nothing for certain",
+            "an indeterminate acquire holds nothing for certain",
             Unknown,
-            "once only",
+            "only once",
             "0 invoke acquire\n0 info acquire\n1 invoke acquire\n1 ok acquire",
         ),
         ("the holder again", Invalid, "held-twice", &format!("{held}{held}")),
         ("within the lease", Invalid, "two-holders", &leased(105, 109)),
-        ("behind the lease", Valid, "", &leased(105, 110)),
+        ("after the lease", Valid, "", &leased(105, 110)),
         ("the lease was over before its holder knew", Valid, "", &leased(111, 112)),
         ("tokens go up", Valid, "", &tokens(1, 2)),
         ("tokens go down", Invalid, "token-not-increasing", &tokens(2, 1)),
@@ -82,7 +82,7 @@ fn lock_safety() {
             .replace("1 ok acquire", "1 ok acquire +117"),
         ),
         (
-            "and ends",
+            "a renewed lease expires",
             Valid,
             "",
             &format!(
@@ -100,12 +100,12 @@ fn lock_safety() {
             ),
         ),
         (
-            "somebody renews what another one has",
+            "renewal while another client holds the lock",
             Invalid,
             "two-holders",
             &format!("{}\n0 invoke renew +113\n0 ok renew {{\"lease_ms\":10}} +114", leased(105, 112)),
         ),
-        ("a token that nobody has", Invalid, "unissued-token", &uses("0 invoke use 3\n0 ok use 3")),
+        ("a token that was never issued", Invalid, "unissued-token", &uses("0 invoke use 3\n0 ok use 3")),
     ];
     assert_cases("lock-safety", cases);
     let again = script(&format!("{held}{held}0 invoke release\n0 ok release\n{taken}"));
@@ -130,27 +130,32 @@ fn lock_progress() {
     };
     let again = "2 invoke acquire +300\n2 ok acquire {\"lease_ms\":10} +301\n";
     let cases: &[Case<'_>] = &[
-        ("nobody asks again", Unknown, "once only", crashed),
+        ("no further acquire", Unknown, "only once", crashed),
         ("never again", Invalid, "deadlock", &format!("{crashed}{}", rejected(200, "held by 0"))),
-        ("a lease may end late", Unknown, "once only", &format!("{crashed}{}", rejected(150, "held"))),
-        ("nobody answers", Unknown, "once only", &format!("{crashed}{}", rejected(200, "no answer"))),
-        ("late, but not never", Valid, "", &format!("{crashed}{}{again}", rejected(200, "held"))),
+        ("a lease may end late", Unknown, "only once", &format!("{crashed}{}", rejected(150, "held"))),
         (
-            "who was not answered may hold it",
+            "a failure for another reason",
             Unknown,
-            "once only",
+            "only once",
+            &format!("{crashed}{}", rejected(200, "no answer")),
+        ),
+        ("granted late", Valid, "", &format!("{crashed}{}{again}", rejected(200, "held"))),
+        (
+            "an acquire without an answer may hold the lock",
+            Unknown,
+            "only once",
             &format!("{crashed}{}{}", rejected(190, "no answer"), rejected(200, "held")),
         ),
         (
-            "a renewal goes on too",
+            "a renewal extends the lease",
             Unknown,
-            "once only",
+            "only once",
             &format!("{crashed}0 invoke renew +108\n0 ok renew +180\n{}", rejected(200, "held")),
         ),
         (
             "without a lease a lock may be held for ever",
             Unknown,
-            "once only",
+            "only once",
             &format!("0 invoke acquire\n0 ok acquire\n{}", rejected(200, "held")),
         ),
     ];
@@ -189,7 +194,7 @@ fn leader_election() {
                 &(report(0, "n1", 2, "\"n1\"") + &report(1, "n2", 1, "\"n2\"")),
             ),
             (
-                "questions that overlap",
+                "overlapping requests",
                 Valid,
                 "",
                 "0 invoke leader\n1 invoke leader\n0 ok leader {\"term\":2,\"leader\":\"n1\"} @n1\n1 ok leader {\"term\":1,\"leader\":\"n2\"} @n1",
@@ -232,9 +237,9 @@ fn convergence() {
                     + "\n3 invoke read null @n3\n3 info read null @n3"),
             ),
             (
-                "an update on its way",
+                "an update in flight",
                 Unknown,
-                "on their way",
+                "still be in flight",
                 &(lost.to_owned() + &reads("read", "[1]", "[]")),
             ),
             (
@@ -267,13 +272,13 @@ fn durability() {
     assert_cases(
         "durability",
         &[
-            ("nobody looked", Unknown, "nobody looked", two),
+            ("no final read", Unknown, "never observed", two),
             ("there", Valid, "", &read("2")),
             ("an older one", Invalid, "lost", &read("1")),
             ("nothing", Invalid, "lost", &read("null")),
             ("something else", Invalid, "never-written", &read("3")),
             (
-                "an unanswered write may come late",
+                "an indeterminate write may come late",
                 Valid,
                 "",
                 &format!("2 invoke write 9\n2 info write 9\n{}", read("9")),
@@ -299,7 +304,7 @@ fn durability() {
             (
                 "reads before the end say nothing",
                 Unknown,
-                "nobody looked",
+                "never observed",
                 "0 invoke write 1\n0 ok write 1\n1 invoke read\n1 ok read null\n0 invoke write 2\n0 ok write 2",
             ),
             (
@@ -321,7 +326,7 @@ fn atomic_commit() {
     assert_cases(
         "atomic-commit",
         &[
-            ("nobody asked", Unknown, "no participant", &commit("ok")),
+            ("no outcome requested", Unknown, "no participant", &commit("ok")),
             (
                 "all committed",
                 Valid,
@@ -347,13 +352,13 @@ fn atomic_commit() {
                 &(commit("info") + &outcome("a", "committed") + &outcome("a", "aborted")),
             ),
             (
-                "told otherwise",
+                "acknowledged but aborted",
                 Invalid,
                 "acknowledged-but-aborted",
                 &(commit("ok") + &outcome("a", "aborted")),
             ),
             (
-                "refused and done",
+                "rejected but committed",
                 Invalid,
                 "refused-but-committed",
                 &(commit("fail") + &outcome("a", "committed")),
@@ -380,10 +385,10 @@ fn watch() {
     assert_cases(
         "watch",
         &[
-            ("nobody watched", Unknown, "no watch", writes),
-            ("told nothing", Unknown, "any event", &watch("[]")),
+            ("no watch", Unknown, "no watch", writes),
+            ("no events", Unknown, "any event", &watch("[]")),
             ("all", Valid, "", &watch(&format!("[{a},{b},{c}]"))),
-            ("not as far", Valid, "", &watch(&format!("[{a},{b}]"))),
+            ("a prefix", Valid, "", &watch(&format!("[{a},{b}]"))),
             ("a gap", Invalid, "gap", &watch(&format!("[{a},{c}]"))),
             (
                 "out of order",
@@ -392,16 +397,16 @@ fn watch() {
                 &watch(&format!("[{a},{c},{b}]")).replace("0 invoke write \"b\"\n0 ok write 2\n", ""),
             ),
             ("twice", Invalid, "duplicated", &watch(&format!("[{a},{a},{b}]"))),
-            ("goes on", Valid, "", &then(&format!("[{a}]"), &format!("{b},{c}"))),
-            ("goes on too far ahead", Invalid, "gap-after-resume", &then(&format!("[{a}]"), c)),
-            ("told again", Invalid, "replayed", &then(&format!("[{a},{b}]"), &format!("{b},{c}"))),
+            ("resumes", Valid, "", &then(&format!("[{a}]"), &format!("{b},{c}"))),
+            ("resumes too far ahead", Invalid, "gap-after-resume", &then(&format!("[{a}]"), c)),
+            ("delivered again", Invalid, "replayed", &then(&format!("[{a},{b}]"), &format!("{b},{c}"))),
             (
                 "from a revision",
                 Invalid,
                 "gap-after-resume",
                 &format!("{writes}1 invoke watch {{\"from\":2}}\n1 ok watch [{c}]"),
             ),
-            ("promised the end", Invalid, "gap", &watch(&format!("{{\"events\":[{a},{b}],\"to\":3}}"))),
+            ("claims to be complete", Invalid, "gap", &watch(&format!("{{\"events\":[{a},{b}],\"to\":3}}"))),
             ("another value", Invalid, "disagreement", &watch("[[1,\"x\"]]")),
             (
                 "a failed write",
@@ -415,7 +420,7 @@ fn watch() {
 }
 
 #[test]
-fn each_key_is_judged_apart_and_named() {
+fn per_key_checks_keys_separately_and_names_them() {
     let lines = |read: &str| {
         format!(
             "0 invoke add [\"x\",1]\n1 invoke add [\"y\",2]\n0 ok add [\"x\",1]\n1 ok add [\"y\",2]\n0 invoke read [\"x\",null]\n1 invoke read [\"y\",null]\n1 ok read [\"y\",{read}]\n0 ok read [\"x\",[1]]"
@@ -429,7 +434,7 @@ fn each_key_is_judged_apart_and_named() {
     assert_eq!(finding.key, Some("y".into()));
     assert_eq!(result.evidence[0].positions(), [1, 5]);
     assert!(
-        finding.sentence.starts_with("key \"y\": 2 was added, answered at event 3,"),
+        finding.sentence.starts_with("key \"y\": element 2 was acknowledged at event 3,"),
         "{}",
         finding.sentence
     );
@@ -445,20 +450,20 @@ fn each_key_is_judged_apart_and_named() {
 }
 
 #[test]
-fn a_key_that_the_checker_refuses_is_never_judged() {
-    // Of the key 1 a value is lost; of the key 2 somebody does what no set does.
+fn rejected_key_makes_the_history_unknown() {
+    // Key 1 loses a value, and key 2 has an operation that sets do not support.
     let lost = "0 invoke add [1,7]\n0 ok add [1,7]\n0 invoke read [1,null]\n0 ok read [1,[]]";
     assert_eq!(run_checker("per-key-set", &script(lost)).verdict, Invalid);
     let strange = script(&format!("{lost}\n0 invoke pop [2,1]\n0 ok pop [2,1]\n0 invoke pop [3,1]"));
     let result = run_checker("per-key-set", &strange);
     assert_eq!(result.verdict, Unknown, "{:?}", result.evidence);
     assert!(result.reason.starts_with("event 4: a set has no `pop`"), "{}", result.reason);
-    // A register that a promise is lifted from says which event of the whole it means.
+    // Errors of the inner checker refer to positions in the whole history.
     let asks = "0 invoke write [1,7]\n0 ok write [1,7]\n0 invoke write [2,7]\n0 ok write [2,7]\n0 invoke read [2,[3,4]]\n0 ok read [2,[5,6]]";
     let result = run_checker("per-key-staleness", &script(asks));
     assert_eq!(result.verdict, Unknown, "{:?}", result.evidence);
     assert!(result.reason.starts_with("event 4: a `read` of one register"), "{}", result.reason);
-    // What a read was told is nowhere: it was not told that there is nothing.
+    // A read without a recorded result must not count as a read of nil.
     let no_result = "0 invoke write [1,1]\n0 ok write\n0 invoke read [1,null]\n0 ok read";
     for checker in ["per-key-staleness", "per-key-causal", "per-key-durability", "per-key-counter"] {
         let text = if checker == "per-key-counter" {
@@ -474,7 +479,7 @@ fn a_key_that_the_checker_refuses_is_never_judged() {
 }
 
 #[test]
-fn positions_of_a_part_are_those_of_the_whole_in_every_kind_of_evidence() {
+fn per_key_evidence_uses_original_positions() {
     let text = "5 invoke add [0,7]\n5 ok add [0,7]\n0 invoke add [1,1]\n0 ok add [1,1]\n0 invoke read [1,null]\n0 ok read [1,[]]\n5 invoke read [0,null]\n5 ok read [0,[7]]";
     let result = run_checker("per-key-set-full", &script(text));
     assert_eq!(result.evidence[0].positions(), [2, 4]);
@@ -483,7 +488,7 @@ fn positions_of_a_part_are_those_of_the_whole_in_every_kind_of_evidence() {
 }
 
 #[test]
-fn the_worst_of_several_wins() {
+fn composition_reports_the_worst_verdict() {
     let history = script("0 invoke generate\n0 ok generate 1\n0 invoke generate\n0 ok generate 1");
     let both = Composition::new("ids").with(UniqueIds).with(CounterBounds::default()).with(UniqueIds);
     let result = both.check(&history, &Budget::default());
@@ -498,7 +503,7 @@ fn the_worst_of_several_wins() {
 }
 
 #[test]
-fn a_bank_can_be_told_its_accounts_and_its_total() {
+fn bank_uses_configured_accounts_and_total() {
     let read = |text: &str| script(&format!("0 invoke read\n0 ok read {text}"));
     let bank =
         Bank { accounts: Some(vec![Value::Int(0), "1".into()]), total: Some(10), negative_balances: true };

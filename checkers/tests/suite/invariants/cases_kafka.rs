@@ -1,5 +1,5 @@
-//! What a person would say of small histories of partitioned logs; many are those of Jepsen's own
-//! tests of its checker, retold.
+//! Small histories of partitioned logs with known verdicts. Many are adapted from the tests of Jepsen's
+//! checker.
 
 use checkers::Verdict::{Invalid, Unknown, Valid};
 use checkers::invariants::{Kafka, Subscription};
@@ -7,7 +7,7 @@ use checkers::{Budget, Checker};
 
 use super::{assert_cases, problems, run_checker, script};
 
-/// A shorter way to write them: `0 ok poll x:0=a,1=b y:3=c`, `0 ok send x:0=a`, `0 invoke send x=a`,
+/// Expands a shorthand: `0 ok poll x:0=a,1=b y:3=c`, `0 ok send x:0=a`, `0 invoke send x=a`,
 /// `1 ok txn > x:1=b < x:0=a` (`>` sends, `<` polls), `0 ok assign x,y`.
 fn expand(text: &str) -> String {
     let mut lines = Vec::new();
@@ -61,31 +61,31 @@ fn poll(what: &str) -> String {
 }
 
 #[test]
-fn verdicts_are_a_persons() {
+fn small_histories_have_expected_verdicts() {
     let long = "0 invoke send x=a x=b x=c x=d x=e\n0 ok send x:0=a x:1=b x:2=c x:3=d x:4=e\n9 invoke poll\n9 ok poll x:0=a,1=b,2=c,3=d,4=e\n";
     let cases: Vec<(&str, checkers::Verdict, &str, String)> = vec![
-        ("nothing was polled", Unknown, "nobody looked", AB.into()),
+        ("nothing was polled", Unknown, "never observed", AB.into()),
         ("all was polled", Valid, "", AB.to_owned() + &poll("x:0=a,1=b")),
         ("gaps in offsets mean nothing", Valid, "", "0 invoke send x=a x=b\n0 ok send x:0=a x:7=b\n".to_owned() + &poll("x:0=a,7=b")),
-        ("polled without having been sent to the end", Unknown, "never polled", AB.to_owned() + &poll("x:0=a")),
+        ("the last message is not polled", Unknown, "never polled", AB.to_owned() + &poll("x:0=a")),
         ("lost", Invalid, "lost-write", AB.to_owned() + &poll("x:1=b")),
         ("a failed send was polled", Invalid, "G1a", "0 invoke send x=a\n0 fail send x=a\n".to_owned() + &poll("x:0=a")),
-        ("nobody sent it", Invalid, "never-sent", AB.to_owned() + &poll("x:0=a,1=b,2=c")),
+        ("never sent", Invalid, "never-sent", AB.to_owned() + &poll("x:0=a,1=b,2=c")),
         ("two messages at an offset", Invalid, "inconsistent-offsets", "0 invoke send x=641\n0 ok send x:537=641\n2 invoke send x=645\n2 ok send x:537=645\n".to_owned() + &poll("x:537=641")),
         (
-            "an unanswered send that nobody saw does not count",
+            "an unobserved indeterminate send does not count",
             Valid,
             "",
             "0 invoke send x=a y=b\n0 info send x:0=a y=b\n2 invoke send x=c\n2 ok send x:0=c\n".to_owned() + &poll("x:0=c"),
         ),
         (
-            "it does, once another part of it was seen",
+            "a partly observed indeterminate send counts",
             Invalid,
             "inconsistent-offsets",
             "0 invoke send x=a y=b\n0 info send x:0=a y=b\n2 invoke send x=c\n2 ok send x:0=c\n".to_owned() + &poll("x:0=c y:5=b"),
         ),
         ("one message at two offsets", Invalid, "duplicate", AB.to_owned() + &poll("x:0=a,1=b,2=a")),
-        ("what it sent itself", Invalid, "precommitted-read", "0 invoke txn > x=a <\n0 ok txn > x:0=a < x:0=a\n".to_owned()),
+        ("a transaction polls its own send", Invalid, "precommitted-read", "0 invoke txn > x=a <\n0 ok txn > x:0=a < x:0=a\n".to_owned()),
         ("a jump within a poll", Invalid, "int-poll-skip", long.to_owned() + &poll("x:0=a,2=c")),
         ("back within a poll", Invalid, "int-nonmonotonic-poll", long.to_owned() + &poll("x:1=b,0=a")),
         ("a jump between polls", Invalid, "poll-skip", long.to_owned() + &poll("x:0=a") + &poll("x:2=c")),
@@ -94,8 +94,8 @@ fn verdicts_are_a_persons() {
         ("it stayed assigned", Invalid, "poll-skip", long.to_owned() + &poll("x:0=a") + "1 invoke assign x,y\n1 ok assign x,y\n" + &poll("x:2=c")),
         ("subscribers may be moved", Valid, "", long.to_owned() + &poll("x:0=a") + "1 invoke subscribe x,y\n1 ok subscribe x,y\n" + &poll("x:2=c")),
         ("after an aborted transaction it polls again", Valid, "", long.to_owned() + &poll("x:0=a") + "1 invoke poll\n1 fail poll x:1=b,2=c\n" + &poll("x:1=b")),
-        ("which must not go on instead", Invalid, "poll-skip", long.to_owned() + &poll("x:0=a") + "1 invoke poll\n1 fail poll x:1=b,2=c\n" + &poll("x:3=d")),
-        ("sends leave room, which is no matter", Valid, "", "0 invoke send x=a x=b\n2 invoke send x=c\n2 ok send x:1=c\n0 ok send x:0=a x:2=b\n".to_owned() + &poll("x:0=a,1=c,2=b")),
+        ("an aborted poll must not advance the position", Invalid, "poll-skip", long.to_owned() + &poll("x:0=a") + "1 invoke poll\n1 fail poll x:1=b,2=c\n" + &poll("x:3=d")),
+        ("interleaved sends are allowed", Valid, "", "0 invoke send x=a x=b\n2 invoke send x=c\n2 ok send x:1=c\n0 ok send x:0=a x:2=b\n".to_owned() + &poll("x:0=a,1=c,2=b")),
         ("sends go back within a transaction", Invalid, "int-nonmonotonic-send", "0 invoke send x=a x=b\n0 ok send x:1=a x:0=b\n".to_owned() + &poll("x:0=b,1=a")),
         ("sends go back within a process", Invalid, "nonmonotonic-send", "0 invoke send x=a\n0 ok send x:1=a\n0 invoke send x=b\n0 ok send x:0=b\n".to_owned() + &poll("x:0=b,1=a")),
         (
@@ -111,7 +111,7 @@ fn verdicts_are_a_persons() {
             "1 invoke poll\n1 ok poll x:0=a\n0 invoke send x=a\n0 ok send x:0=a\n".to_owned(),
         ),
         ("the same by one process", Invalid, "G1c-process", "1 invoke poll\n1 ok poll x:0=a\n1 invoke send x=a\n1 ok send x:0=a\n".to_owned()),
-        ("crashes say nothing", Valid, "", AB.to_owned() + &poll("x:0=a,1=b") + "1 invoke crash\n1 info crash"),
+        ("crashes are ignored", Valid, "", AB.to_owned() + &poll("x:0=a,1=b") + "1 invoke crash\n1 info crash"),
     ];
     let expanded: Vec<String> = cases.iter().map(|(_, _, _, text)| expand(text)).collect();
     let cases: Vec<_> = cases
@@ -123,44 +123,44 @@ fn verdicts_are_a_persons() {
 }
 
 #[test]
-fn what_must_have_committed_and_was_passed_over_is_lost() {
-    // Crashed, but a part of it was seen, so all of it is there (Jepsen's test "atomic").
+fn skipped_committed_message_is_lost() {
+    // Part of an indeterminate transaction was seen, so all of it committed (Jepsen's test "atomic").
     let crashed = "0 invoke send x=a y=b\n0 info send x=a y:0=b\n1 invoke send y=c\n1 info send y=c\n";
     let later = "3 invoke poll\n3 ok poll y:1=c\n";
     assert_eq!(run_checker("kafka", &script(&expand(&format!("{crashed}{later}")))).verdict, Valid);
     let seen = "2 invoke poll\n2 ok poll x:0=a\n";
     let result = run_checker("kafka", &script(&expand(&format!("{crashed}{seen}{later}"))));
     assert_eq!(problems(&result), ["lost-write"]);
-    assert!(result.reason.starts_with("\"b\" was sent to the key \"y\""), "{}", result.reason);
+    assert!(result.reason.starts_with("\"b\" was sent to key \"y\""), "{}", result.reason);
     // Jepsen's test "consistent": a and b are lost, d is beyond what was polled.
     let text = "0 invoke send x=a\n0 ok send x:0=a\n0 invoke send x=b x=d\n0 ok send x:1=b x:3=d\n1 invoke send x=c\n1 info send x=c\n0 invoke poll\n0 ok poll x:2=c";
     let result = run_checker("kafka", &script(&expand(text)));
     assert_eq!(problems(&result), ["lost-write", "lost-write"]);
-    // Jepsen's test "inconsistent": b was put over a.
+    // Jepsen's test "inconsistent": b overwrote a.
     let text = "0 invoke send x=a\n0 ok send x:0=a\n0 invoke send x=b x=c\n0 ok send x:0=b x:2=c\n0 invoke poll\n0 ok poll x:0=b,2=c";
     let result = run_checker("kafka", &script(&expand(text)));
     assert!(problems(&result).contains(&"lost-write"), "{result:?}");
 }
 
 #[test]
-fn what_nobody_polled_is_told_by_what_the_history_is() {
+fn unpolled_message_depends_on_options() {
     let text = expand(&format!("{AB}{}", poll("x:0=a")));
     let check = |kafka: Kafka| kafka.check(&script(&text), &Budget::default());
     assert_eq!(check(Kafka::default()).verdict, Unknown);
     let complete = check(Kafka { complete: true, ..Kafka::default() });
     assert_eq!(problems(&complete), ["unseen"]);
-    // A poll without an answer may have taken it, if the system deals the messages out.
+    // With subscriptions, an indeterminate poll may have consumed the message.
     let text = expand(&format!("{AB}{}5 invoke poll\n5 info poll", poll("x:1=b")));
     let check = |subscription| {
         Kafka { subscription: Some(subscription), complete: false }.check(&script(&text), &Budget::default())
     };
     assert_eq!(problems(&check(Subscription::Assign)), ["lost-write"]);
     let taken = check(Subscription::Subscribe);
-    assert!(taken.verdict == Unknown && taken.reason.contains("may have had them"), "{}", taken.reason);
+    assert!(taken.verdict == Unknown && taken.reason.contains("may have consumed them"), "{}", taken.reason);
 }
 
 #[test]
-fn a_rebalance_excuses_a_jump() {
+fn rebalance_allows_a_poll_skip() {
     let line = |index: usize, kind: &str, f: &str, value: &str, more: &str| {
         format!("{{:index {index} :time {index} :process 0 :type :{kind} :f :{f} :value {value}{more}}}\n")
     };

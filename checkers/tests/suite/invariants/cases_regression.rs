@@ -1,4 +1,4 @@
-//! What random histories found, each as a person would tell it.
+//! Regression cases found by random histories.
 
 use checkers::Evidence;
 use checkers::Verdict::{Invalid, Unknown, Valid};
@@ -6,18 +6,18 @@ use checkers::Verdict::{Invalid, Unknown, Valid};
 use super::{assert_cases, run_checker, script};
 
 #[test]
-fn what_may_have_happened_is_no_lie() {
+fn indeterminate_retry_may_have_taken_effect() {
     assert_cases(
         "watch",
         &[
             (
-                "a failed write was tried again and did it",
+                "a failed write is retried",
                 Valid,
                 "",
                 "0 invoke write \"a\"\n0 fail write \"a\"\n0 invoke write \"a\"\n0 info write \"a\"\n1 invoke watch\n1 ok watch [[1,\"a\"]]",
             ),
             (
-                "a write did it, another one of the same failed later",
+                "a write succeeds and its repetition fails",
                 Valid,
                 "",
                 "0 invoke write \"a\"\n0 ok write 1\n0 invoke write \"a\"\n0 fail write \"a\"\n1 invoke watch\n1 ok watch [[1,\"a\"]]",
@@ -38,7 +38,7 @@ fn what_may_have_happened_is_no_lie() {
         &[
             ("refused, but committed", Invalid, "refused-but-committed", &format!("{rejected}{outcome}")),
             (
-                "asked again, and nobody knows",
+                "retried with an unknown outcome",
                 Valid,
                 "",
                 &format!("{rejected}0 invoke commit 7\n0 info commit 7\n{outcome}"),
@@ -53,14 +53,14 @@ fn what_may_have_happened_is_no_lie() {
         &[
             ("a row whose add failed", Invalid, "revived", &format!("{failed}{read}")),
             ("another add of it is not over", Valid, "", &format!("{failed}1 invoke add 1\n{read}")),
-            ("an add that nobody heard of", Valid, "", &format!("{failed}1 invoke add\n{read}")),
+            ("an open add of an unknown row", Valid, "", &format!("{failed}1 invoke add\n{read}")),
             ("an add that began too late", Invalid, "revived", &format!("{failed}{read}\n1 invoke add")),
         ],
     );
 }
 
 #[test]
-fn what_was_read_before_the_end_is_not_final() {
+fn reads_before_the_last_update_are_not_final() {
     let write = "0 invoke write 1\n0 ok write 1\n";
     assert_cases(
         "convergence",
@@ -74,7 +74,7 @@ fn what_was_read_before_the_end_is_not_final() {
                 ),
             ),
             (
-                "two that were read behind it",
+                "two nodes read after the last update",
                 Invalid,
                 "diverged",
                 &format!(
@@ -85,35 +85,30 @@ fn what_was_read_before_the_end_is_not_final() {
     );
     assert_cases(
         "durability",
-        &[(
-            "nobody wrote, and the first event is the read",
-            Invalid,
-            "never-written",
-            "1 invoke read\n1 ok read 3",
-        )],
+        &[("a read without any write", Invalid, "never-written", "1 invoke read\n1 ok read 3")],
     );
 }
 
 #[test]
-fn evidence_has_all_that_it_rests_on() {
+fn evidence_cites_all_required_operations() {
     let quoted = |checker: &str, text: &str| -> Vec<usize> {
         let result = run_checker(checker, &script(text));
         assert_eq!(result.verdict, Invalid, "{checker}: {}", result.reason);
         result.evidence[0].positions()
     };
-    // The read that had 1 first says that it was there, not the one that had it last.
+    // The element becomes known through the first read that contains it, not the last.
     let seen = "0 invoke add 1\n0 info add 1\n1 invoke read\n1 ok read [1]\n1 invoke read\n1 ok read [1]\n1 invoke read\n1 ok read []";
     assert_eq!(quoted("set-full", seen), [0, 2, 4, 6]);
-    // The add that was answered first, not the one that began first.
+    // Cites the add that completed first, not the one that began first.
     let twice = "0 invoke add 1\n1 invoke add 1\n1 ok add 1\n2 invoke read\n2 ok read []\n0 ok add 1";
     assert_eq!(quoted("set-full", twice), [1, 3]);
-    // Of what went in twice and came out once: all three, and the last look.
+    // Enqueued twice and dequeued once: cites all three operations and the last dequeue.
     let queue = "0 invoke enqueue 1\n0 ok enqueue 1\n0 invoke enqueue 1\n0 ok enqueue 1\n1 invoke dequeue\n1 ok dequeue 1\n1 invoke dequeue\n1 ok dequeue";
     assert_eq!(quoted("total-queue", queue), [0, 2, 4, 6]);
-    // Where the watcher had come to.
+    // Cites the watch that determines the resume point.
     let watch = "0 invoke write \"a\"\n0 ok write 1\n1 invoke watch\n1 ok watch [[1,\"a\"]]\n0 invoke write \"b\"\n0 ok write 2\n1 invoke watch\n1 ok watch [[3,\"c\"]]";
     assert_eq!(quoted("watch", watch), [2, 4, 6]);
-    // A long read of rows says of a row that it has it.
+    // The summary of a long read says how often it contains the row.
     let rows: Vec<String> = (0..40).map(|n| format!("{{\"val\":{n},\"sts\":{n}}}")).collect();
     let text = format!("0 invoke read\n0 ok read [{},{{\"val\":7,\"sts\":99}}]", rows.join(","));
     let result = run_checker("monotonic", &script(&text));

@@ -1,4 +1,4 @@
-//! The histories of elle-cli's `jepsen` and `custom` folders, with the verdicts of the index.
+//! The histories in elle-cli's `jepsen` and `custom` directories, with the verdicts from the index.
 
 use checkers::Verdict::{Invalid, Unknown, Valid};
 use checkers::formats::Format;
@@ -29,9 +29,9 @@ fn the_corpus_has_the_expected_verdicts() {
         let format = if format == "EDN" { Format::Edn } else { Format::Json };
         let history = read(&corpus.join(file), format).unwrap_or_else(|error| panic!("{file}: {error}"));
         let checker: Box<dyn Checker> = match (model, file) {
-            // elle-cli is told the size of a group by a flag.
+            // elle-cli takes the group size from a flag.
             ("long-fork", _) => Box::new(LongFork { group_size: Some(3) }),
-            // As is this: it has another total than elle-cli's default.
+            // This file's total differs from elle-cli's default.
             ("bank", "jepsen-cli/jepsen/bank-neg.edn") => {
                 Box::new(Bank { total: Some(30), ..Bank::default() })
             }
@@ -45,11 +45,11 @@ fn the_corpus_has_the_expected_verdicts() {
         }
     }
     assert_eq!(seen, 12, "files of the index");
-    // Where we differ, and why we are right.
+    // Deliberate differences from the index.
     let known: &[(&str, Verdict, &str)] = &[
         // elle-cli has no verdict; 430 is read without 425, which was acknowledged before it began.
         ("jepsen-cli/custom/comments.edn", Invalid, "causal-reverse"),
-        // 287 adds, and no read: nobody looked at the counter. Jepsen finds no wrong read, and says valid.
+        // 287 adds and no read. Jepsen finds no wrong read and reports valid.
         ("jepsen-cli/jepsen/counter.edn", Unknown, ""),
         ("jepsen-cli/jepsen/counter.json", Unknown, ""),
     ];
@@ -61,7 +61,7 @@ fn the_corpus_has_the_expected_verdicts() {
 }
 
 #[test]
-fn what_a_person_is_told_of_them() {
+fn corpus_violations_have_expected_messages() {
     let Some(corpus) = corpus() else { return };
     let outcome_of = |model: &str, file: &str| {
         let format = if file.ends_with("json") { Format::Json } else { Format::Edn };
@@ -71,13 +71,14 @@ fn what_a_person_is_told_of_them() {
     };
     assert_eq!(
         outcome_of("bank", "jepsen/bank-negative-balances.json"),
-        (Invalid, "the read answered at event 3 has the balance -1 for the account 7".to_owned())
+        (Invalid, "the read completed at event 3 shows a negative balance of -1 for account 7".to_owned())
     );
     assert_eq!(
         outcome_of("comments", "custom/comments.edn"),
         (
             Invalid,
-            "the read at event 0 sees 430, whose write began at event 3, but not 425, whose write was answered at event 2"
+            "the read at event 0 sees 430, whose write began at event 3, but not 425, whose write \
+             completed at event 2"
                 .to_owned()
         )
     );
@@ -85,15 +86,16 @@ fn what_a_person_is_told_of_them() {
         outcome_of("long-fork", "jepsen/long-fork.edn"),
         (
             Invalid,
-            "the read at event 0 sees the write of 1 and not that of 2; the read at event 2 sees that of 2 and not that of 1"
+            "the read at event 0 sees the write to key 1 but not to key 2; the read at event 2 sees the \
+             write to key 2 but not to key 1"
                 .to_owned()
         )
     );
     let (verdict, reason) = outcome_of("bank", "jepsen/bank-tidb.edn");
-    assert!(verdict == Invalid && reason.contains("in all"), "{reason}");
-    // A set is judged by its last read alone, with the same end.
+    assert!(verdict == Invalid && reason.contains(" instead of "), "{reason}");
+    // The final read alone gives the same verdict.
     assert_eq!(outcome_of("set", "jepsen/set_full.edn").0, Invalid);
-    // One account is not another: the wrong checker says so.
+    // A checker for another workload reports `unknown`.
     assert_eq!(outcome_of("counter", "jepsen/bank.edn").0, Unknown);
     assert_eq!(outcome_of("set-full", "jepsen/set.edn").0, Valid);
 }

@@ -1,4 +1,4 @@
-//! Where Jepsen's verdict of a history is another than ours, each with the reason why ours is right.
+//! Histories whose verdict deliberately differs from Jepsen's, each with the reason.
 
 use checkers::Verdict::{self, Invalid, Unknown, Valid};
 
@@ -52,14 +52,14 @@ const DIFFERENCES: &[Difference] = &[
         checker: "total-queue",
         jepsen: Valid,
         stormglass: Invalid,
-        because: "1 came out before anybody put it in; Jepsen counts without looking when",
+        because: "1 was dequeued before it was enqueued; Jepsen only compares counts",
         history: "1 invoke dequeue\n1 ok dequeue 1\n0 invoke enqueue 1\n0 ok enqueue 1",
     },
     Difference {
         checker: "counter",
         jepsen: Valid,
         stormglass: Unknown,
-        because: "nobody read the counter",
+        because: "the counter was never read",
         history: "0 invoke add 1\n0 ok add 1",
     },
     Difference {
@@ -80,14 +80,14 @@ const DIFFERENCES: &[Difference] = &[
         checker: "long-fork",
         jepsen: Valid,
         stormglass: Invalid,
-        because: "a read sees a value that nobody wrote",
+        because: "a read sees a value that was never written",
         history: "0 invoke write [[\"w\",1,1]]\n0 ok write [[\"w\",1,1]]\n1 invoke read [[\"r\",1,null],[\"r\",2,null]]\n1 ok read [[\"r\",1,null],[\"r\",2,5]]",
     },
     Difference {
         checker: "adya-g2",
         jepsen: Valid,
         stormglass: Unknown,
-        because: "no insert had a rival, so that there was nothing to get wrong",
+        because: "no two inserts competed, so nothing was tested",
         history: "0 invoke insert [1,[1,null]]\n0 ok insert [1,[1,null]]",
     },
     Difference {
@@ -101,13 +101,13 @@ const DIFFERENCES: &[Difference] = &[
         checker: "kafka",
         jepsen: Invalid,
         stormglass: Unknown,
-        because: "nobody polled as far as the second message; whether it is there nobody knows",
+        because: "no consumer reached the second message, so it may still be in the log",
         history: "0 invoke send [[\"send\",0,1],[\"send\",0,2]]\n0 ok send [[\"send\",0,[0,1]],[\"send\",0,[1,2]]]\n1 invoke poll [[\"poll\"]]\n1 ok poll [[\"poll\",{\"0\":[[0,1]]}]]",
     },
 ];
 
 #[test]
-fn ours_differ_where_they_must() {
+fn verdicts_differ_from_jepsen_as_documented() {
     for Difference { checker, jepsen, stormglass, because, history } in DIFFERENCES {
         assert_ne!(jepsen, stormglass);
         let result = run_checker(checker, &script(history));

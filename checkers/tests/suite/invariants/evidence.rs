@@ -1,5 +1,5 @@
-//! Whether evidence is true: what it quotes stands in the history, what it names it quotes, and the
-//! operations that it quotes break the promise by themselves.
+//! Verifies evidence: quoted operations match the history, every event in the message is quoted, and the
+//! quoted operations alone violate the invariant.
 
 use std::collections::BTreeSet;
 
@@ -11,28 +11,28 @@ use checkers::{Budget, CheckResult, Checker, EventRef, Evidence, History, Operat
 
 use crate::text::lines;
 
-/// Which other operations are needed to see that quoted ones break a promise.
+/// The other operations that are needed to reproduce a violation from the quoted ones.
 enum Needs {
-    /// None: the promise holds of every part of a history of which it holds.
+    /// None, because every subhistory of a valid history is valid.
     Nothing,
-    /// Those of which the finding is about the sum or the order.
+    /// The operations whose sum or order the finding depends on.
     Others(fn(&Operation<'_>) -> bool),
-    /// So many that the part would be the whole.
+    /// Practically the whole history.
     Everything,
 }
 
 fn needs(checker: &str, problem: &str) -> Needs {
     match (checker, problem) {
-        // What a counter must show is the sum of all that was added.
+        // The bounds of a counter depend on all updates.
         ("counter", _) => Needs::Others(|operation| operation.invocation.f != "read"),
         ("bank", "unexpected-key" | "unexplained-balance") => Needs::Everything,
         ("causal", _) => Needs::Everything,
-        // One must know of a write somewhere to say that this was not written.
+        // Unwritten values are only reported if the history has a write.
         ("long-fork", "unwritten-value") => Needs::Others(|operation| operation.invocation.f != "read"),
-        // As of any token that was given out.
+        // Unissued tokens are only reported if some token was issued.
         ("lock-safety", "unissued-token") => Needs::Others(|operation| operation.invocation.f == "acquire"),
         ("kafka", "never-sent" | "unseen") => Needs::Everything,
-        // Distances in the log are counted in what others sent.
+        // Distances in the log depend on the other sends.
         ("kafka", problem) if problem.contains("skip") || problem.contains("nonmonotonic") => {
             Needs::Everything
         }
@@ -40,7 +40,7 @@ fn needs(checker: &str, problem: &str) -> Needs {
     }
 }
 
-/// Panics unless all evidence of the judgement is true of the history.
+/// Asserts that all evidence in the result is true of the history.
 pub fn assert_sound(checker: &dyn Checker, history: &History, result: &CheckResult) {
     let (name, keyed) = match checker.name().strip_prefix("per-key-") {
         Some(name) => (name, true),
@@ -85,17 +85,17 @@ pub fn assert_sound(checker: &dyn Checker, history: &History, result: &CheckResu
         assert!(
             again.verdict == Verdict::Invalid && found.contains(&problem.as_str()),
             "{}",
-            wrong(&format!("what it quotes is {} by itself: {} {found:?}", again.verdict, again.reason))
+            wrong(&format!("the quoted operations alone are {}: {} {found:?}", again.verdict, again.reason))
         );
     }
 }
 
-/// The same of a checker in the registry.
+/// Like [`assert_sound`], for a checker given by name.
 pub fn assert_sound_by_name(checker: &str, history: &History, result: &CheckResult) {
     assert_sound(checker_by_name(checker).expect(checker).as_ref(), history, result);
 }
 
-/// The operations that `kept` accepts, in their order.
+/// Returns the subhistory of the operations that `kept` accepts.
 fn part(history: &History, kept: impl Fn(&Operation<'_>) -> bool) -> History {
     let mut positions: Vec<usize> = history
         .operations()
@@ -107,16 +107,16 @@ fn part(history: &History, kept: impl Fn(&Operation<'_>) -> bool) -> History {
     positions.dedup();
     let mut builder = HistoryBuilder::new(Rules::LENIENT);
     for position in positions {
-        builder.push_event(&history.event(position).to_event()).expect("a part of a history is one");
+        builder.push_event(&history.event(position).to_event()).expect("a subhistory is well-formed");
     }
     builder.finish()
 }
 
-/// What a quoted operation says that the history does not.
+/// Describes how a quoted operation differs from the history, if it does.
 fn difference(history: &History, quoted: &QuotedOperation, keyed: bool) -> Option<String> {
     let Some(call) = history.get(quoted.call) else { return Some("no such event".into()) };
     if call.process.is_nemesis() || !(call.is_invoke() || history.completions_only()) {
-        return Some("no invocation of a client".into());
+        return Some("not a client invocation".into());
     }
     let end = if history.completions_only() { Some(quoted.call) } else { history.partner(quoted.call) };
     let end = end.map(|at| (at, history.event(at)));
@@ -128,11 +128,11 @@ fn difference(history: &History, quoted: &QuotedOperation, keyed: bool) -> Optio
         ("fate", quoted.fate == status),
         ("end", quoted.ret == ended.map(|(at, _)| at)),
         ("time", quoted.call_time == call.time),
-        ("time of its end", quoted.ret_time == ended.map(|(_, event)| event.time)),
+        ("completion time", quoted.ret_time == ended.map(|(_, event)| event.time)),
         ("argument", matches_event(call, &quoted.input, keyed)),
     ];
     if let Some((what, _)) = same.iter().find(|(_, same)| !same) {
-        return Some(format!("another {what}"));
+        return Some(format!("wrong {what}"));
     }
     let answer = end.filter(|_| status == "ok");
     let claim = match (answer, &quoted.output) {
@@ -140,10 +140,10 @@ fn difference(history: &History, quoted: &QuotedOperation, keyed: bool) -> Optio
         (None, None) => true,
         _ => false,
     };
-    (!claim).then(|| "another answer".into())
+    (!claim).then(|| "wrong answer".into())
 }
 
-/// Whether `claim` is the value of the event, or true of it as a summary.
+/// Returns whether `claim` is the event's value or a correct summary of it.
 fn matches_event(event: EventRef<'_>, claim: &Value, keyed: bool) -> bool {
     let mut value = event.value.to_value();
     if let (true, Some((_, inner))) = (keyed, value.as_pair()) {
@@ -156,7 +156,7 @@ fn summarizes(claim: &Value, value: &Value) -> bool {
     if claim == value {
         return true;
     }
-    // `[key, elements]` with the elements in short.
+    // `[key, elements]` with the elements summarised.
     if let (Some((key, claim)), Some((same, inner))) = (claim.as_pair(), value.as_pair()) {
         return key == same && summarizes(claim, inner);
     }
@@ -172,12 +172,13 @@ fn summarizes(claim: &Value, value: &Value) -> bool {
             let (element, times) = match part.strip_prefix("out ") {
                 Some(element) => (element, 0),
                 None => match part.trim().strip_suffix(" times").and_then(|part| part.rsplit_once(' ')) {
-                    Some((element, n)) => (element, n.parse().expect("how often")),
+                    Some((element, n)) => (element, n.parse().expect("a count")),
                     None => (part.trim(), 1),
                 },
             };
             let is = |item: &&Value| {
-                // Known by its first part or by `val`, and written as evidence writes it.
+                // An item is identified by itself, its first element or its `val`, formatted as in
+                // evidence.
                 let parts = [Some(*item), item.as_list().and_then(<[_]>::first), item.get("val")];
                 parts.into_iter().flatten().any(|part| format!("{part}") == element)
             };
@@ -185,7 +186,7 @@ fn summarizes(claim: &Value, value: &Value) -> bool {
         })
 }
 
-/// The numbers behind `event` and `events … and`, or `from event … to`.
+/// Returns the event numbers in `event N`, `events N and M` and `from event N to M`.
 fn events_named(sentence: &str) -> Vec<usize> {
     let words: Vec<&str> = sentence.split_whitespace().collect();
     let number = |at: usize| -> Option<usize> {
@@ -206,7 +207,7 @@ fn events_named(sentence: &str) -> Vec<usize> {
 }
 
 #[test]
-fn untrue_evidence_is_told() {
+fn false_evidence_is_detected() {
     let history = super::script("0 invoke generate\n0 ok generate 7\n1 invoke generate\n1 ok generate 7");
     let result = super::run_checker("unique-ids", &history);
     assert_sound_by_name("unique-ids", &history, &result);

@@ -1,4 +1,4 @@
-//! Histories that no client wrote: no checker panics, none of them says `valid` of nothing.
+//! Malformed histories: no checker panics, and none reports `valid` without a successful operation.
 
 use checkers::history::{HistoryBuilder, Rules};
 use checkers::registry::checker_by_name;
@@ -8,7 +8,7 @@ use super::{rounds, script};
 use crate::simulate::Random;
 use crate::text::lines;
 
-/// The checkers of this folder.
+/// The checkers under test.
 const CHECKERS: &[&str] = &[
     "set",
     "set-full",
@@ -126,7 +126,7 @@ fn value(random: &mut Random, depth: u64) -> Value {
     Value::Map(entries.into())
 }
 
-/// Functions are those of one checker, so that values are looked at.
+/// Generates a history with one checker's functions, so that it goes on to decode the values.
 fn history(random: &mut Random, functions: &[&str], rules: Rules) -> Option<History> {
     let mut builder = HistoryBuilder::new(rules);
     let mut running: Vec<Option<(&str, Value)>> = vec![None; 4];
@@ -149,7 +149,7 @@ fn history(random: &mut Random, functions: &[&str], rules: Rules) -> Option<Hist
                 (status[random.below(5) as usize], f, shown)
             }
         };
-        // What breaks a rule is left out.
+        // Skip events that would make the history ill-formed.
         let _ = builder.push_event(&Event::new(time, client_id, event_type, f, shown));
     }
     Some(builder.finish())
@@ -179,12 +179,12 @@ fn no_history_makes_a_checker_panic() {
             assert_eq!(result.verdict == Verdict::Invalid, !result.evidence.is_empty(), "{name}");
             assert_eq!(result.verdict == Verdict::Valid, result.reason.is_empty(), "{name}");
             if checker.understands(&history).is_err() {
-                assert_eq!(result.verdict, Verdict::Unknown, "{name} refuses\n{}", lines(&history));
+                assert_eq!(result.verdict, Verdict::Unknown, "{name} rejects\n{}", lines(&history));
             }
             let silent = history.operations().all(|operation| operation.status() != checkers::OpStatus::Ok);
             assert!(!silent || result.verdict != Verdict::Valid, "{name} of\n{}", lines(&history));
             if round % 50 == 0 {
-                assert_eq!(result, run_checker(), "{name} answers the same twice");
+                assert_eq!(result, run_checker(), "{name} is not deterministic");
             }
         }
     }
@@ -206,7 +206,7 @@ fn a_check_can_be_stopped() {
         assert_eq!(result.verdict, Verdict::Unknown, "{name}");
         assert!(result.reason.starts_with("time limit of 1 s after "), "{name}: {}", result.reason);
     }
-    // Evidence of 300,000 lost elements is sixteen of them.
+    // Only 16 of the 300,000 lost elements get evidence.
     let lost = checker_by_name("set").unwrap().check(&history, &Budget::default());
     assert_eq!((lost.evidence.len(), &lost.details["lost_count"]), (16, &300_000.into()));
 }

@@ -1,4 +1,4 @@
-//! The checkers of single promises: hand-written cases, oracles, mutations, other people's histories.
+//! Tests of the invariant checkers: example cases, oracles, mutations and third-party histories.
 
 use checkers::registry::checker_by_name;
 use checkers::{Budget, CheckResult, Event, EventType, Evidence, Extra, History, Process, Value, Verdict};
@@ -19,13 +19,12 @@ mod oracle_coordination;
 mod oracle_databases;
 mod oracle_sets;
 
-/// How many random histories a test tries.
+/// Returns the number of random histories per test.
 pub fn rounds() -> u64 {
     if std::env::var_os("STORMGLASS_NIGHTLY").is_some() { 100_000 } else { 5_000 }
 }
 
-/// Reads lines `process type f value`, the value as JSON (nil if absent), perhaps followed by `@node`
-/// by `!error` and by `+ms`, when it was.
+/// Parses lines of the form `process type f [JSON value] [@node] [!error] [+time in ms]`.
 pub fn script(text: &str) -> History {
     let mut events = Vec::new();
     let mut time = 0;
@@ -62,7 +61,7 @@ pub fn run_checker(checker: &str, history: &History) -> CheckResult {
     checker_by_name(checker).expect(checker).check(history, &Budget::default())
 }
 
-/// The problems of all findings, in their order.
+/// Returns the anomaly of each finding, in order.
 pub fn problems(result: &CheckResult) -> Vec<&str> {
     let name = |evidence: &'_ Evidence| match evidence {
         Evidence::Finding(finding) => Some(finding.problem.clone()),
@@ -79,8 +78,8 @@ pub fn problems(result: &CheckResult) -> Vec<&str> {
         .collect()
 }
 
-/// A case: its name, the verdict, the problem of the first finding (or a part of the reason of an
-/// `unknown`), and the lines.
+/// A name, the expected verdict, the first anomaly (or part of the reason for `unknown`), and the
+/// history.
 pub type Case<'a> = (&'a str, Verdict, &'a str, &'a str);
 
 pub fn assert_cases(checker: &str, cases: &[Case<'_>]) {
@@ -100,7 +99,11 @@ pub fn assert_cases(checker: &str, cases: &[Case<'_>]) {
         }
     }
     let nothing = run_checker(checker, &script(""));
-    assert_eq!(nothing.verdict, Verdict::Unknown, "{checker} of nothing");
+    assert_eq!(nothing.verdict, Verdict::Unknown, "{checker} on an empty history");
     let lines = "0 invoke no-such-function 1\n0 ok no-such-function 1";
-    assert_ne!(run_checker(checker, &script(lines)).verdict, Verdict::Valid, "{checker} of something else");
+    assert_ne!(
+        run_checker(checker, &script(lines)).verdict,
+        Verdict::Valid,
+        "{checker} on an unsupported function"
+    );
 }

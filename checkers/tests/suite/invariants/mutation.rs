@@ -1,4 +1,5 @@
-//! One violation in a large valid history: the verdict flips, and the evidence names the operation.
+//! Injects one violation into a large valid history. The verdict must flip, and the evidence must cite
+//! the operation.
 
 use checkers::{Event, EventType, Evidence, History, Process, Value, Verdict};
 
@@ -11,13 +12,12 @@ struct Running {
     process: u64,
     f: &'static str,
     input: Value,
-    /// What it answered, once it took effect.
+    /// The result, once the operation has taken effect.
     output: Option<Value>,
 }
 
-/// A history of six clients of a correct system: each operation takes effect at one instant
-/// between its two events. Two in a hundred are never answered, and half of those do nothing.
-/// Then those of `end` are done one by one.
+/// Simulates six clients of a linearizable system. 2 % of the `unanswered` functions end in `info`, and
+/// half of those have no effect. The functions in `end` then run one at a time.
 fn simulate<S>(
     mut state: S,
     mut invoke: impl FnMut(&mut Random, &mut S, u64) -> (&'static str, Value),
@@ -70,7 +70,7 @@ fn simulate<S>(
     events
 }
 
-/// The answers `ok` of `f`, by position, that `wanted` accepts; one from the middle on.
+/// Returns the position of the first `ok` of `f` in the second half whose value `wanted` accepts.
 fn answer(events: &[Event], f: &str, wanted: impl Fn(&Value) -> bool) -> usize {
     let is = |at: &usize| {
         let event = &events[*at];
@@ -79,8 +79,8 @@ fn answer(events: &[Event], f: &str, wanted: impl Fn(&Value) -> bool) -> usize {
     (events.len() / 2..events.len()).find(is).expect("an answer to change")
 }
 
-/// The history is valid; after `change` of the answer at a position it is not, with this problem,
-/// and the evidence names the operation.
+/// Asserts that the history is valid, and that changing the answer at `at` causes `problem` with
+/// evidence that cites the operation.
 fn assert_flips(checker: &str, events: &[Event], problem: &str, at: usize, change: impl FnOnce(&mut Value)) {
     let valid = History::new(events).unwrap();
     let result = run_checker(checker, &valid);
@@ -301,7 +301,7 @@ fn forks_and_durability() {
         &[],
         &["write"],
     );
-    // Two reads of one group: if one saw the first only, the other is made to see the second only.
+    // Given a read that saw only the first key, make another read of the group see only the second.
     let saw = |value: &Value, which: [bool; 2]| {
         let mops = value.as_list().unwrap();
         mops.len() == 2 && (0..2).all(|at| mops[at].as_list().unwrap()[2].is_nil() != which[at])
@@ -341,7 +341,7 @@ fn forks_and_durability() {
 
 #[test]
 fn locks_and_watches() {
-    // A lock with leases is not simulated; here a lock is given when it is free, and refused else.
+    // Simulates a lock without leases, which is granted exactly when it is free.
     let mut random = Random(5);
     let (mut events, mut holder, mut token) = (Vec::new(), None, 0);
     for _ in 0..OPERATIONS {

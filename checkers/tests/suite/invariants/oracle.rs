@@ -1,4 +1,4 @@
-//! The checkers against what their promises say word for word, on small random histories.
+//! Compares the checkers with literal definitions of their invariants on small random histories.
 
 use std::collections::BTreeSet;
 
@@ -9,11 +9,11 @@ use super::{evidence, problems, rounds};
 use crate::simulate::Random;
 use crate::text::lines;
 
-/// An operation, as the definitions speak of it.
+/// An operation in the form that the definitions use.
 #[derive(Clone, Debug)]
 pub struct Op {
     pub call: usize,
-    /// Its end; infinite if it is unanswered.
+    /// The completion position, or `usize::MAX` if the operation is indeterminate.
     pub ret: usize,
     pub status: OpStatus,
     pub f: String,
@@ -50,8 +50,8 @@ impl Op {
     }
 }
 
-/// A random interleaving of `count` operations by three processes, with faults among them. Some
-/// operations have no completion at all, in the middle or at the end.
+/// Generates a random interleaving of `count` operations by three clients, with nemesis events. Some
+/// operations never complete.
 pub fn random(
     random: &mut Random,
     count: u64,
@@ -96,8 +96,7 @@ pub fn random(
     History::new(events).unwrap()
 }
 
-/// Compares the problems that a checker finds with those that the definitions give, and its
-/// evidence with the history.
+/// Asserts that a checker finds exactly the `expected` anomalies, with correct evidence.
 pub fn agree(
     checker: &str,
     history: impl FnMut(&mut Random) -> History,
@@ -106,7 +105,7 @@ pub fn agree(
     agree_with(checker_by_name(checker).expect(checker).as_ref(), history, expected);
 }
 
-/// The same of a checker with options.
+/// Like [`agree`], for a configured checker.
 pub fn agree_with(
     checker: &dyn Checker,
     history: impl FnMut(&mut Random) -> History,
@@ -115,7 +114,7 @@ pub fn agree_with(
     agree_about(checker, |_| true, history, expected);
 }
 
-/// The same, of those problems that are asked about.
+/// Like [`agree_with`], but compares only the anomalies that `asked` accepts.
 pub fn agree_about(
     checker: &dyn Checker,
     asked: impl Fn(&str) -> bool,
@@ -146,7 +145,7 @@ pub fn status(random: &mut Random) -> EventType {
     }
 }
 
-/// A list of some of the numbers below `n`, most of them.
+/// Returns about `share` percent of the numbers below `n`, occasionally with a duplicate.
 fn some(random: &mut Random, n: i64, share: u64) -> Value {
     let mut list: Vec<Value> = (0..n).filter(|_| random.percent(share)).map(Value::Int).collect();
     if random.percent(2) {
@@ -218,7 +217,7 @@ fn queue_history(rng: &mut Random) -> History {
     )
 }
 
-/// Elements that came out, each with the operation that had it, in the order of answers.
+/// Returns the dequeued elements with their operations, in completion order.
 fn outs(ops: &[Op]) -> Vec<(Value, &Op)> {
     let mut outs: Vec<(Value, &Op)> = Vec::new();
     for op in ops {
@@ -303,7 +302,7 @@ fn counter() {
             {
                 let sign = if op.f == "decrement" { -1 } else { 1 };
                 let n = sign * op.input.as_int().unwrap();
-                // Every order of effects is between these: it must have happened, or it may have.
+                // The read either must see the update or may see it.
                 let must = op.status == OpStatus::Ok && op.ret < read.call;
                 least += if must { n } else { n.min(0) };
                 most += if must { n } else { n.max(0) };

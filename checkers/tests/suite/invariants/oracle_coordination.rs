@@ -1,4 +1,4 @@
-//! As `oracle`, for locks, elections, watches, banks and partitioned logs.
+//! Oracles for locks, elections, watches, banks and partitioned logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,7 +43,8 @@ fn locks() {
         for one in &acquires {
             for other in acquires.iter().filter(|other| other.ret > one.ret) {
                 let lets_go = |op: &Op| {
-                    // A second acquire of one process was told already; it goes on from there.
+                    // A repeated acquire by the same process is reported separately and starts a new
+                    // hold.
                     let ends = op.f == "release" || op.ok("acquire") && op.ret != one.ret;
                     let at = if op.f == "release" { op.call } else { op.ret };
                     op.process == one.process && ends && at > one.ret && at < other.ret
@@ -78,8 +79,7 @@ fn locks() {
     });
 }
 
-/// The history with each event a millisecond after the one before, and with what a `fail` was answered
-/// as its error.
+/// Spaces the events 1 ms apart, and copies the value of each `fail` into its error.
 fn in_milliseconds(history: &History) -> History {
     let events = history.events().map(|event| {
         let mut event = event.to_event();
@@ -93,7 +93,7 @@ fn in_milliseconds(history: &History) -> History {
 }
 
 #[test]
-fn locks_that_nobody_gets_any_more() {
+fn lock_progress() {
     const LEASE: usize = 1;
     let history = |rng: &mut Random| {
         let given = 10 + rng.below(50);
@@ -242,7 +242,7 @@ fn watches() {
                     found.insert("replayed");
                 }
             }
-            // What it was told that is new, from the smallest to the largest, must be all that there is.
+            // The new revisions must include every known revision in their range.
             let new: BTreeSet<i64> =
                 reported.iter().copied().filter(|r| last.is_none_or(|last| *r > last)).collect();
             let Some((first, end)) = new.first().zip(new.last()) else { continue };
@@ -310,7 +310,7 @@ fn banks() {
         let mut reads: Vec<&Op> = ops.iter().filter(|op| op.ok("read")).collect();
         reads.sort_by_key(|op| op.ret);
         let sums: Vec<i64> = reads.iter().map(|op| read(op).iter().sum()).collect();
-        // The most frequent, the first of several.
+        // The most frequent sum, or the earliest on a tie.
         let frequency = |sum: i64| sums.iter().filter(|other| **other == sum).count();
         let Some(total) = sums.iter().copied().rev().max_by_key(|sum| frequency(*sum)) else { return found };
         let transfers: Vec<(usize, i64, i64)> = ops
@@ -352,7 +352,7 @@ fn banks() {
     });
 }
 
-/// A part of an operation on logs: whether it is a poll, the offset if known, and the message.
+/// A micro-operation: whether it is a poll, the offset if known, and the message.
 type Part = (bool, Option<i64>, i64);
 
 fn parts(value: &Value) -> Vec<Part> {
@@ -424,7 +424,7 @@ fn logs(rng: &mut Random) -> History {
 fn kafka() {
     agree("kafka", logs, |ops, _| {
         let mut found = Found::new();
-        // What was never answered says what it asked.
+        // Use the request if there is no answer.
         let reported = |op: &Op| parts(if op.output.is_nil() { &op.input } else { &op.output });
         let all: Vec<(&Op, Vec<Part>)> = ops.iter().map(|op| (op, reported(op))).collect();
         let sender = |message: i64, fail: bool| {
@@ -530,7 +530,7 @@ fn kafka() {
                 };
             }
         }
-        // Circles, by reachability.
+        // Find cycles by transitive closure.
         let n = all.len();
         let mut reported = vec![false; n];
         for (level, problem) in ["G1c", "G1c-process", "G1c-realtime"].into_iter().enumerate() {

@@ -1,4 +1,4 @@
-//! As `oracle`, for rows in order, guarded inserts, ids, replicas and atomic commits.
+//! Oracles for ordered rows, conditional inserts, ids, replicas and atomic commits.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +24,6 @@ fn get<'v>(value: &'v Value, key: &str) -> Option<&'v Value> {
     entries.iter().find(|(name, _)| name.as_str() == Some(key)).map(|(_, value)| value)
 }
 
-/// One of some values that are written alike.
 fn one_of(rng: &mut Random, values: &[Value]) -> Value {
     values[rng.below(values.len() as u64) as usize].clone()
 }
@@ -78,7 +77,7 @@ fn rows(rng: &mut Random) -> History {
                 table.push(added);
             }
             match status {
-                // It says nothing more than what was asked.
+                // The completion adds nothing to the request.
                 _ if !asked.is_nil() => (status, Value::Nil),
                 EventType::Ok => (status, row(added)),
                 _ => (status, if rng.percent(50) { row(added) } else { Value::Nil }),
@@ -87,7 +86,7 @@ fn rows(rng: &mut Random) -> History {
     )
 }
 
-/// The definitions; `global` says whose values go up.
+/// Applies the definitions. `global` is [`Monotonic::global`].
 fn rows_by_definition(ops: &[Op], global: bool) -> Found {
     type Row = (i64, Option<Value>, Option<Value>);
     let row = |value: &Value| -> Option<Row> {
@@ -110,13 +109,13 @@ fn rows_by_definition(ops: &[Op], global: bool) -> Found {
             }
             let begun = || adds.iter().filter(|(op, _)| op.call < read.ret);
             let failed = begun().any(|(op, of)| op.status == OpStatus::Fail && *of == Some(*value));
-            // An add that nobody heard of may have made any row.
+            // An indeterminate add of an unknown row may have created any row.
             let may = begun().any(|(op, of)| op.status != OpStatus::Fail && of.is_none_or(|of| of == *value));
             if failed && !may {
                 found.insert("revived");
             }
         }
-        // Both are written with as many digits, so that texts compare as numbers do.
+        // All timestamps have the same number of digits, so strings compare like numbers.
         for pair in rows.windows(2) {
             if pair[0].1 > pair[1].1 {
                 found.insert("timestamp-order");
@@ -173,7 +172,7 @@ fn sequential_writes() {
         let mut found = Found::new();
         for read in ops.iter().filter(|op| op.ok("read")) {
             let rows = read.list()[1].as_list().unwrap();
-            // Those asked for later were written earlier.
+            // Rows that are read later were written earlier.
             for later in 0..rows.len() {
                 if !rows[later].is_nil() && rows[later..].iter().any(Value::is_nil) {
                     found.insert("out-of-order");
@@ -243,7 +242,7 @@ fn unique_ids() {
     });
 }
 
-/// The history, with a node at some of its events.
+/// Assigns random nodes to some of the events.
 fn with_nodes(rng: &mut Random, history: &History) -> History {
     let mut events: Vec<Event> = history.events().map(|event| event.to_event()).collect();
     let share = [0, 50, 100][rng.below(3) as usize];
@@ -304,7 +303,7 @@ fn replicas() {
                 updates.iter().filter(over).count() == updates.len()
             };
             let wanted = if has_final { "final-read" } else { "read" };
-            // In the order of invocation: the last one of each node stays.
+            // Reads are in invocation order, so the last one of each node wins.
             let mut last: BTreeMap<String, Value> = BTreeMap::new();
             for read in ops.iter().filter(|op| op.ok(wanted) && after(op)) {
                 let event = history.event(read.ret);
@@ -336,7 +335,7 @@ fn replicas() {
 fn atomic_commits() {
     let history = |rng: &mut Random| {
         let faulty = rng.percent(30);
-        // How each transaction ends.
+        // Whether each transaction commits.
         let ends: Vec<bool> = (0..3).map(|_| rng.percent(60)).collect();
         let report = |rng: &mut Random, id: usize| {
             let flipped = faulty && rng.percent(20);
@@ -428,7 +427,7 @@ fn atomic_commits() {
                 decisions.iter().filter(move |decisions| decisions.0 == id && decisions.2 == committed)
             };
             let (committed, aborted) = (by(true).count() > 0, by(false).count() > 0);
-            // Who said both is told as that, and not as a split besides.
+            // A changed decision is not also reported as a split decision.
             if by(true).any(|one| by(false).any(|other| one.1 == other.1)) {
                 found.insert("decision-changed");
             } else if committed && aborted {
@@ -450,7 +449,7 @@ fn atomic_commits() {
 
 #[test]
 fn aborted_events() {
-    // Values are written again, and a failed write is tried again.
+    // Values repeat, so failed writes are retried.
     let history = |rng: &mut Random| {
         let revision = std::cell::Cell::new(0);
         let written: RefCell<Vec<(i64, Value)>> = RefCell::default();
@@ -465,7 +464,7 @@ fn aborted_events() {
                 (EventType::Ok, "watch") => {
                     let reported =
                         written.borrow().iter().map(|(r, v)| Value::pair(*r, v.clone())).collect::<Vec<_>>();
-                    // From the beginning, each time: what it replays is not asked here.
+                    // Each watch starts from the beginning. This test ignores the resulting replays.
                     (EventType::Ok, Value::from(reported))
                 }
                 (status, "watch") => (status, Value::Nil),

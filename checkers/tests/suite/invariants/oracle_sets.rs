@@ -1,5 +1,4 @@
-//! What became of each element of a set, against Jepsen's definition of `set-full` and ours; and of the
-//! elements of several sets.
+//! Compares `set-full` with its own definition and with Jepsen's, and tests per-key sets.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +10,7 @@ use super::{evidence, rounds};
 use crate::simulate::Random;
 use crate::text::lines;
 
-/// Adds of five elements, some again, and reads of what is there, or nearly.
+/// Generates adds of five elements, some repeated, and mostly correct reads.
 fn history(rng: &mut Random) -> History {
     let set: std::cell::RefCell<Vec<i64>> = Vec::new().into();
     let (faulty, fast) = (rng.percent(40), rng.percent(50));
@@ -62,7 +61,7 @@ fn history(rng: &mut Random) -> History {
     )
 }
 
-/// Elements are of more than one kind.
+/// Mixes element types.
 fn element(n: i64) -> Value {
     if n % 3 == 0 { Value::list([Value::Int(n)]) } else { Value::Int(n) }
 }
@@ -87,13 +86,13 @@ fn elements(ops: &[Op]) -> Vec<Value> {
     all
 }
 
-/// When it is known that `x` is in the set: the first answer of an add of it, or of a read that has it.
+/// Returns the first completion of an add of `x` or of a read that contains it.
 fn known(ops: &[Op], x: &Value) -> Option<usize> {
     let knows = |op: &&Op| op.ok("add") && op.input == *x || op.ok("read") && op.list().contains(x);
     ops.iter().filter(knows).map(|op| op.ret).min()
 }
 
-/// The words of `set_full.rs`, element by element.
+/// Applies the definitions in `set_full.rs` to each element.
 fn by_definition(ops: &[Op]) -> Outcomes {
     let mut outcomes = Outcomes::default();
     let reads = || ops.iter().filter(|op| op.ok("read"));
@@ -136,8 +135,8 @@ enum Jepsen {
     NeverRead,
 }
 
-/// Jepsen's `set-full` of one element: the reads with it and without it that were invoked last
-/// decide, among the reads that ended after its add was invoked.
+/// Classifies an element as Jepsen's `set-full` does: by the last reads invoked with and without it,
+/// among those that completed after its add began.
 fn as_jepsen(ops: &[Op], x: &Value) -> Option<Jepsen> {
     let added = ops.iter().filter(|op| op.f == "add" && op.input == *x).map(|op| op.call).min()?;
     let reads = || ops.iter().filter(|op| op.ok("read") && op.ret > added);
@@ -145,7 +144,7 @@ fn as_jepsen(ops: &[Op], x: &Value) -> Option<Jepsen> {
     let last_present = reads().filter(|read| read.list().contains(x)).map(|read| read.call).max();
     let last_absent = reads().filter(|read| !read.list().contains(x)).map(|read| read.call).max();
     Some(if last_present.is_some() && last_absent < last_present {
-        // Time is counted in events, so that none takes no time.
+        // Time is measured in events, so no latency is zero.
         let stale = last_absent.zip(known).is_some_and(|(absent, known)| absent > known);
         Jepsen::Stable { stale }
     } else if known.is_some() && last_absent.is_some() && last_present < last_absent && known < last_absent {
@@ -156,7 +155,7 @@ fn as_jepsen(ops: &[Op], x: &Value) -> Option<Jepsen> {
 }
 
 #[test]
-fn what_became_of_elements() {
+fn element_outcomes_match_the_definitions() {
     let mut random = Random(77);
     let mut tally: BTreeMap<String, u64> = BTreeMap::new();
     for round in 0..rounds() {
@@ -187,7 +186,7 @@ fn what_became_of_elements() {
         }
         let stormglass = by_definition(&ops);
         for x in elements(&ops) {
-            // A failed add did not happen for us; for Jepsen its element may be stable.
+            // A failed add has no effect here, but Jepsen may call its element stable.
             let Some(jepsen) = as_jepsen(&ops, &x) else { continue };
             if !ops.iter().any(|op| op.may("add") && op.input == x) {
                 continue;
@@ -200,8 +199,8 @@ fn what_became_of_elements() {
                 Jepsen::NeverRead => !seen && !lost,
             };
             let about = format!("{x} is {jepsen:?} in Jepsen, round {round}\n{}", lines(&history));
-            // Jepsen knows the order of reads by their invocations alone: where two that disagree
-            // overlap, or a read has what nobody had tried to add yet, it may say something else.
+            // Jepsen orders reads only by invocation. It may differ if two disagreeing reads overlap, or
+            // if a read contains an element before its add.
             let with: Vec<&Op> = ops.iter().filter(|op| op.ok("read") && op.list().contains(&x)).collect();
             let without = ops.iter().filter(|op| op.ok("read") && !op.list().contains(&x));
             let overlap =
@@ -224,7 +223,7 @@ fn what_became_of_elements() {
     }
 }
 
-/// The operations of one key, without it; and where each event stands in the whole.
+/// Returns the history of one key, without the key, and the original position of each event.
 fn of_key(history: &History, key: i64) -> (History, Vec<usize>) {
     let owner = |position: usize| {
         let event = history.event(position);
@@ -241,7 +240,7 @@ fn of_key(history: &History, key: i64) -> (History, Vec<usize>) {
 }
 
 #[test]
-fn a_lifted_checker_judges_each_key_as_the_checker_would() {
+fn per_key_matches_checking_each_key_alone() {
     let mut random = Random(79);
     let mut tally = [0; 3];
     for round in 0..rounds() {
@@ -279,7 +278,7 @@ fn a_lifted_checker_judges_each_key_as_the_checker_would() {
                         if status != EventType::Fail {
                             set.push((key, value.as_int().unwrap()));
                         }
-                        // An answer may say nothing.
+                        // The answer may be nil.
                         (status, if rng.percent(50) { asked.clone() } else { Value::Nil })
                     }
                     (status, _) => (status, asked.clone()),

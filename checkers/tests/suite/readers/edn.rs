@@ -1,4 +1,4 @@
-//! EDN: values written in one of the ways in which they may be written.
+//! Renders random values in randomly chosen EDN syntax and reads them back.
 
 use checkers::formats::Format;
 use checkers::{EventType, Value};
@@ -7,14 +7,14 @@ use super::{fraction, integer, number, one, over_the_window, read, text};
 use crate::invariants::rounds;
 use crate::simulate::Random;
 
-/// What is to be spelt.
+/// A value to render.
 #[derive(Clone, Debug)]
 enum Term {
     Nil,
     Bool(bool),
     Int(i64),
     Fraction(f64),
-    /// Of so many hundredths, exactly.
+    /// An exact number of hundredths.
     Decimal(i64),
     Ratio(i64, i64),
     Text(String),
@@ -86,7 +86,7 @@ fn term(random: &mut Random, depth: u64) -> Term {
     }
 }
 
-/// What the text means, by the table of `formats::edn`; `None` if a map has a key twice.
+/// Returns the value that `formats::edn` documents for `term`, or `None` if a map has a duplicate key.
 fn meaning(term: &Term) -> Option<Value> {
     let all = |terms: &[Term]| terms.iter().map(meaning).collect::<Option<Vec<Value>>>();
     let map = |entries: Vec<(Value, Value)>| {
@@ -136,7 +136,7 @@ fn meaning(term: &Term) -> Option<Value> {
     })
 }
 
-/// What means nothing: at least one thing if `must`.
+/// Writes whitespace, comments and discarded forms: at least one if `must` is set.
 fn space(random: &mut Random, must: bool, depth: u64, out: &mut String) {
     let mut left = u64::from(must) + random.below(10) / 8;
     while left > 0 {
@@ -145,7 +145,7 @@ fn space(random: &mut Random, must: bool, depth: u64, out: &mut String) {
             0 => out.push_str("; a comment \" [ #_\n"),
             1 => out.push_str(";\r\n"),
             2 if depth > 0 => {
-                // Discarded, whatever it is; and two with two marks.
+                // One or two discarded forms.
                 let twice = random.percent(30);
                 out.push_str(if twice { " #_ #_" } else { " #_" });
                 for _ in 0..1 + u64::from(twice) {
@@ -165,7 +165,7 @@ fn space(random: &mut Random, must: bool, depth: u64, out: &mut String) {
     }
 }
 
-/// `depth` says how deep there may be discarded forms.
+/// Renders `term`. `depth` limits the nesting of discarded forms.
 fn render(random: &mut Random, term: &Term, depth: u64, out: &mut String) {
     let sequence = |random: &mut Random, open: &str, items: &[&Term], close: char, out: &mut String| {
         out.push_str(open);
@@ -192,7 +192,7 @@ fn render(random: &mut Random, term: &Term, depth: u64, out: &mut String) {
         Fraction(x) => out.push_str(&match random.below(3) {
             0 => format!("{x:e}"),
             1 => format!("{x:?}").replace('e', "E"),
-            // With a point, or it would be an integer.
+            // The point keeps it from being an integer.
             _ => format!("{x:?}"),
         }),
         Decimal(n) => {
@@ -257,7 +257,7 @@ fn render_text(random: &mut Random, text: &str, out: &mut String) {
     out.push('"');
 }
 
-/// An event whose value is the term, with its fields in any order and spelling.
+/// Renders an event with the value `term`, with its fields in random order and syntax.
 fn event(random: &mut Random, term: &Term) -> String {
     let mut value = String::new();
     render(random, term, 3, &mut value);
@@ -293,7 +293,7 @@ fn event(random: &mut Random, term: &Term) -> String {
 }
 
 #[test]
-fn values_are_read_however_they_are_spelt() {
+fn reads_values_in_any_notation() {
     let mut random = Random(47);
     let (mut good, mut bad) = (0, 0);
     for round in 0..rounds() {

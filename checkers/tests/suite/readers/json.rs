@@ -1,4 +1,4 @@
-//! JSON, ours and other people's, against serde_json.
+//! Compares the JSON and JSON lines readers with serde_json.
 
 use checkers::formats::Format;
 use checkers::{EventType, Process, Value};
@@ -7,7 +7,7 @@ use super::{fraction, integer, number, one, over_the_window, read, text};
 use crate::invariants::rounds;
 use crate::simulate::Random;
 
-/// What is to be spelt.
+/// A value to render.
 #[derive(Clone, Debug)]
 enum Document {
     Word(&'static str),
@@ -61,7 +61,7 @@ fn deep(random: &mut Random, depth: usize) -> Document {
     })
 }
 
-/// What may stand between things; `lines` says whether a line end may.
+/// Writes random whitespace, including newlines if `lines` is set.
 fn space(random: &mut Random, lines: bool, out: &mut String) {
     while random.percent(15) {
         out.push(one(random, if lines { &[' ', '\t', '\r', '\n'] } else { &[' ', '\t', '\r', ' '] }));
@@ -106,7 +106,7 @@ fn render(random: &mut Random, document: &Document, lines: bool, out: &mut Strin
     }
 }
 
-/// Each character as itself or escaped, as it may be.
+/// Renders a string with randomly chosen escapes.
 fn render_text(random: &mut Random, text: &str, out: &mut String) {
     out.push('"');
     for character in text.chars() {
@@ -135,7 +135,7 @@ fn render_text(random: &mut Random, text: &str, out: &mut String) {
     out.push('"');
 }
 
-/// A key twice in one object, which means nothing; or an integer that does not fit.
+/// Returns whether the document has a duplicate key or an integer that overflows.
 fn rejected(document: &Document) -> bool {
     match document {
         Number(text) => {
@@ -151,8 +151,8 @@ fn rejected(document: &Document) -> bool {
     }
 }
 
-/// What serde_json understands, as a value of ours. `edn` says whether keys that are integers' are
-/// integers, and `lenient` whether numbers without a fraction may be beyond 64 bits.
+/// Converts serde_json's value. With `edn`, keys that spell an integer become integers. With `lenient`,
+/// whole floats may exceed 64 bits.
 fn understood(json: &serde_json::Value, edn: bool, lenient: bool) -> Option<Value> {
     Some(match json {
         serde_json::Value::Null => Value::Nil,
@@ -249,7 +249,7 @@ fn documents_are_read_as_serde_json_reads_them() {
 }
 
 #[test]
-fn numbers_are_what_rfc_8259_says() {
+fn numbers_follow_rfc_8259() {
     for (number, expected) in [
         ("0e5", Some(Value::Int(0))),
         ("-0", Some(Value::Int(0))),
@@ -277,9 +277,9 @@ fn numbers_are_what_rfc_8259_says() {
     }
 }
 
-/// A few bytes changed: it is refused where serde_json refuses it, and otherwise means the same.
+/// After random byte edits, the readers reject what serde_json rejects and otherwise agree with it.
 #[test]
-fn what_is_no_json_is_none_for_all() {
+fn mutated_json_agrees_with_serde_json() {
     let mut random = Random(43);
     let (mut good, mut bad) = (0, 0);
     for _ in 0..4 * rounds() {
@@ -306,7 +306,7 @@ fn what_is_no_json_is_none_for_all() {
             let line = [&head[..], &bytes, b"}\n"].concat();
             let alone = serde_json::from_slice::<Value>(&bytes);
             let about = || format!("{format} of {}", String::from_utf8_lossy(&line));
-            // The change may have closed the value, and what follows is fields of the line.
+            // The edit may have closed the value, turning the rest into fields of the event.
             let within = serde_json::from_slice::<serde_json::Value>(&line).is_ok();
             if alone.is_err() && within {
                 continue;
@@ -314,14 +314,14 @@ fn what_is_no_json_is_none_for_all() {
             match (read(&mut random, format, &line), alone) {
                 (Ok(history), Ok(expected)) => {
                     good += 1;
-                    // Keys that are integers' were compared above.
+                    // Integer keys are covered by the test above.
                     let found = history.event(0).value.to_value().to_string();
                     let again: Value = serde_json::from_str(&found).unwrap();
                     assert_eq!(again, expected, "{}", about());
                 }
                 (Err(_), Err(_)) => bad += 1,
                 (Err(error), Ok(expected)) => panic!("{}: {error}, not {expected}", about()),
-                // It does not fit in 64 bits for one of them, and has an exponent.
+                // Only the strict reader rejects a number with an exponent that exceeds 64 bits.
                 (Ok(_), Err(error)) if format == Format::Json && error.to_string().contains("64 bits") => {}
                 (Ok(history), Err(error)) => panic!("{}: {}, but {error}", about(), history.event(0).value),
             }

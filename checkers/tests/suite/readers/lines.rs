@@ -1,5 +1,4 @@
-//! Histories of events in lines: Porcupine's stores, our generator's registers, Jepsen's logs,
-//! elle-cli's JSON, tables.
+//! Tests of the event-based formats: Porcupine, histgen, Jepsen logs, elle-cli's JSON and CSV.
 
 use checkers::formats::Format;
 use checkers::{EventType, History, Process, Value};
@@ -9,7 +8,7 @@ use crate::invariants::oracle::{random as events_of, status};
 use crate::invariants::rounds;
 use crate::simulate::Random;
 
-/// An event: process (nobody is the nemesis), type, function, value.
+/// Process (`None` for the nemesis), type, function and value.
 type Event = (Option<u32>, EventType, String, Value);
 
 fn events(history: &History) -> Vec<Event> {
@@ -19,7 +18,7 @@ fn events(history: &History) -> Vec<Event> {
         .collect()
 }
 
-/// A random history of these functions, as events to be written; without faults.
+/// Generates random client events with the given functions.
 fn history(
     random: &mut Random,
     functions: &[&'static str],
@@ -58,7 +57,7 @@ fn some_text(random: &mut Random) -> String {
 }
 
 #[test]
-fn porcupines_stores() {
+fn reads_porcupine_kv() {
     let mut random = Random(71);
     for _ in 0..rounds() {
         let mut keyed = Vec::new();
@@ -75,7 +74,7 @@ fn porcupines_stores() {
                 format!(":type :{}", event_type.as_str()),
                 format!(":f :{f}"),
                 format!(":key {key}"),
-                // As JSON escapes it, EDN does: there are quotes and backslashes only.
+                // The text needs only quote and backslash escapes, which JSON and EDN share.
                 format!(":value {}", if value.is_nil() { "nil".to_owned() } else { value.to_string() }),
             ];
             keyed.push(format!("{{{}}}", shuffled(&mut random, fields).join(", ")));
@@ -85,7 +84,7 @@ fn porcupines_stores() {
 }
 
 #[test]
-fn our_generators_registers() {
+fn reads_histgen() {
     let mut random = Random(73);
     for _ in 0..rounds() {
         let written = history(&mut random, &["read", "write", "cas"], |random, f, event_type| {
@@ -112,7 +111,7 @@ fn our_generators_registers() {
             ];
             lines.push(format!("{{{}}}", shuffled(&mut random, fields).join(",")));
         }
-        // 0 is what a register holds that nobody wrote.
+        // 0 means that the register was never written.
         let nil = |value: &Value| if *value == Value::Int(0) { Value::Nil } else { value.clone() };
         let expected: Vec<Event> = written
             .into_iter()
@@ -130,7 +129,7 @@ fn our_generators_registers() {
     }
 }
 
-/// A value of a register, and in EDN.
+/// Returns a register value and its EDN.
 fn register(random: &mut Random) -> (Value, &'static str) {
     one(
         random,
@@ -147,14 +146,14 @@ fn register(random: &mut Random) -> (Value, &'static str) {
 }
 
 #[test]
-fn jepsens_logs() {
+fn reads_jepsen_logs() {
     let mut random = Random(79);
     for _ in 0..rounds() {
         let rendered = std::cell::RefCell::new(Vec::new());
         let written = history(&mut random, &["read", "write", "cas"], |random, _, event_type| {
             let (value, text) = register(random);
             let unsuccessful = matches!(event_type, EventType::Fail | EventType::Info);
-            // Why it is none stands in the place of the value.
+            // The error may replace the value.
             let sample = if unsuccessful && random.percent(50) {
                 (Value::Nil, ":timed-out".to_owned(), Some(Value::from("timed-out")))
             } else if unsuccessful && random.percent(50) {
@@ -199,7 +198,7 @@ fn jepsens_logs() {
 }
 
 #[test]
-fn json_of_elle_cli() {
+fn reads_elle_cli_json() {
     let mut random = Random(83);
     for _ in 0..rounds() {
         let expected = history(&mut random, &["txn"], |random, _, event_type| {
@@ -239,7 +238,7 @@ fn json_of_elle_cli() {
     }
 }
 
-/// A cell, quoted where it must be and sometimes where it need not be.
+/// Renders a cell, with quotes where required and sometimes where not.
 fn cell(random: &mut Random, text: &str) -> String {
     let must = text.contains([',', '"']) || text.trim() != text;
     match must || random.percent(20) {
@@ -248,7 +247,7 @@ fn cell(random: &mut Random, text: &str) -> String {
     }
 }
 
-/// What may stand in a cell, and what it means.
+/// Returns a value and its text in a cell.
 fn cell_value(random: &mut Random) -> (Value, &'static str) {
     match random.below(6) {
         0 => one(
@@ -267,7 +266,7 @@ fn cell_value(random: &mut Random) -> (Value, &'static str) {
     }
 }
 
-/// Rows with the columns in a random order, and the header before them.
+/// Renders the header and the rows with the columns in random order.
 fn table(random: &mut Random, header: &[&str], rows: &[Vec<String>]) -> String {
     let mut order: Vec<usize> = (0..header.len()).collect();
     order.sort_by_key(|_| random.next());
@@ -330,7 +329,7 @@ fn tables_of_operations() {
     let mut random = Random(97);
     for _ in 0..rounds() {
         let count = 1 + random.below(6) as usize;
-        // Points in time, in nanoseconds, the first of them far from the epoch.
+        // Times are in nanoseconds and may start far from the epoch.
         let seconds = random.percent(50);
         let base: i128 = if random.percent(50) { 1_700_000_000_123_456_789 } else { 0 };
         let clients = 1 + random.below(3) as usize;
@@ -388,7 +387,7 @@ fn tables_of_operations() {
         let mut header = vec!["op", "value", "start", "end", "type"];
         header.extend((!anonymous).then_some("process"));
         let text = table(&mut random, &header, &rows);
-        // The order of events: by time, starts before ends, then as the rows stand.
+        // Events are ordered by time, then starts before ends, then by row.
         let mut order: Vec<(i128, bool, usize)> = Vec::new();
         for (at, op) in operations.iter().enumerate() {
             order.push((op.start, false, at));
@@ -406,13 +405,13 @@ fn tables_of_operations() {
             let event_type = if ends { op.status } else { EventType::Invoke };
             let found = (i128::from(event.time), event.event_type, event.f.as_str(), event.value.to_value());
             assert_eq!(found, (time, event_type, op.f, value), "event {position} of\n{text}");
-            // An end belongs to its own start, whoever did it.
+            // Each end is paired with its own start, regardless of the process.
             if ends {
                 assert_eq!(history.partner(position), called[at], "event {position} of\n{text}");
             }
             called[at] = Some(position);
         }
-        // Operations of one process that do not touch are its own, one after the other.
+        // An operation that touches no other operation of its process keeps that process.
         for (at, one) in operations.iter().enumerate().filter(|(_, op)| op.process.is_some()) {
             let apart = |other: &Operation| {
                 other.process != one.process

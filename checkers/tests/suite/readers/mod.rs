@@ -1,4 +1,4 @@
-//! Readers against texts whose meaning is known: it is spelt here, by the format's own definition.
+//! Renders known histories according to each format's definition and reads them back.
 
 use std::io::Read;
 
@@ -13,14 +13,14 @@ mod lines;
 mod saved;
 mod sessions;
 
-/// How much a reader holds of a file at first.
+/// The initial size of a reader's window.
 const WINDOW: usize = 512 << 10;
 
 fn one<T: Clone>(random: &mut Random, of: &[T]) -> T {
     of[random.below(of.len() as u64) as usize].clone()
 }
 
-/// An integer, often at an edge.
+/// Returns a random integer, often a boundary value.
 fn integer(random: &mut Random) -> i64 {
     match random.below(8) {
         0 => one(random, &[i64::MAX, i64::MIN, i64::MAX - 1, i64::MIN + 1, 0, -1]),
@@ -32,7 +32,7 @@ fn integer(random: &mut Random) -> i64 {
     }
 }
 
-/// A number with a fraction, or without and large; never an integer that a float names exactly.
+/// Returns a random finite float.
 fn fraction(random: &mut Random) -> f64 {
     loop {
         let x = match random.below(4) {
@@ -46,7 +46,7 @@ fn fraction(random: &mut Random) -> f64 {
     }
 }
 
-/// What readers make of a number: an integer, if it is one that a float names exactly.
+/// Converts a float as the readers do: exactly representable whole numbers become integers.
 fn number(x: f64) -> Value {
     if x.fract() == 0.0 && x.abs() <= 9_007_199_254_740_992.0 {
         Value::Int(x as i64)
@@ -55,7 +55,7 @@ fn number(x: f64) -> Value {
     }
 }
 
-/// Text of all kinds of characters.
+/// Returns random text with special and non-ASCII characters.
 fn text(random: &mut Random) -> String {
     let length = if random.percent(3) { 250 + random.below(20) } else { random.below(6) };
     let character = |random: &mut Random| match random.below(12) {
@@ -68,7 +68,7 @@ fn text(random: &mut Random) -> String {
     (0..length).map(|_| character(random)).collect()
 }
 
-/// A file that is given out in small pieces.
+/// A reader that returns a few bytes at a time.
 struct Pieces<'a> {
     rest: &'a [u8],
     length: usize,
@@ -93,7 +93,7 @@ fn read(random: &mut Random, format: Format, text: &[u8]) -> Result<History, for
     formats::read(format, std::io::BufReader::with_capacity(capacity, pieces))
 }
 
-/// Spaces before the text, so that a window ends somewhere in it.
+/// Pads the text so that the first window ends inside it.
 fn over_the_window(random: &mut Random, text: &str) -> String {
     let within = random.below(text.len() as u64 + 2) as usize;
     format!("{}{text}", " ".repeat((WINDOW - within).max(1)))

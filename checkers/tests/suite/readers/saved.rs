@@ -32,7 +32,7 @@ fn rows(random: &mut Random, count: u64) -> Vec<Row> {
     (0..count).map(row).collect()
 }
 
-/// The rows in a random format and notation of time, and the line of each row.
+/// Renders the rows in a random format and time notation. Also returns the line of each row.
 fn render(random: &mut Random, rows: &[Row], blank_percent: u64) -> (String, Vec<usize>) {
     let (syntax, notation, separator) =
         (random.below(3), random.below(4), one(random, &[",", ";", "\t", "|"]));
@@ -164,7 +164,7 @@ fn operations_of_different_logs_that_touch_are_concurrent() {
 }
 
 #[test]
-fn ambiguous_files_are_refused() {
+fn ambiguous_files_are_rejected() {
     let first =
         "process,type,f,time\n0,invoke,w,1\n0,ok,w,5\n0,invoke,w,5\n0,ok,w,9\n1,invoke,w,2\n1,ok,w,5\n";
     for (text, expected) in [
@@ -175,7 +175,7 @@ fn ambiguous_files_are_refused() {
         ("type;f;time\ninvoke;w;1.000".into(), "thousands or decimals"),
         ("// run 1\n{\"type\":\"ok\"}".into(), "not a comment"),
         (r#"[{"type":"ok","f":"w"},]"#.into(), "remove the comma"),
-        (format!("{first}#N/A,invoke,w,7\n"), "line 8, column 1: a process is a number"),
+        (format!("{first}#N/A,invoke,w,7\n"), "line 8, column 1: a process must be a number"),
         (
             "{:type :invoke :f :w :key 1 :time 1}\n{:type :ok :f :w :key 2}".into(),
             "line 2, column 1: this completion has the key 2",

@@ -11,7 +11,7 @@ use crate::simulate::Random;
 struct Access {
     write: bool,
     key: i64,
-    /// Nothing: what nobody wrote was read.
+    /// `None` for a read of the initial state.
     value: Option<i64>,
 }
 
@@ -23,7 +23,7 @@ struct Transaction {
 
 type Sessions = Vec<Vec<Transaction>>;
 
-/// `named` says whether there is a word for what nobody wrote; otherwise that is a read of 0.
+/// Generates random sessions, optionally with aborted and empty transactions.
 fn sessions(random: &mut Random, aborts: bool, empty: bool) -> Sessions {
     let sign = if random.percent(50) { 1 } else { -1 };
     let access = |random: &mut Random| {
@@ -48,7 +48,7 @@ fn sessions(random: &mut Random, aborts: bool, empty: bool) -> Sessions {
 
 type Expected = Vec<(u32, EventType, Value)>;
 
-/// The events: a process for each session, in the order of the file.
+/// Returns the expected events in file order, with one process per session.
 fn expected(sessions: &Sessions, key: impl Fn(i64) -> Value, zero_is_initial: bool) -> Expected {
     let all = || sessions.iter().flatten().flat_map(|txn| &txn.accesses);
     let writes_zero =
@@ -92,7 +92,7 @@ fn awdit() {
     let mut random = Random(53);
     for _ in 0..rounds() {
         let mut sessions = sessions(&mut random, false, false);
-        // There is no word for what nobody wrote.
+        // The format cannot express a read of the initial state.
         for access in sessions.iter_mut().flatten().flat_map(|txn| &mut txn.accesses) {
             access.value = access.value.or(Some(0));
         }
@@ -128,7 +128,7 @@ fn plume() {
     let mut random = Random(59);
     for _ in 0..rounds() {
         let mut sessions = sessions(&mut random, true, false);
-        // What was aborted stands by itself, and nobody knows what belonged together.
+        // The format does not group aborted accesses, so each is its own transaction.
         for session in &mut sessions {
             let alone = |txn: Transaction| -> Vec<Transaction> {
                 if !txn.aborted {
@@ -234,7 +234,6 @@ fn dbcop_text() {
                     if *aborted { "!" } else { "" }
                 ));
                 text.push_str(one(&mut random, &["", " ", "\n", " // [z:=1]\n"]));
-                // A comment goes to the end of its line.
             }
         }
         let text = text.replace("]// x", "]\n// x").replace("!// x", "!\n// x");
