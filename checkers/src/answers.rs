@@ -6,11 +6,11 @@
 
 use std::fmt;
 
+use crate::abbreviate::shorten;
 use crate::checker::Checker;
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::Process;
 use crate::history::OpStatus;
-use crate::invariants::shorten;
 use crate::model::{DecodeError, Model, Recorded};
 use crate::value::Value;
 

@@ -10,15 +10,16 @@ use std::fmt;
 use std::io::{self, BufRead, Read};
 
 use crate::event::{Event, EventType, Extra, Name, Process};
-use crate::formats::json::line::{self as fast_path, RecentNames};
 use crate::history::{History, HistoryBuilder, Lines, Rules};
 use crate::value::Value;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 mod error;
+pub(crate) mod fast_path;
 
 pub use error::ReadError;
+use fast_path::RecentNames;
 
 #[doc(hidden)]
 pub use crate::compat::formats_and_invariants::jsonl::*;

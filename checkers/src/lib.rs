@@ -35,6 +35,7 @@
 //! # Ok::<(), checkers::jsonl::ReadError>(())
 //! ```
 
+mod abbreviate;
 pub mod answers;
 pub mod availability;
 pub mod checker;
@@ -57,6 +58,7 @@ pub mod registry;
 pub mod sequential;
 pub mod staleness;
 pub mod stats;
+mod syntax;
 mod text;
 pub mod transactions;
 pub mod value;

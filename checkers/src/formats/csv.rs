@@ -43,12 +43,14 @@ use super::charset::BYTE_ORDER_MARK;
 use super::edn::text::Cursor;
 use super::events::{Events, Fields, ProcessField};
 use super::operation::Syntax;
-use super::source::{MAX_EVENT_BYTES, Source, shortened, too_large};
+use super::source::{MAX_EVENT_BYTES, Source};
 use super::timestamp::{Timestamp, Unit};
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::{EventType, Process};
 use crate::hash::FastHash;
 use crate::history::{History, Lines};
+use crate::syntax::too_large;
+use crate::text::shortened;
 
 mod cells;
 mod processes;

@@ -25,12 +25,14 @@ use std::collections::HashMap;
 use std::io::BufRead;
 
 use super::FormatError;
-use super::json::text::{Cursor, Dialect};
 use super::sessions::{Access, Sessions, TransactionId, Zero, number};
-use super::source::{Parse, Source, Stop, shortened, syntax_error};
+use super::source::Source;
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::hash::FastHash;
 use crate::history::History;
+use crate::syntax::json::{Cursor, Dialect};
+use crate::syntax::{Parse, Stop, syntax_error};
+use crate::text::shortened;
 
 /// Reads a history in dbcop's JSON format.
 ///

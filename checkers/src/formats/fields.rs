@@ -1,9 +1,9 @@
 //! Fields beyond Jepsen's standard ones: `key` becomes part of the value, the others cause a warning.
 
 use super::FormatError;
-use super::source::shortened;
 use crate::event::{EventRef, EventType};
 use crate::history::History;
+use crate::text::shortened;
 use crate::value::Value;
 
 const KEY: &str = "key";

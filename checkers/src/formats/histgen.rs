@@ -13,12 +13,12 @@ use std::io::BufRead;
 
 use super::FormatError;
 use super::events::{Events, Fields, ProcessField};
-use super::json::text::{Cursor, Dialect};
-use super::operation::encoded;
-use super::source::{Parse, Source, syntax_error};
+use super::source::Source;
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::{EventType, Process};
 use crate::history::History;
+use crate::syntax::json::{Cursor, Dialect};
+use crate::syntax::{Parse, encoded, syntax_error};
 
 /// Reads a history in the `histgen` format.
 ///

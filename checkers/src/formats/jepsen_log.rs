@@ -15,11 +15,12 @@ use std::io::BufRead;
 use super::FormatError;
 use super::edn::text::Cursor;
 use super::events::{Events, Fields, ProcessField};
-use super::operation::{Syntax, encoded};
-use super::source::{Parse, Source, Stop, SyntaxError, syntax_error};
+use super::operation::Syntax;
+use super::source::Source;
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::{EventType, Process};
 use crate::history::History;
+use crate::syntax::{Parse, Stop, SyntaxError, encoded, syntax_error, utf8};
 use crate::value::Value;
 
 /// Reads a history from a Jepsen log.
@@ -106,7 +107,7 @@ impl<'a> Logged<'a> {
             let Some((start, end)) = word(line, end) else {
                 return syntax_error(line.len(), "the function that was called is missing");
             };
-            let f = super::json::text::utf8(start, &line[start..end])?;
+            let f = utf8(start, &line[start..end])?;
             let f = f.strip_prefix(':').unwrap_or(f);
             return Ok(Some(Logged { line, process, event_type, f, rest: end }));
         }

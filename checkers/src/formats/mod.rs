@@ -55,7 +55,6 @@ use crate::history::{History, HistoryError};
 #[cfg(feature = "jsonl")]
 use crate::jsonl;
 pub use source::MAX_EVENT_BYTES;
-pub(crate) use source::shortened;
 
 #[doc(hidden)]
 pub use crate::compat::formats_and_invariants::formats::*;

@@ -6,12 +6,13 @@ use std::io::Read;
 use super::FormatError;
 use super::charset::BYTE_ORDER_MARK;
 use super::events::{Events, Fields, ProcessField};
-use super::json::text::utf8;
-use super::source::{Parse, Source, Stop, shortened, syntax_error};
+use super::source::Source;
 use super::timestamp::Timestamp;
-use crate::encoding::{EncodeError, ValueRef, ValueWriter, View};
+use crate::encoding::{ValueRef, ValueWriter, View};
 use crate::event::{EventType, Extra, Process};
 use crate::history::{History, NameId};
+use crate::syntax::{Parse, Stop, encoded, syntax_error, utf8};
+use crate::text::shortened;
 
 /// The parser interface that EDN and JSON implement.
 pub(crate) trait Syntax<'a> {
@@ -473,14 +474,6 @@ impl Operations {
         writer.copy(ValueRef::new(&self.key));
         writer.copy(ValueRef::new(&self.scratch));
         encoded(cursor.at(), writer.end_list(pair, 2))
-    }
-}
-
-/// Converts an encoding error into a syntax error at offset `at`.
-pub(crate) fn encoded(at: usize, result: Result<(), EncodeError>) -> Parse<()> {
-    match result {
-        Ok(()) => Ok(()),
-        Err(error) => syntax_error(at, error.to_string()),
     }
 }
 

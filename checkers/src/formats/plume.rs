@@ -17,9 +17,10 @@ use std::io::BufRead;
 
 use super::FormatError;
 use super::sessions::{Access, Sessions, TransactionId, Zero, number};
-use super::source::{Source, shortened};
+use super::source::Source;
 use crate::hash::FastHash;
 use crate::history::History;
+use crate::text::shortened;
 
 /// The transaction number that marks aborted accesses.
 const ABORTED: i64 = -1;

@@ -146,7 +146,7 @@ fn syntax(transaction: &Transaction, reason: String) -> FormatError {
 pub(super) fn number(text: &str, what: &str) -> Result<i64, String> {
     let plain = text.strip_prefix('-').unwrap_or(text);
     if plain.is_empty() || !plain.bytes().all(|byte| byte.is_ascii_digit()) {
-        return Err(format!("expected {what} (an integer), not `{}`", super::source::shortened(text)));
+        return Err(format!("expected {what} (an integer), not `{}`", crate::text::shortened(text)));
     }
-    text.parse().map_err(|_| super::source::too_large(text))
+    text.parse().map_err(|_| crate::syntax::too_large(text))
 }

@@ -6,6 +6,7 @@ use std::io::Read;
 use super::FormatError;
 use super::charset::BYTE_ORDER_MARK;
 use crate::history::Lines;
+use crate::syntax::Stop;
 
 /// The maximum length of an event or a line. Longer input is rejected to bound memory use.
 pub const MAX_EVENT_BYTES: usize = 64 << 20;
@@ -208,28 +209,6 @@ fn trim_return(line: &[u8]) -> &[u8] {
     line.strip_suffix(b"\r").unwrap_or(line)
 }
 
-/// The reason a parser stopped.
-#[derive(Debug)]
-pub(crate) enum Stop {
-    /// The window ends inside an item.
-    More,
-    /// The input is malformed.
-    Syntax(Box<SyntaxError>),
-}
-
-#[derive(Debug)]
-pub(crate) struct SyntaxError {
-    /// The offset in the bytes being parsed.
-    pub(crate) offset: usize,
-    pub(crate) reason: String,
-}
-
-pub(crate) type Parse<T> = Result<T, Stop>;
-
-pub(crate) fn syntax_error<T>(offset: usize, reason: impl Into<String>) -> Parse<T> {
-    Err(Stop::Syntax(Box::new(SyntaxError { offset, reason: reason.into() })))
-}
-
 impl<R: Read> Source<R> {
     /// Converts `stop` into an error. At the end of the input, [`Stop::More`] means a truncated file.
     pub(crate) fn error(&self, stop: Stop) -> FormatError {
@@ -244,17 +223,4 @@ impl<R: Read> Source<R> {
             }
         }
     }
-}
-
-/// The beginning of a text of which nobody wants to see all.
-pub(crate) fn shortened(text: &str) -> String {
-    match text.char_indices().nth(40) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
-    }
-}
-
-/// Returns the error message for a number that overflows [`i64`].
-pub(crate) fn too_large(text: &str) -> String {
-    format!("the number {} does not fit in 64 bits; write it as text", shortened(text))
 }

@@ -1,6 +1,6 @@
 //! Parses timestamps without rounding: integers, decimals and dates.
 
-use crate::formats::source::shortened;
+use crate::text::shortened;
 
 /// The number of decimal places kept, far more than any clock provides.
 const DIGITS: u32 = 18;

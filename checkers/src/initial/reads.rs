@@ -2,11 +2,11 @@
 //! initial elements.
 
 use super::{Initial, InitialError, State};
+use crate::abbreviate::shorten;
 use crate::encoding::ValueRef;
 use crate::event::EventType;
 use crate::evidence::{Evidence, Finding};
 use crate::history::History;
-use crate::invariants::shorten;
 use crate::value::Value;
 
 const MAX_FINDINGS: usize = 16;
@@ -77,7 +77,7 @@ impl Reads<'_> {
                 "T1 read key {} as {}, although its initial state is {}",
                 shorten(&key),
                 shorten(&value),
-                crate::formats::shortened(&first.to_string())
+                crate::text::shortened(&first.to_string())
             );
             let call = self.history.partner(position).unwrap_or(position);
             let finding = Finding::new(self.history, "lost", sentence, &[call]);

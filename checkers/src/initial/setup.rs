@@ -52,7 +52,7 @@ pub(super) fn exchanges(history: &History) -> Vec<Exchange<'_>> {
 fn needs(what: &str, value: &Value) -> InitialError {
     InitialError(format!(
         "the initial state must be {what}, not {}",
-        crate::formats::shortened(&value.to_string())
+        crate::text::shortened(&value.to_string())
     ))
 }
 

@@ -5,8 +5,9 @@
 //! the value `[key, [a, b]]`, where one of the two ids is nil. It inserts a row only if a predicate read
 //! finds no row for the key. If two inserts of a key are acknowledged, neither saw the other.
 
-use super::findings::{Findings, shorten, valid_unless};
+use super::findings::{Findings, valid_unless};
 use super::shape::{NONE, Numbering, Pace, Undecided, or_unknown, shape_error, validate_operations};
+use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;

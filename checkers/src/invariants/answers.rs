@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
-use super::findings::shorten;
 use super::shape::{Key, field, word};
+use crate::abbreviate::shorten;
 use crate::answers::{Mismatch, repeated, transaction};
 use crate::encoding::ValueRef;
 
@@ -177,6 +177,12 @@ pub(super) fn kafka(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Com
     }
 }
 
+/// Returns the revision in the answer to a watched `write`.
+pub(super) fn revision(value: ValueRef<'_>) -> Option<i64> {
+    let paired = || value.as_pair().and_then(|(revision, _)| revision.as_int());
+    value.as_int().or_else(|| field(value, "revision")?.as_int()).or_else(paired)
+}
+
 pub(super) fn watch(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Compared {
     if f != "write" {
         let events = field(answer, "events").unwrap_or(answer).as_list();
@@ -184,7 +190,7 @@ pub(super) fn watch(f: &str, request: ValueRef<'_>, answer: ValueRef<'_>) -> Com
         let fits = first.is_some_and(|event| event.is_none_or(|event| event.as_pair().is_some()));
         return shaped(fits, "events [[revision, value], …]", f, answer);
     }
-    shaped(super::watch::revision(answer).is_some(), "the revision", f, answer)?;
+    shaped(revision(answer).is_some(), "the revision", f, answer)?;
     let written = answer.as_pair().map(|(_, value)| value).or_else(|| field(answer, "value"));
     keeps(agree(Some(request), written), "have the value that was written", f, request, answer)
 }

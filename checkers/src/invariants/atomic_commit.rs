@@ -21,8 +21,9 @@
 
 use std::collections::HashMap;
 
-use super::findings::{Findings, shorten, valid_unless};
+use super::findings::{Findings, valid_unless};
 use super::shape::{Numbering, Pace, Undecided, field, or_unknown, shape_error, validate_operations, word};
+use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;

@@ -16,8 +16,9 @@
 
 use std::collections::HashSet;
 
-use super::findings::{Findings, shorten, valid_unless};
+use super::findings::{Findings, valid_unless};
 use super::shape::{Undecided, or_unknown, require_invocations, shape_error, validate_operations};
+use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;

@@ -20,10 +20,11 @@
 
 use std::collections::HashSet;
 
-use super::findings::{Findings, shorten, valid_unless};
+use super::findings::{Findings, valid_unless};
 use super::shape::{
     NONE, Numbering, Pace, Undecided, elements, or_unknown, require_invocations, validate_operations,
 };
+use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;

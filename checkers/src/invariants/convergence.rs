@@ -17,8 +17,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::findings::{Findings, shorten, valid_unless};
+use super::findings::{Findings, valid_unless};
 use super::shape::{Pace, Undecided, field, or_unknown, require_invocations, validate_answer};
+use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;

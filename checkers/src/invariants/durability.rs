@@ -12,8 +12,9 @@
 //! Otherwise the latest acknowledged write is **lost**. A value without a write is **never-written**,
 //! and one whose writes all failed is an **aborted-read**.
 
-use super::findings::{Findings, shorten, valid_unless};
+use super::findings::{Findings, valid_unless};
 use super::shape::{Numbering, Pace, Undecided, or_unknown, require_invocations, validate_operations};
+use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::shape::field;
+use crate::abbreviate::shorten;
 use crate::encoding::{ValueRef, View};
 use crate::event::EventType;
 use crate::evidence::{Evidence, Finding, QuotedOperation};
@@ -187,23 +188,4 @@ fn brief(value: ValueRef<'_>, about: &[ValueRef<'_>]) -> Value {
 fn has(item: ValueRef<'_>, wanted: ValueRef<'_>) -> bool {
     let first = || item.as_list().and_then(|mut parts| parts.next());
     item == wanted || first().or_else(|| field(item, "val")).is_some_and(|part| part == wanted)
-}
-
-/// Formats a value for a message, truncating it if it is long.
-pub(crate) fn shorten(value: &ValueRef<'_>) -> String {
-    const MAX_CHARS: usize = 80;
-    // Formatting a huge read only to truncate it would cost as much as the whole check.
-    if value.as_bytes().len() > 64 * MAX_CHARS {
-        return match value.view() {
-            View::List(items) => format!("a list of {} elements", items.len()),
-            View::Map(entries) => format!("a map of {} entries", entries.len()),
-            View::Str(text) => text.chars().take(MAX_CHARS).chain("…".chars()).collect(),
-            _ => "a long value".to_owned(),
-        };
-    }
-    let text = value.to_string();
-    if text.chars().count() <= MAX_CHARS {
-        return text;
-    }
-    text.chars().take(MAX_CHARS).chain("…".chars()).collect()
 }

@@ -13,10 +13,11 @@
 
 use std::collections::HashMap;
 
-use super::findings::{Findings, shorten, valid_unless};
+use super::findings::{Findings, valid_unless};
 use super::lock_progress::is_held;
 use super::lock_safety::FUNCTIONS;
 use super::shape::{Pace, Undecided, or_unknown, require_invocations, shape_error, validate_operations};
+use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;

@@ -20,8 +20,9 @@
 
 use std::collections::HashMap;
 
-use super::findings::{Findings, shorten, valid_unless};
+use super::findings::{Findings, valid_unless};
 use super::shape::{NONE, Numbering, Pace, Undecided, decode_error, or_unknown, validate_answer, word};
+use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;

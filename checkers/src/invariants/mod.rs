@@ -69,7 +69,6 @@ pub use compose::Composition;
 pub use convergence::Convergence;
 pub use counter::CounterBounds;
 pub use durability::Durability;
-pub(crate) use findings::shorten;
 pub use kafka::{Kafka, Subscription};
 pub use leader_election::LeaderElection;
 pub use lock_progress::LockProgress;

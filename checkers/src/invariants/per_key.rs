@@ -4,8 +4,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::answers::without_key;
-use super::findings::shorten;
 use super::shape::{Numbering, Pace, Undecided, decode_error, or_unknown};
+use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker, check_guarded};
 use crate::encoding::ValueRef;

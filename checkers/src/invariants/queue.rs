@@ -19,10 +19,11 @@
 //! more are missing than those operations can explain; otherwise the verdict is `unknown`. Set
 //! [`TotalQueue::redelivers`] if the system redelivers unacknowledged elements.
 
-use super::findings::{Findings, MAX_REPORTED, shorten, valid_unless};
+use super::findings::{Findings, MAX_REPORTED, valid_unless};
 use super::shape::{
     NONE, Numbering, Pace, Undecided, elements, or_unknown, require_invocations, validate_operations,
 };
+use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::{Items, ValueRef};

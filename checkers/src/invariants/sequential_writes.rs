@@ -5,8 +5,9 @@
 //! Once a row is found, the remaining rows were written earlier and must exist too. A nil after a row is
 //! **out-of-order**.
 
-use super::findings::{Findings, shorten, valid_unless};
+use super::findings::{Findings, valid_unless};
 use super::shape::{Pace, Undecided, or_unknown, shape_error, validate_operations};
+use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;

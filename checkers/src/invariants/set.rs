@@ -13,10 +13,11 @@
 //! element was acknowledged after the final read began, the verdict is `unknown` unless there is a
 //! violation.
 
-use super::findings::{Findings, shorten, valid_unless};
+use super::findings::{Findings, valid_unless};
 use super::shape::{
     NONE, Numbering, Pace, Undecided, elements, or_unknown, require_invocations, validate_operations,
 };
+use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use super::findings::shorten;
+use crate::abbreviate::shorten;
 use crate::checker::{Budget, Checker};
 use crate::encoding::{Items, ValueRef};
 use crate::event::EventType;

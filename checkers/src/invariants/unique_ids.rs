@@ -3,8 +3,9 @@
 //! Based on Jepsen's `checker/unique-ids`. The operation `generate` returns an id of any type. An id
 //! that is returned twice is **duplicated**.
 
-use super::findings::{Findings, shorten, valid_unless};
+use super::findings::{Findings, valid_unless};
 use super::shape::{Numbering, Pace, Undecided, or_unknown, shape_error, validate_operations};
+use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;

@@ -26,10 +26,12 @@
 
 use std::collections::HashMap;
 
-use super::findings::{Findings, shorten, valid_unless};
+use super::answers::revision;
+use super::findings::{Findings, valid_unless};
 use super::shape::{
     Pace, Undecided, field, or_unknown, require_invocations, shape_error, validate_operations,
 };
+use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -74,11 +76,6 @@ impl Checker for WatchDelivery {
     fn check(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         or_unknown(ALGORITHM, self.try_check(history, budget))
     }
-}
-
-pub(super) fn revision(value: ValueRef<'_>) -> Option<i64> {
-    let paired = || value.as_pair().and_then(|(revision, _)| revision.as_int());
-    value.as_int().or_else(|| field(value, "revision")?.as_int()).or_else(paired)
 }
 
 fn answer(history: &History, call: usize, ret: usize) -> Result<Answer<'_>, DecodeError> {

@@ -1,6 +1,7 @@
 //! Parses EDN numbers. Integers, decimals and ratios are never rounded.
 
-use crate::formats::source::{shortened, too_large};
+use crate::syntax::too_large;
+use crate::text::shortened;
 
 /// A number that the fast path for short unsigned integers does not handle.
 pub(super) enum Number {

@@ -2,7 +2,7 @@ use super::*;
 use crate::event::{EventType, Process};
 use crate::formats::events::Events;
 use crate::formats::operation::{Operations, Step, Syntax, next};
-use crate::formats::source::Stop;
+use crate::syntax::Stop;
 use crate::value::Value;
 
 fn history(text: &str) -> History {

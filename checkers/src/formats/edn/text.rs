@@ -7,10 +7,9 @@ use std::borrow::Cow;
 
 use super::number::Number;
 use crate::encoding::ValueWriter;
-use crate::formats::json::bytes;
-use crate::formats::json::text::{unicode_escape, utf8};
-use crate::formats::operation::{Syntax, encoded};
-use crate::formats::source::{Parse, Stop, shortened, syntax_error};
+use crate::formats::operation::Syntax;
+use crate::syntax::{Parse, Stop, bytes, encoded, syntax_error, unicode_escape, utf8};
+use crate::text::shortened;
 
 /// The nesting limit. Real operations stay far below it.
 pub(crate) const MAX_DEPTH: usize = 128;

@@ -9,9 +9,10 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use super::super::findings::{Findings, MAX_REPORTED, shorten};
+use super::super::findings::{Findings, MAX_REPORTED};
 use super::super::shape::NONE;
 use super::log::Operations;
+use crate::abbreviate::shorten;
 use crate::event::Process;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};

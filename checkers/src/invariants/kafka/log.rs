@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-use super::super::findings::{Findings, MAX_REPORTED, shorten};
+use super::super::findings::{Findings, MAX_REPORTED};
 use super::super::shape::{Key, NONE, Pace, Undecided, entries, shape_error, word};
+use crate::abbreviate::shorten;
 use crate::checker::Budget;
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::event::Process;

@@ -34,8 +34,9 @@
 //! consumers subscribe and a poll is indeterminate, that poll may have consumed the missing messages, so
 //! `lost-write` also becomes `unknown`.
 
-use super::findings::{Findings, MAX_REPORTED, shorten, valid_unless};
+use super::findings::{Findings, MAX_REPORTED, valid_unless};
 use super::shape::{Undecided, or_unknown, require_invocations, validate_operations};
+use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;

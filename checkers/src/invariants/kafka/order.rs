@@ -2,8 +2,9 @@
 
 use std::collections::HashMap;
 
-use super::super::findings::{Findings, shorten};
+use super::super::findings::Findings;
 use super::log::{Log, Operations, Part};
+use crate::abbreviate::shorten;
 use crate::event::Process;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};

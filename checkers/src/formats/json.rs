@@ -1,18 +1,14 @@
 //! Reads Jepsen-style histories written as JSON or JSON lines.
 
-#[cfg(feature = "jsonl")]
-pub(crate) mod line;
-pub(crate) mod text;
-
 use std::borrow::Cow;
 use std::io::BufRead;
 
 use super::FormatError;
 use super::operation::{Keyed, Syntax, SyntaxOf, read_stream};
-use super::source::Parse;
 use crate::encoding::ValueWriter;
 use crate::history::History;
-use text::{Cursor, Dialect};
+use crate::syntax::json::{Cursor, Dialect};
+use crate::syntax::{Parse, bytes};
 
 /// Selects the JSON parser for [`read_stream`].
 struct Json;
@@ -50,12 +46,14 @@ impl<'a> SyntaxOf<'a> for JsonLines {
 pub(super) fn read_lines(mut input: impl BufRead) -> Result<History, FormatError> {
     use std::io::Read;
 
+    use crate::jsonl::fast_path;
+
     let mut head = Vec::new();
-    let read = input.by_ref().take(line::LAYOUT_BYTES).read_to_end(&mut head);
+    let read = input.by_ref().take(fast_path::LAYOUT_BYTES).read_to_end(&mut head);
     read.map_err(|source| FormatError::Io { line: 1, source })?;
     let head = head.strip_prefix(super::charset::BYTE_ORDER_MARK).unwrap_or(&head);
     let start = head.trim_ascii_start();
-    if matches!(start, [] | [b'{' | b'[', ..]) && !line::has_recorder_layout(start) {
+    if matches!(start, [] | [b'{' | b'[', ..]) && !fast_path::has_recorder_layout(start) {
         return read_stream::<JsonLines>(head.chain(input), Keyed::No);
     }
     let mut history = crate::jsonl::read_edited(head.chain(input))?;
@@ -122,12 +120,5 @@ impl<'a> Syntax<'a> for JsonOperations<'a> {
 
     fn value(&mut self, writer: &mut ValueWriter<'_>, depth: usize) -> Parse<()> {
         self.0.value(writer, depth)
-    }
-}
-
-pub(crate) fn bytes(text: Cow<'_, str>) -> Cow<'_, [u8]> {
-    match text {
-        Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
-        Cow::Owned(text) => Cow::Owned(text.into_bytes()),
     }
 }

@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
+use super::{Parse, Stop, encoded, syntax_error, too_large, unicode_escape, utf8};
 use crate::encoding::ValueWriter;
-use crate::formats::operation::encoded;
-use crate::formats::source::{Parse, Stop, shortened, syntax_error, too_large};
+use crate::text::shortened;
 
 /// The nesting limit, the same as serde_json's.
 pub(crate) const MAX_DEPTH: usize = 128;
@@ -394,40 +394,5 @@ fn written_as_integer(text: &str) -> bool {
         b"0" => text.len() == 1,
         [b'1'..=b'9', rest @ ..] => rest.iter().all(u8::is_ascii_digit),
         _ => false,
-    }
-}
-
-pub(crate) fn utf8(at: usize, bytes: &[u8]) -> Parse<&str> {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => Ok(text),
-        Err(error) => {
-            syntax_error(at + error.valid_up_to(), "this is not UTF-8 text; save the file as UTF-8")
-        }
-    }
-}
-
-/// Decodes the `\u` escape or surrogate pair at `at`. Returns the character and the bytes consumed.
-pub(crate) fn unicode_escape(bytes: &[u8], ended: bool, at: usize) -> Parse<(char, usize)> {
-    let digits = |at: usize| -> Parse<Option<u32>> {
-        let Some(digits) = bytes.get(at + 2..at + 6) else {
-            return if ended { Ok(None) } else { Err(Stop::More) };
-        };
-        let digits =
-            std::str::from_utf8(digits).ok().filter(|digits| digits.bytes().all(|b| b.is_ascii_hexdigit()));
-        Ok(digits.and_then(|digits| u32::from_str_radix(digits, 16).ok()))
-    };
-    let Some(first) = digits(at)? else { return syntax_error(at, "expected four digits after \\u") };
-    if let Some(character) = char::from_u32(first) {
-        return Ok((character, 6));
-    }
-    if bytes.len() < at + 12 && !ended {
-        return Err(Stop::More);
-    }
-    let second = if bytes.get(at + 6..at + 8) == Some(b"\\u") { digits(at + 6)? } else { None };
-    let pair = second
-        .and_then(|second| char::decode_utf16([first as u16, u16::try_from(second).ok()?]).next()?.ok());
-    match pair {
-        Some(character) if first < 0xdc00 => Ok((character, 12)),
-        _ => syntax_error(at, "unpaired surrogate: \\ud800 to \\udfff are only valid in pairs"),
     }
 }

@@ -3,9 +3,9 @@
 //! All other lines, including malformed ones, fall back to serde_json. Both paths must give the same
 //! result for a line.
 
-use super::text::{Cursor, Dialect};
 use crate::event::{EventType, Process};
 use crate::history::{EventHead, HistoryBuilder, NameId};
+use crate::syntax::json::{Cursor, Dialect};
 
 /// A small cache of names that avoids most hash table lookups.
 #[derive(Default)]
@@ -33,10 +33,10 @@ impl RecentNames {
 }
 
 /// The number of bytes that [`has_recorder_layout`] needs.
-pub(super) const LAYOUT_BYTES: u64 = 128;
+pub(crate) const LAYOUT_BYTES: u64 = 128;
 
 /// Returns whether `bytes` starts with the recorder's first fields, in its exact layout.
-pub(super) fn has_recorder_layout(bytes: &[u8]) -> bool {
+pub(crate) fn has_recorder_layout(bytes: &[u8]) -> bool {
     let mut line = Cursor::new(bytes, false, Dialect::Recorder);
     line.eat(b"{\"index\":")
         && line.short_integer().is_some()
