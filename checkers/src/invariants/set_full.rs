@@ -24,14 +24,11 @@
 //! Jepsen orders reads by invocation, so if the last two reads overlap and disagree, their invocation
 //! order decides whether an element is lost. Here it is stale, because the system may still have it.
 
-use std::collections::HashMap;
-
-use super::shape::validate_answer;
+use super::shape::{NONE, Numbering, validate_answer};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
 use crate::evidence::{Evidence, QuotedOperation, SetElementEvidence, time_between};
-use crate::hash::FastHash;
 use crate::history::{History, OpStatus, Operation};
 use crate::initial::{HINT, State};
 use crate::model::DecodeError;
@@ -48,8 +45,6 @@ const ALGORITHM: &str = "set-full";
 const MAX_REPORTED: usize = 16;
 /// The number of elements read between checks of the stop signal.
 const POLL_INTERVAL: usize = 1 << 20;
-/// No operation.
-const NONE: u32 = u32::MAX;
 
 /// The guarantee that a set provides. Each level includes the previous one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -162,42 +157,22 @@ impl Element {
 }
 
 /// All elements of a history, indexed by value.
-struct Elements {
+struct Elements<'h> {
     all: Vec<Element>,
-    by_value: HashMap<Box<[u8]>, u32, FastHash>,
-    /// A direct index for the integers in `0..direct`, which most workloads use. Faster than hashing.
-    by_number: Vec<u32>,
-    direct: i64,
+    numbering: Numbering<'h>,
 }
 
-impl Elements {
-    fn of(history: &History) -> Self {
-        // Keep the index proportional to the history, because there may be one per key.
-        let direct = (8 * history.len() as i64).min(1 << 22);
-        Elements { all: Vec::new(), by_value: HashMap::default(), by_number: Vec::new(), direct }
+impl<'h> Elements<'h> {
+    fn of(history: &'h History) -> Self {
+        Elements { all: Vec::new(), numbering: Numbering::of(history) }
     }
 
-    fn index(&mut self, value: ValueRef<'_>) -> usize {
-        let next = self.all.len() as u32;
-        let slot = match value.as_int() {
-            Some(n) if (0..self.direct).contains(&n) => {
-                let n = n as usize;
-                if n >= self.by_number.len() {
-                    self.by_number.resize((n + 1).next_power_of_two(), NONE);
-                }
-                &mut self.by_number[n]
-            }
-            _ => match self.by_value.get(value.as_bytes()) {
-                Some(&index) => return index as usize,
-                None => self.by_value.entry(value.as_bytes().into()).or_insert(NONE),
-            },
-        };
-        if *slot == NONE {
-            *slot = next;
+    fn index(&mut self, value: ValueRef<'h>) -> usize {
+        let index = self.numbering.number(value);
+        if index == self.all.len() {
             self.all.push(Element::new(value.to_value()));
-            return next as usize;
         }
-        *slot as usize
+        index
     }
 }
 
@@ -313,11 +288,11 @@ fn survey(history: &History, linearizable: bool, budget: &Budget<'_>) -> Result<
 }
 
 /// Records the elements of a read and returns how many are distinct.
-fn take_read(
+fn take_read<'h>(
     history: &History,
-    operation: &Operation<'_>,
+    operation: &Operation<'h>,
     number: u32,
-    elements: &mut Elements,
+    elements: &mut Elements<'h>,
 ) -> Result<u32, String> {
     let Some((ret, completion)) = operation.completion else { return Ok(0) };
     let Some(list) = completion.value.as_list() else {
@@ -353,7 +328,7 @@ fn take_read(
 ///
 /// The scan runs backwards and only tracks elements that all later reads contain, so its cost is linear
 /// in the size of the reads.
-fn find_last_absences(history: &History, reads: &[Read], elements: &mut Elements) {
+fn find_last_absences<'h>(history: &'h History, reads: &[Read], elements: &mut Elements<'h>) {
     let mut pending: Vec<u32> = (0..elements.all.len() as u32).collect();
     // Continue after the read indices that `take_read` used.
     for (read_index, read) in (reads.len() as u32..).zip(reads.iter().rev()) {

@@ -38,7 +38,7 @@ pub(super) const PROCESS: u8 = 64;
 pub(super) const REALTIME: u8 = 128;
 
 /// A directed graph, as needed to find strongly connected components.
-pub(super) trait Digraph {
+pub(crate) trait Digraph {
     /// Returns the number of vertices, which are numbered from 0.
     fn vertices(&self) -> usize;
     /// Returns the next successor of `vertex` and advances `cursor`, which starts at 0.

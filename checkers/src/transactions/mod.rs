@@ -20,7 +20,7 @@ mod columns;
 pub mod consistency;
 mod cycles;
 mod explain;
-mod graph;
+pub(crate) mod graph;
 mod guarantee;
 pub mod history;
 pub mod isolation;
@@ -30,7 +30,7 @@ pub mod list_append;
 mod numbering;
 mod orders;
 pub mod rw_register;
-mod scc;
+pub(crate) mod scc;
 mod search;
 
 pub use closed_predicate::ClosedPredicate;

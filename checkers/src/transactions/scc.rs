@@ -13,7 +13,7 @@ struct Frame {
 
 /// Calls `each` with the vertices of every component, in reverse topological order. Returns each
 /// vertex's component number, which never decreases along an edge.
-pub(super) fn components(graph: &impl Digraph, mut each: impl FnMut(&[u32])) -> Vec<u32> {
+pub(crate) fn components(graph: &impl Digraph, mut each: impl FnMut(&[u32])) -> Vec<u32> {
     let count = graph.vertices();
     // 0 for an unvisited vertex, the low link for an open one, and the component number for a finished
     // one. Component numbers are larger than all low links.

@@ -4,8 +4,7 @@
 //! three times: alone, with process order added, and with real-time order added. Real time is a chain of
 //! barrier nodes, one per completion, which needs three edges per operation instead of one per pair.
 //!
-//! An iterative form of Tarjan's algorithm (1972) finds the strongly connected components. Breadth-first
-//! search then finds a shortest cycle through one node of each.
+//! Breadth-first search finds a shortest cycle through one node of each strongly connected component.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -16,11 +15,25 @@ use crate::abbreviate::shorten;
 use crate::event::Process;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
+use crate::transactions::graph::Digraph;
+use crate::transactions::scc;
 
 /// A directed graph in compressed sparse row form.
 struct Graph {
     starts: Vec<u32>,
     targets: Vec<u32>,
+}
+
+impl Digraph for Graph {
+    fn vertices(&self) -> usize {
+        self.starts.len() - 1
+    }
+
+    fn next(&self, vertex: u32, cursor: &mut u32) -> Option<u32> {
+        let target = *self.from(vertex).get(*cursor as usize)?;
+        *cursor += 1;
+        Some(target)
+    }
 }
 
 impl Graph {
@@ -42,66 +55,20 @@ impl Graph {
         Graph { starts, targets }
     }
 
-    fn nodes(&self) -> usize {
-        self.starts.len() - 1
-    }
-
     fn from(&self, node: u32) -> &[u32] {
         &self.targets[self.starts[node as usize] as usize..self.starts[node as usize + 1] as usize]
     }
 
     /// Returns the component of each node, and the sorted members of each component with several nodes.
     fn components(&self) -> (Vec<u32>, Vec<Vec<u32>>) {
-        let nodes = self.nodes();
-        let mut component = vec![NONE; nodes];
         let mut large = Vec::new();
-        let (mut order, mut low) = (vec![NONE; nodes], vec![0_u32; nodes]);
-        let mut stack: Vec<u32> = Vec::new();
-        let mut path: Vec<(u32, u32)> = Vec::new();
-        let (mut next, mut count) = (0, 0);
-        for root in 0..nodes as u32 {
-            if order[root as usize] != NONE {
-                continue;
+        let component = scc::components(self, |members| {
+            if members.len() > 1 {
+                let mut members = members.to_vec();
+                members.sort_unstable();
+                large.push(members);
             }
-            path.push((root, 0));
-            while let Some((node, edge)) = path.last_mut() {
-                let (at, node) = (*node as usize, *node);
-                if *edge == 0 {
-                    (order[at], low[at]) = (next, next);
-                    next += 1;
-                    stack.push(node);
-                }
-                if let Some(target) = self.from(node).get(*edge as usize).copied() {
-                    *edge += 1;
-                    if order[target as usize] == NONE {
-                        path.push((target, 0));
-                    } else if component[target as usize] == NONE {
-                        low[at] = low[at].min(order[target as usize]);
-                    }
-                    continue;
-                }
-                path.pop();
-                if let Some((parent, _)) = path.last() {
-                    let parent = *parent as usize;
-                    low[parent] = low[parent].min(low[at]);
-                }
-                if low[at] == order[at] {
-                    let mut members = Vec::new();
-                    while let Some(member) = stack.pop() {
-                        component[member as usize] = count;
-                        members.push(member);
-                        if member == node {
-                            break;
-                        }
-                    }
-                    if members.len() > 1 {
-                        members.sort_unstable();
-                        large.push(members);
-                    }
-                    count += 1;
-                }
-            }
-        }
+        });
         large.sort_unstable();
         (component, large)
     }

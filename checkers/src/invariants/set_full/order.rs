@@ -28,10 +28,10 @@ pub(super) enum OrderViolation {
 }
 
 /// Returns the first violation in order of read size. An error is the reason for an `unknown` verdict.
-pub(super) fn find(
-    history: &History,
+pub(super) fn find<'h>(
+    history: &'h History,
     mut reads: Vec<Read>,
-    elements: &mut Elements,
+    elements: &mut Elements<'h>,
     budget: &Budget<'_>,
 ) -> Result<Option<OrderViolation>, String> {
     // A read with a duplicate is already a violation, and its size differs from its length.
@@ -77,7 +77,7 @@ pub(super) fn find(
 }
 
 /// Returns an element that is in the read at `one` but not in the read at `other`.
-fn only_in(history: &History, one: u32, other: u32, elements: &mut Elements) -> Option<usize> {
+fn only_in<'h>(history: &'h History, one: u32, other: u32, elements: &mut Elements<'h>) -> Option<usize> {
     let mut has = vec![false; elements.all.len()];
     for value in list(history, other) {
         has[elements.index(value)] = true;
