@@ -1,8 +1,16 @@
 //! Former names in the formats, invariants and registry.
 
 pub(crate) mod formats {
+    use crate::formats::Format;
     #[deprecated(note = "use `charset`")]
     pub use crate::formats::charset as encoding;
+
+    impl Format {
+        /// The length is part of the type, so this cannot include later formats.
+        #[doc(hidden)]
+        #[deprecated(note = "use `Format::all()`")]
+        pub const ALL: [Format; 11] = *Format::all().first_chunk().expect("formats are never removed");
+    }
 }
 
 pub(crate) mod invariants {

@@ -61,6 +61,12 @@ pub(super) fn read_lines(mut input: impl BufRead) -> Result<History, FormatError
     Ok(history)
 }
 
+/// Reads JSON lines with the general JSON reader, which skips the recorder's stricter checks.
+#[cfg(not(feature = "jsonl"))]
+pub(super) fn read_lines(input: impl BufRead) -> Result<History, FormatError> {
+    read(input)
+}
+
 struct JsonOperations<'a>(Cursor<'a>);
 
 impl<'a> Syntax<'a> for JsonOperations<'a> {

@@ -1,18 +1,6 @@
 //! Reads the history formats of other tools into a [`History`], and writes EDN for them.
 //!
-//! | [`Format`] | name | written by | module |
-//! |---|---|---|---|
-//! | `Jsonl` | `jsonl` | Stormglass | [`crate::jsonl`] |
-//! | `Edn` | `edn` | Jepsen, Knossos, Elle | [`edn`] |
-//! | `Json` | `json` | users of elle-cli | [`json`] |
-//! | `JepsenLog` | `jepsen-log` | Jepsen's loggers; the etcd logs of Porcupine | [`jepsen_log`] |
-//! | `Kv` | `porcupine-kv` | Porcupine's key-value tests | [`kv`] |
-//! | `Histgen` | `histgen` | the benchmark generator | [`histgen`] |
-//! | `Awdit` | `awdit` | AWDIT's `test` format | [`awdit`] |
-//! | `Plume` | `plume` | Plume, PolySI, AWDIT | [`plume`] |
-//! | `DbcopJson` | `dbcop-json` | dbcop | [`dbcop`] |
-//! | `DbcopText` | `dbcop-text` | dbcop | [`dbcop`] |
-//! | `Csv` | `csv` | spreadsheets and scripts | [`csv`] |
+//! [`Format`] lists the formats, and each reader's module describes its syntax.
 //!
 //! [`detect`] identifies a format from the first bytes of a file. Each reader streams from a [`BufRead`]
 //! and limits an event to [`MAX_EVENT_BYTES`]. Errors give the line, the column and the cause. Readers
@@ -59,66 +47,60 @@ pub use source::MAX_EVENT_BYTES;
 #[doc(hidden)]
 pub use crate::compat::formats_and_invariants::formats::*;
 
-/// A history file format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum Format {
-    /// Stormglass's `history.jsonl`.
-    Jsonl,
-    /// Jepsen's EDN.
-    Edn,
-    /// Jepsen's operations written as JSON.
-    Json,
-    /// Jepsen's log.
-    JepsenLog,
-    /// Porcupine's key-value histories.
-    Kv,
-    /// The output of the benchmark generator.
-    Histgen,
-    /// AWDIT's text.
-    Awdit,
-    /// Plume's text.
-    Plume,
-    /// dbcop's JSON.
-    DbcopJson,
-    /// dbcop's text.
-    DbcopText,
-    /// Comma-separated values.
-    Csv,
+/// Defines [`Format`] and [`read`] from rows of `Variant: name, reader, file extensions, summary;`.
+macro_rules! formats {
+    ($($variant:ident: $name:literal, $read:path, $extensions:expr, $summary:literal;)*) => {
+        /// A history file format.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+        #[non_exhaustive]
+        pub enum Format {
+            $(#[doc = concat!("`", $name, "`: ", $summary, ".")] $variant,)*
+        }
+
+        impl Format {
+            /// Returns all supported formats.
+            pub const fn all() -> &'static [Format] {
+                &[$(Format::$variant),*]
+            }
+
+            /// Returns the name that selects this format, such as `edn`.
+            pub const fn name(self) -> &'static str {
+                match self { $(Format::$variant => $name,)* }
+            }
+
+            pub(crate) const fn summary(self) -> &'static str {
+                match self { $(Format::$variant => $summary,)* }
+            }
+
+            fn extensions(self) -> &'static [&'static str] {
+                match self { $(Format::$variant => &$extensions,)* }
+            }
+        }
+
+        /// Reads a history in the given format.
+        ///
+        /// # Errors
+        /// Fails if the input is unreadable, is not in that format, or holds an ill-formed history.
+        pub fn read(format: Format, input: impl BufRead) -> Result<History, FormatError> {
+            match format { $(Format::$variant => $read(input),)* }
+        }
+    };
 }
 
-impl Format {
-    /// All supported formats.
-    pub const ALL: [Format; 11] = [
-        Format::Jsonl,
-        Format::Edn,
-        Format::Json,
-        Format::JepsenLog,
-        Format::Kv,
-        Format::Histgen,
-        Format::Awdit,
-        Format::Plume,
-        Format::DbcopJson,
-        Format::DbcopText,
-        Format::Csv,
-    ];
-
-    /// Returns the name that selects this format, such as `edn`.
-    pub fn name(self) -> &'static str {
-        match self {
-            Format::Jsonl => "jsonl",
-            Format::Edn => "edn",
-            Format::Json => "json",
-            Format::JepsenLog => "jepsen-log",
-            Format::Kv => "porcupine-kv",
-            Format::Histgen => "histgen",
-            Format::Awdit => "awdit",
-            Format::Plume => "plume",
-            Format::DbcopJson => "dbcop-json",
-            Format::DbcopText => "dbcop-text",
-            Format::Csv => "csv",
-        }
-    }
+// Add new formats at the end, so that the existing variants keep their discriminants.
+formats! {
+    Jsonl: "jsonl", json::read_lines, ["jsonl", "ndjson"], "Stormglass's history.jsonl, one event per line";
+    Edn: "edn", edn::read, ["edn"], "the EDN of Jepsen, Knossos and Elle";
+    Json: "json", json::read, ["json"], "Jepsen's operations as JSON, as used by elle-cli";
+    JepsenLog: "jepsen-log", jepsen_log::read, ["log"],
+        "Jepsen's log lines, including Porcupine's etcd logs";
+    Kv: "porcupine-kv", kv::read, [], "Porcupine's key-value test histories";
+    Histgen: "histgen", histgen::read, [], "register histories from the benchmark generator";
+    Awdit: "awdit", awdit::read, [], "AWDIT's test format";
+    Plume: "plume", plume::read, [], "the text format of Plume and PolySI, also read by AWDIT";
+    DbcopJson: "dbcop-json", dbcop::read_json, [], "dbcop's JSON format";
+    DbcopText: "dbcop-text", dbcop::read_text, ["hist"], "dbcop's text format";
+    Csv: "csv", csv::read, ["csv", "tsv"], "comma-separated values with a header row";
 }
 
 impl fmt::Display for Format {
@@ -138,8 +120,9 @@ impl FromStr for Format {
     type Err = NoSuchFormat;
 
     fn from_str(name: &str) -> Result<Self, NoSuchFormat> {
-        Format::ALL
-            .into_iter()
+        Format::all()
+            .iter()
+            .copied()
             .find(|format| format.name() == name)
             .ok_or_else(|| NoSuchFormat { name: name.into() })
     }
@@ -259,40 +242,8 @@ fn contains(bytes: &[u8], text: &[u8]) -> bool {
 }
 
 fn by_name(file_name: &str) -> Option<Format> {
-    let (_, extension) = file_name.rsplit_once('.')?;
-    match extension.to_ascii_lowercase().as_str() {
-        "jsonl" | "ndjson" => Some(Format::Jsonl),
-        "edn" => Some(Format::Edn),
-        "json" => Some(Format::Json),
-        "log" => Some(Format::JepsenLog),
-        "hist" => Some(Format::DbcopText),
-        "csv" | "tsv" => Some(Format::Csv),
-        _ => None,
-    }
-}
-
-/// Reads a history in the given format.
-///
-/// # Errors
-/// Fails if the input is unreadable, is not in that format, or holds an ill-formed history.
-pub fn read(format: Format, input: impl BufRead) -> Result<History, FormatError> {
-    match format {
-        #[cfg(feature = "jsonl")]
-        Format::Jsonl => json::read_lines(input),
-        // The general JSON reader also accepts JSON lines, but skips the recorder's stricter checks.
-        #[cfg(not(feature = "jsonl"))]
-        Format::Jsonl => json::read(input),
-        Format::Edn => edn::read(input),
-        Format::Json => json::read(input),
-        Format::JepsenLog => jepsen_log::read(input),
-        Format::Kv => kv::read(input),
-        Format::Histgen => histgen::read(input),
-        Format::Awdit => awdit::read(input),
-        Format::Plume => plume::read(input),
-        Format::DbcopJson => dbcop::read_json(input),
-        Format::DbcopText => dbcop::read_text(input),
-        Format::Csv => csv::read(input),
-    }
+    let extension = file_name.rsplit_once('.')?.1.to_ascii_lowercase();
+    Format::all().iter().copied().find(|format| format.extensions().contains(&extension.as_str()))
 }
 
 /// An error from reading a history file.
@@ -386,7 +337,7 @@ impl From<jsonl::ReadError> for FormatError {
 
 impl fmt::Display for NoSuchFormat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let known = Format::ALL.map(Format::name).join(", ");
+        let known = Format::all().iter().map(|format| format.name()).collect::<Vec<_>>().join(", ");
         write!(f, "unknown format `{}`; expected one of {known}", self.name)
     }
 }
@@ -442,7 +393,7 @@ mod tests {
 
     #[test]
     fn format_names_round_trip() {
-        for format in Format::ALL {
+        for &format in Format::all() {
             assert_eq!(format.name().parse(), Ok(format));
         }
         let error = "xml".parse::<Format>().unwrap_err().to_string();

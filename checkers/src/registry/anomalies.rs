@@ -1,6 +1,6 @@
 //! The names of anomalies, with summaries for non-specialists.
 
-use super::Listed;
+use super::entry::Listed;
 use crate::transactions::consistency::Anomaly;
 
 const fn listed(name: &'static str, summary: &'static str) -> Listed {

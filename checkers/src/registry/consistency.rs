@@ -1,6 +1,6 @@
 //! Consistency models and isolation levels by name.
 
-use super::Listed;
+use super::entry::Listed;
 
 /// The consistency models for operations on objects. The first is the default.
 pub const OBJECT_CONSISTENCY: &[Listed] = &[

@@ -178,7 +178,10 @@ fn cases(ordinary: u32, nightly: u32) -> ProptestConfig {
 }
 
 #[test]
-fn seeds_are_valid_histories() {
+fn every_format_has_a_valid_seed() {
+    for format in Format::all() {
+        assert!(SEEDS.iter().any(|(seeded, _)| seeded == format), "{format} has no seed");
+    }
     for (format, text) in SEEDS {
         let history =
             formats::read(*format, text.as_bytes()).unwrap_or_else(|error| panic!("{format}: {error}"));
@@ -201,8 +204,8 @@ proptest! {
     }
 
     #[test]
-    fn random_bytes_are_read_or_rejected(bytes in prop::collection::vec(any::<u8>(), 0..200), format in 0..Format::ALL.len()) {
-        read(Format::ALL[format], &bytes);
+    fn random_bytes_are_read_or_rejected(bytes in prop::collection::vec(any::<u8>(), 0..200), format in 0..Format::all().len()) {
+        read(Format::all()[format], &bytes);
     }
 }
 

@@ -1,42 +1,15 @@
 //! Malformed histories: no checker panics, and none reports `valid` without a successful operation.
 
 use checkers::history::{HistoryBuilder, Rules};
-use checkers::registry::checker_by_name;
+use checkers::registry::{CHECKERS, checker_by_name};
 use checkers::{Budget, Event, EventType, History, Process, Value, Verdict};
 
 use super::{rounds, script};
 use crate::simulate::Random;
 use crate::text::lines;
 
-/// The checkers under test.
-const CHECKERS: &[&str] = &[
-    "set",
-    "set-full",
-    "set-full-per-element",
-    "set-full-linearizable",
-    "queue",
-    "total-queue",
-    "counter",
-    "unique-ids",
-    "bank",
-    "long-fork",
-    "causal",
-    "causal-reverse",
-    "comments",
-    "adya-g2",
-    "monotonic",
-    "sequential-writes",
-    "kafka",
-    "lock-safety",
-    "lock-progress",
-    "leader-election",
-    "convergence",
-    "durability",
-    "atomic-commit",
-    "watch",
-    "staleness",
-    "stats",
-];
+/// Transaction checkers have their own random histories.
+const TESTED_ELSEWHERE: &[&str] = &["list-append", "rw-register", "closed-predicate"];
 
 const FUNCTIONS: &[&str] = &[
     "read",
@@ -158,8 +131,12 @@ fn history(random: &mut Random, functions: &[&str], rules: Rules) -> Option<Hist
 #[test]
 fn no_history_makes_a_checker_panic() {
     let mut random = Random(77);
-    let names: Vec<String> =
-        CHECKERS.iter().flat_map(|name| [(*name).to_owned(), format!("per-key-{name}")]).collect();
+    let names: Vec<String> = CHECKERS
+        .iter()
+        .map(|listed| listed.name)
+        .filter(|name| checker_by_name(name).is_some() && !TESTED_ELSEWHERE.contains(name))
+        .flat_map(|name| [name.to_owned(), format!("per-key-{name}")])
+        .collect();
     for round in 0..rounds() / 10 {
         for name in &names {
             let checker = checker_by_name(name).expect(name);
