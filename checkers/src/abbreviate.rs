@@ -1,6 +1,7 @@
 //! Short forms of encoded values for messages.
 
 use crate::encoding::{ValueRef, View};
+use crate::text::truncated;
 
 /// Formats a value for a message, truncating it if it is long.
 pub(crate) fn shorten(value: &ValueRef<'_>) -> String {
@@ -14,9 +15,5 @@ pub(crate) fn shorten(value: &ValueRef<'_>) -> String {
             _ => "a long value".to_owned(),
         };
     }
-    let text = value.to_string();
-    if text.chars().count() <= MAX_CHARS {
-        return text;
-    }
-    text.chars().take(MAX_CHARS).chain("…".chars()).collect()
+    truncated(&value.to_string(), MAX_CHARS)
 }

@@ -69,7 +69,7 @@ impl UniqueIds {
             let before = first[number];
             findings.add("duplicated", &[before, operation.call], || {
                 format!(
-                    "the id {} was issued twice, to the operations invoked at events {} and {}",
+                    "the id {} was issued twice, to the operations invoked at event {} and at event {}",
                     shorten(&completion.value),
                     history.origin(before),
                     history.origin(operation.call)
