@@ -29,7 +29,7 @@ impl Memory {
             Outcome::Ok(Value::Map([entry("lease_ms", lease as i64)].into_iter().chain(token).collect()))
         };
         let rejected = |reason: &str| Outcome::Fail(Value::from(reason));
-        let Some(process) = call.process.number() else { return rejected("nobody") };
+        let Some(process) = call.process.number() else { return rejected("not a client") };
         self.holder = self.holder.filter(|(_, until)| !self.expires || call.time < *until);
         let owns = self.holder.is_some_and(|(holder, _)| holder == process || !self.checks_owner);
         let until = call.time + LEASE_MS * NS_PER_MS;
@@ -145,7 +145,7 @@ fn applies_valid_settings_and_rejects_others() {
     for (setting, value) in lock.settings().iter().zip(["false", "0", "7"]) {
         assert_eq!(lock.set(setting.name, value), Ok(()));
         let rejected = lock.set(setting.name, "often").unwrap_err();
-        assert!(rejected.contains("often") && rejected.contains("write"), "{rejected}");
+        assert!(rejected.contains("often") && rejected.contains("expected"), "{rejected}");
     }
     let expected = LockOptions { fencing: false, stall_one_in: 0, crash_one_in: 7, ..LockOptions::default() };
     assert_eq!(lock.options, expected);
