@@ -12,6 +12,8 @@ want() {
 }
 want cc gcc libc6-dev
 want shellcheck shellcheck
+want git git
+want npm nodejs npm
 /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
 # The report is tested in a real browser.
 want chromium chromium fonts-dejavu-core
@@ -19,7 +21,7 @@ want chromium chromium fonts-dejavu-core
 want redis-server redis-server
 /usr/bin/python3 -c 'import redis' 2>/dev/null || missing+=(python3-redis)
 want etcd etcd-server
-[ -e /usr/lib/postgresql/15/bin/postgres ] || missing+=(postgresql-15)
+compgen -G "/usr/lib/postgresql/*/bin/postgres" >/dev/null || missing+=(postgresql)
 want java default-jre-headless
 [ -e /usr/share/java/zookeeper.jar ] || missing+=(libzookeeper-java)
 # Hosts and containers for nodes that are not here.
@@ -27,9 +29,11 @@ want sshd openssh-server
 want ssh-keygen openssh-client
 want dockerd docker.io
 want iptables iptables
+want nft nftables
+want ip iproute2
 
 if ! command -v cargo >/dev/null; then
-    echo "setup: no cargo; install Rust from your distribution or with rustup, then run this again" >&2
+    echo "setup: cargo is missing; install Rust 1.95 or later with rustup, then run this again" >&2
     exit 1
 fi
 if [ ${#missing[@]} -gt 0 ]; then

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from syntax import Json, Printer, tagged
 
 # Rustdoc gives the defining module of a foreign item, which is often private. These are public.
-PUBLIC_MODULES = {"atomic", "errno", "fd", "mpsc", "oneshot", "signal", "sys", "unistd", "watch"}
+PUBLIC_MODULES = {"atomic", "de", "errno", "fd", "mpsc", "oneshot", "signal", "sys", "unistd", "watch"}
 
 
 class Crate:
@@ -39,6 +39,7 @@ class Crate:
         defined = self.doc["paths"].get(str(number), {"path": ["private", "Type"]})["path"]
         crate, *modules, name = defined
         crate = {"core": "std", "alloc": "std", "serde_core": "serde", "clap_builder": "clap"}.get(crate, crate)
+        modules = ["task"] if name == "JoinError" else modules
         kept = 1 if crate in ("std", "tokio") else 0
         modules = modules[:kept] + [module for module in modules[kept:] if module in PUBLIC_MODULES]
         return self.public.get("::".join(defined), "::".join([crate, *modules, name]))
@@ -90,7 +91,7 @@ class Crate:
     def members(self, block: Json) -> Iterator[str]:
         owner = self.print.type(block["for"])
         if block["trait"]:
-            trait = self.print.path(block["trait"]).replace("'de", "'static")
+            trait = re.sub(r"'de\b|(?<=&) ", "'static", self.print.path(block["trait"]))
             is_marker = re.search("Freeze|Unpin|UnwindSafe|Structural", trait)
             if not (block["blanket_impl"] or block["is_negative"] or is_marker):
                 names, where = self.print.generics(block["generics"])
@@ -121,7 +122,8 @@ class Crate:
                     provided.append(method)
                 else:
                     required += method
-        head = f"#[derive(Clone, Debug)] struct Outer<T>(T); impl<Inner: {path}> {path} for Outer<Inner>"
+        head = "#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)] struct Outer<T>(T);"
+        head += f" impl<Inner: {path}> {path} for Outer<Inner>"
         yield from (f"{head} {{ {method}{required} }}" for method in provided)
 
 
