@@ -1,7 +1,7 @@
 # GitHub Actions. Copy it to .github/workflows/stormglass.yml.
 #
-# Every push runs the smoke suite; every night four machines share the long one, and a fifth joins what came of it. The
-# summary is on the page of the run. Violations are never tried again, failures of the harness are, once.
+# Every push runs the smoke suite. Every night, four machines share the nightly suite and a fifth merges their results.
+# The summary appears on the workflow's page. A harness failure is retried once; a violation is never retried.
 name: stormglass
 
 on:
@@ -17,21 +17,21 @@ jobs:
   smoke:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    # Debian, whose packages the suites are written for, and all that a sandbox needs.
+    # The suites use Debian's packages, and the sandbox needs a privileged container.
     container:
       image: rust:1.95-bookworm
       options: --privileged
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: ci/setup.sh
       - run: cargo build --release --locked
       - run: target/release/stormglass suite ci/suites/smoke.toml --jobs 2 --retry-harness 1
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: smoke
-          # Small where all is as expected: runs are kept only where it is not.
+          # Usually small: only runs with an unexpected result are kept.
           path: runs/suite-smoke
           retention-days: 14
 
@@ -41,9 +41,9 @@ jobs:
     container: rust:1.95-bookworm
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: cargo build --release --locked
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: program
           path: target/release/stormglass
@@ -60,13 +60,13 @@ jobs:
       matrix:
         shard: [1, 2, 3, 4]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: ci/setup.sh
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: program
       - run: chmod +x stormglass && ./stormglass suite ci/suites/nightly.toml --shard ${{ matrix.shard }}/4 --jobs 2 --retry-harness 1 --budget 80m
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: night-${{ matrix.shard }}
@@ -77,10 +77,10 @@ jobs:
     needs: [build, night]
     runs-on: ubuntu-24.04
     steps:
-      # A folder for each: program/, night-1/, night-2/ and so on.
-      - uses: actions/download-artifact@v4
+      # One directory per artifact: program/, night-1/, night-2/ and so on.
+      - uses: actions/download-artifact@v8
       - run: chmod +x program/stormglass && program/stormglass merge night-* --out night
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: night

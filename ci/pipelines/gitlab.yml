@@ -1,7 +1,7 @@
 # GitLab CI. Include it, or copy it to .gitlab-ci.yml.
 #
-# Tests are listed on the page of a merge request, by their JUnit file. The sandbox needs namespaces: a privileged runner,
-# or one whose containers may make user namespaces (see docs/ci.md).
+# Merge requests show the cases from the JUnit file. The sandbox needs namespaces: a privileged runner,
+# or one whose containers may create user namespaces (see docs/ci.md).
 stages: [test, merge]
 
 .stormglass:

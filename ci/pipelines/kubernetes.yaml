@@ -1,13 +1,13 @@
-# A suite on a Kubernetes cluster (1.31 or later): four shards, each in a pod of its own that starts whole clusters inside
-# itself, and a pod that joins what came of them and shows it. Nothing of it touches the cluster's own network.
+# Runs a suite on Kubernetes 1.31 or later: one pod for each of four shards, and one that merges and serves the results.
+# Each pod starts its test clusters inside itself, so faults do not affect the Kubernetes network.
 #
-# The image is that of ci/pipelines/Containerfile, under a name that the cluster can pull; the volume must be one that
-# several pods may write to.
+# Build the image from ci/pipelines/Containerfile and push it to a registry that the cluster can reach. The volume must
+# be writable by several pods.
 #
 #   kubectl apply -f ci/pipelines/kubernetes.yaml
 #   kubectl logs --follow pod/stormglass-results        # waits for the shards, and prints the table
 #   kubectl port-forward pod/stormglass-results 7878    # every run, at http://localhost:7878
-#   kubectl delete -f ci/pipelines/kubernetes.yaml      # with all results
+#   kubectl delete -f ci/pipelines/kubernetes.yaml      # also deletes the results
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -26,7 +26,7 @@ spec:
   completionMode: Indexed
   completions: 4
   parallelism: 4
-  # A shard that came to its end has done its work, whatever it found; one whose pod was taken away goes on where it was.
+  # A finished shard succeeds whatever its verdicts are. An evicted pod resumes its shard.
   backoffLimitPerIndex: 2
   maxFailedIndexes: 4
   podFailurePolicy:
@@ -83,7 +83,7 @@ spec:
       command: ["sh", "-c"]
       args:
         - |
-          # Two hours and a half; a shard that has nothing to show then is named as missing.
+          # Waits up to 2.5 hours, then reports unfinished shards as missing.
           for minute in $(seq 150); do
             [ "$(ls /results/shard-*/suite-nightly/results.json 2>/dev/null | wc -l)" -eq 4 ] && break
             sleep 60

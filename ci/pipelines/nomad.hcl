@@ -2,7 +2,7 @@
 #
 #   nomad job run ci/pipelines/nomad.hcl
 #
-# Results are in the host volume `stormglass`, which the clients must offer and share; afterwards, anywhere it is mounted:
+# Results go to the host volume `stormglass`, which all Nomad clients must share. Merge them wherever it is mounted:
 #
 #   stormglass merge shard-*/suite-nightly --out night
 job "stormglass" {
@@ -12,7 +12,7 @@ job "stormglass" {
   group "shard" {
     count = 4
 
-    # A shard that found something has done its work.
+    # A shard that found a violation must not be run again.
     restart {
       attempts = 0
       mode     = "fail"

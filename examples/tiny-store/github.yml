@@ -12,11 +12,11 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: curl --fail --silent --show-error --location --output stormglass.bin "${{ vars.STORMGLASS_URL }}" && chmod +x stormglass.bin
       # Ubuntu lets only programs that are named make user namespaces; root needs none.
       - run: sudo --preserve-env=GITHUB_STEP_SUMMARY ./stormglass.bin suite stormglass/promises.toml --jobs 2 --retry-harness 1
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: stormglass
