@@ -38,7 +38,7 @@ function whereAndWhen(data) {
   const element = data.evidence.length && "element" in data.evidence[0];
   const during = found.faults.length ? found.faults.join(", ") : data.coverage.faults.length && found.time !== null ? "none" : null;
   return facts([["Anomaly", found.anomaly], ["When", when], [element ? "Element" : "Key", found.key === null ? null : oneLine(found.key)],
-    ["Expected", found.expected], ["Extent", found.extent], [since ? "Faults in that interval" : "Active faults", during], ["Checker", found.checker]]);
+    ["Expected", found.expected], ["Extent", found.extent], [since ? "Faults in that interval" : "Active or recent faults", during], ["Checker", found.checker]]);
 }
 
 function verdictSection(data) {
