@@ -49,6 +49,11 @@ impl<'b> BudgetMeter<'b> {
         BudgetMeter { exhausted_at: budget.max_steps, poll_at: 0, ..meter }
     }
 
+    /// Creates a meter for a linear scan, which can be cancelled but has no step limit.
+    pub(crate) fn for_scan(budget: &Budget<'b>) -> Self {
+        Self::new(budget, u64::MAX, 1, 1 << 18)
+    }
+
     /// Counts `units` of work. Fails if the steps have run out or the check was cancelled.
     #[inline]
     pub(crate) fn spend(&mut self, units: u64) -> Result<(), StopReason> {
@@ -142,6 +147,7 @@ mod tests {
         for (mut meter, interval) in [
             (BudgetMeter::for_sequential(&budget, u64::MAX), 1 << 22),
             (BudgetMeter::for_cycle_search(&budget), 1 << 16),
+            (BudgetMeter::for_scan(&Budget { max_steps: 0, ..budget }), 1 << 18),
             (isolation, 1 << 20),
         ] {
             assert_eq!(meter.spend(interval - 1), Ok(()));

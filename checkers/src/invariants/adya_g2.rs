@@ -6,12 +6,13 @@
 //! finds no row for the key. If two inserts of a key are acknowledged, neither saw the other.
 
 use super::findings::{Findings, valid_unless};
-use super::shape::{NONE, Numbering, Pace, Undecided, or_unknown, shape_error, validate_operations};
+use super::shape::{NONE, Numbering, Undecided, or_unknown, shape_error, validate_operations};
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
 use crate::history::{History, OpStatus};
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -49,12 +50,12 @@ impl Checker for AdyaG2 {
 impl AdyaG2 {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let mut numbering = Numbering::of(history);
         let mut keys: Vec<Key> = Vec::new();
         let mut findings = Findings::new(history);
         for operation in history.operations().filter(|operation| operation.invocation.f == "insert") {
-            pace.did(1)?;
+            meter.scanned(1)?;
             let Some((key, _)) = operation.invocation.value.as_pair() else {
                 return Err(shape_error(history, operation.call, "the value [key, [a, b]]").into());
             };

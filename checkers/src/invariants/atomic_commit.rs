@@ -22,13 +22,14 @@
 use std::collections::HashMap;
 
 use super::findings::{Findings, valid_unless};
-use super::shape::{Numbering, Pace, Undecided, field, or_unknown, shape_error, validate_operations, word};
+use super::shape::{Numbering, Undecided, field, or_unknown, shape_error, validate_operations, word};
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -74,14 +75,14 @@ impl Checker for AtomicCommit {
 impl AtomicCommit {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let mut numbering = Numbering::of(history);
         let mut txns: Vec<Txn> = Vec::new();
         // The first decision that each participant reported for each transaction.
         let mut first: HashMap<(usize, String), (bool, usize), FastHash> = HashMap::default();
         let mut findings = Findings::new(history);
         for operation in history.operations() {
-            pace.did(1)?;
+            meter.scanned(1)?;
             let call = operation.call;
             let status = operation.status();
             let node = operation.completion.and_then(|(_, event)| event.node).or(operation.invocation.node);
@@ -125,7 +126,7 @@ impl AtomicCommit {
                     let all: Vec<ValueRef<'_>> =
                         several.map_or_else(|| vec![answer.value], Iterator::collect);
                     for value in all {
-                        pace.did(1)?;
+                        meter.scanned(1)?;
                         let id = field(value, "txn").or_else(|| field(invoked, "txn")).ok_or_else(bad)?;
                         let number = numbering.number(id);
                         txns.resize(numbering.len(), Txn::default());

@@ -25,13 +25,14 @@
 use std::collections::HashMap;
 
 use super::findings::{Findings, valid_unless};
-use super::shape::{Key, Pace, Undecided, entries, field, or_unknown, shape_error, validate_operations};
+use super::shape::{Key, Undecided, entries, field, or_unknown, shape_error, validate_operations};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::{ValueRef, ValueWriter};
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
 use crate::initial::{State, is_setup};
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::value::Value;
 use crate::verdict::CheckResult;
@@ -127,7 +128,7 @@ fn take_read(history: &History, call: usize, ret: usize) -> Result<Read<'_>, Dec
 impl Bank {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         validate_operations(self, history, "a bank", FUNCTIONS)?;
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let mut reads = Vec::new();
         // Transfers that may have taken effect, in invocation order.
         let mut transfers = Vec::new();
@@ -136,7 +137,7 @@ impl Bank {
             match (operation.invocation.f.as_str(), operation.status(), operation.ret()) {
                 ("read", OpStatus::Ok, Some(ret)) => {
                     let read = take_read(history, operation.call, ret)?;
-                    pace.did(read.balances.len() + 1)?;
+                    meter.scanned(read.balances.len() + 1)?;
                     // The balances are decoded again later. Keeping them would take more memory than the
                     // history.
                     let complete = read.balances.iter().all(|(_, balance)| balance.is_some());
@@ -208,7 +209,7 @@ impl Bank {
                     moved(to, i128::from(*amount));
                 }
             }
-            pace.did(read.balances.len())?;
+            meter.scanned(read.balances.len())?;
             self.check_read(history, read, &accounts, total, &mut findings);
         }
         let result = findings.conclude(ALGORITHM, || {

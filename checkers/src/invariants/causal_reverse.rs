@@ -22,7 +22,7 @@ use std::collections::HashSet;
 
 use super::findings::{Findings, valid_unless};
 use super::shape::{
-    NONE, Numbering, Pace, Undecided, elements, or_unknown, require_invocations, validate_operations,
+    NONE, Numbering, Undecided, elements, or_unknown, require_invocations, validate_operations,
 };
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
@@ -31,6 +31,7 @@ use crate::encoding::ValueRef;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
 use crate::initial::State;
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -91,7 +92,7 @@ impl CausalReverse {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         require_invocations(history)?;
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let mut numbering = Numbering::of(history);
         let mut writes: Vec<Write> = Vec::new();
         let none = Write { call: NONE, failed: NONE, ret: NONE, rank: NONE, last_read: NONE };
@@ -129,7 +130,7 @@ impl CausalReverse {
             let read_index = reads as u32;
             reads += 1;
             let list = elements(history, ret)?;
-            pace.did(list.len() + 1)?;
+            meter.scanned(list.len() + 1)?;
             let mut seen = Vec::with_capacity(list.len());
             for value in list {
                 let Some(number) = numbering.find(value) else {

@@ -18,12 +18,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::findings::{Findings, valid_unless};
-use super::shape::{Pace, Undecided, field, or_unknown, require_invocations, validate_answer};
+use super::shape::{Undecided, field, or_unknown, require_invocations, validate_answer};
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
 use crate::history::{History, OpStatus};
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -59,14 +60,14 @@ impl Checker for Convergence {
 impl Convergence {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         require_invocations(history)?;
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let has_final =
             self.finals_only || history.operations().any(|operation| operation.invocation.f == "final-read");
         let mut quiet_from = 0;
         let mut updates = 0_usize;
         let mut unanswered = 0_usize;
         for operation in history.operations() {
-            pace.did(1)?;
+            meter.scanned(1)?;
             if matches!(operation.invocation.f.as_str(), "read" | "final-read")
                 || operation.status() == OpStatus::Fail
             {
@@ -116,7 +117,7 @@ impl Convergence {
         if let Some((first, (first_call, first_value))) = reads.next() {
             let expected = content(*first_value);
             for (node, (call, value)) in reads {
-                pace.did(value.as_bytes().len() / 8)?;
+                meter.scanned(value.as_bytes().len() / 8)?;
                 if content(*value) == expected {
                     continue;
                 }

@@ -14,7 +14,7 @@
 use std::collections::HashMap;
 
 use super::findings::{Findings, valid_unless};
-use super::shape::{Pace, Undecided, or_unknown, require_invocations, shape_error, validate_operations};
+use super::shape::{Undecided, or_unknown, require_invocations, shape_error, validate_operations};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -22,6 +22,7 @@ use crate::event::EventType;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
 use crate::initial::State;
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -85,7 +86,7 @@ impl CounterBounds {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         require_invocations(history)?;
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let read = history.f_number("read");
         let mut certain = Sums::default();
         let mut possible = Sums::default();
@@ -100,7 +101,7 @@ impl CounterBounds {
             if event.process.is_nemesis() {
                 continue;
             }
-            pace.did(1)?;
+            meter.scanned(1)?;
             let partner = history.partner(position);
             let status = |at: Option<usize>| match at.map(|at| history.event(at).event_type) {
                 Some(EventType::Ok) => OpStatus::Ok,

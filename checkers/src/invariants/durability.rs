@@ -13,13 +13,14 @@
 //! and one whose writes all failed is an **aborted-read**.
 
 use super::findings::{Findings, valid_unless};
-use super::shape::{Numbering, Pace, Undecided, or_unknown, require_invocations, validate_operations};
+use super::shape::{Numbering, Undecided, or_unknown, require_invocations, validate_operations};
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
 use crate::history::{History, OpStatus};
 use crate::initial::{HINT, State};
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -62,7 +63,7 @@ impl Durability {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         require_invocations(history)?;
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let has_final = history.operations().any(|operation| operation.invocation.f == "final-read");
         let mut quiet_from = 0;
         for operation in history.operations().filter(|operation| operation.invocation.f == "write") {
@@ -92,7 +93,7 @@ impl Durability {
         let mut barrier: Option<(usize, usize)> = None;
         let mut acknowledged = 0_usize;
         for operation in history.operations().filter(|operation| operation.invocation.f == "write") {
-            pace.did(1)?;
+            meter.scanned(1)?;
             let (call, value) = (operation.call, operation.invocation.value);
             let number = numbering.number(value);
             written.resize(numbering.len(), Written::default());

@@ -15,9 +15,7 @@
 use std::collections::HashMap;
 
 use super::findings::{Findings, valid_unless};
-use super::shape::{
-    Pace, Undecided, field, or_unknown, require_invocations, shape_error, validate_operations,
-};
+use super::shape::{Undecided, field, or_unknown, require_invocations, shape_error, validate_operations};
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
@@ -25,6 +23,7 @@ use crate::encoding::ValueRef;
 use crate::event::EventType;
 use crate::hash::FastHash;
 use crate::history::History;
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -89,7 +88,7 @@ impl LeaderElection {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         require_invocations(history)?;
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let mut findings = Findings::new(history);
         let mut leaders: HashMap<i64, (ValueRef<'_>, usize), FastHash> = HashMap::default();
         let mut nodes: HashMap<Vec<u8>, Node, FastHash> = HashMap::default();
@@ -111,7 +110,7 @@ impl LeaderElection {
             let several = event.value.as_list();
             let views: Vec<ValueRef<'_>> = several.map_or_else(|| vec![event.value], Iterator::collect);
             for value in views {
-                pace.did(1)?;
+                meter.scanned(1)?;
                 let view = view(value, asked).ok_or_else(bad)?;
                 let (term, shown) = (view.term, history.origin(position));
                 if let Some(leader) = view.leader {

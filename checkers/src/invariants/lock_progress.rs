@@ -18,12 +18,13 @@
 
 use super::findings::{Findings, valid_unless};
 use super::lock_safety::{FUNCTIONS, lease_ns, ms};
-use super::shape::{Pace, Undecided, field, or_unknown, require_invocations, validate_operations};
+use super::shape::{Undecided, field, or_unknown, require_invocations, validate_operations};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
 use crate::event::{EventRef, EventType, Process};
 use crate::history::History;
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -79,7 +80,7 @@ impl LockProgress {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         require_invocations(history)?;
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let [acquire, renew] = ["acquire", "renew"].map(|f| history.f_number(f));
         let mut grants = 0_usize;
         let mut last: Option<Grant> = None;
@@ -88,7 +89,7 @@ impl LockProgress {
         let mut longest = 0;
         let mut rejected: Option<(usize, usize)> = None;
         for (position, event) in history.events().enumerate() {
-            pace.did(1)?;
+            meter.scanned(1)?;
             let f = Some(event.f_number);
             // A lock that renews itself does so until its holder is killed.
             if event.event_type == EventType::Info

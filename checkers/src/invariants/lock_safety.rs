@@ -38,9 +38,7 @@ mod holds;
 use std::collections::HashMap;
 
 use super::findings::{Findings, valid_unless};
-use super::shape::{
-    Pace, Undecided, field, or_unknown, require_invocations, shape_error, validate_operations,
-};
+use super::shape::{Undecided, field, or_unknown, require_invocations, shape_error, validate_operations};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::{ValueRef, View};
@@ -48,6 +46,7 @@ use crate::event::EventType;
 use crate::hash::FastHash;
 use crate::history::History;
 use crate::initial::State;
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 use holds::Holds;
@@ -123,7 +122,7 @@ impl LockSafety {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         require_invocations(history)?;
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let mut findings = Findings::new(history);
         let mut losses = Findings::new(history);
         let [acquire, renew, release, write, crash] =
@@ -140,7 +139,7 @@ impl LockSafety {
             if event.process.is_nemesis() {
                 continue;
             }
-            pace.did(1)?;
+            meter.scanned(1)?;
             let f = Some(event.f_number);
             if event.event_type == EventType::Invoke {
                 if f == release {

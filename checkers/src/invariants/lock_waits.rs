@@ -16,7 +16,7 @@ use std::collections::HashMap;
 use super::findings::{Findings, valid_unless};
 use super::lock_progress::is_held;
 use super::lock_safety::FUNCTIONS;
-use super::shape::{Pace, Undecided, or_unknown, require_invocations, shape_error, validate_operations};
+use super::shape::{Undecided, or_unknown, require_invocations, shape_error, validate_operations};
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
@@ -24,6 +24,7 @@ use crate::encoding::ValueRef;
 use crate::event::{EventType, Process};
 use crate::hash::FastHash;
 use crate::history::History;
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -101,12 +102,12 @@ impl LockWaits {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         require_invocations(history)?;
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let mut findings = Findings::new(history);
         let mut table = Table::default();
         let mut most_at_once = 0;
         for (position, event) in history.events().enumerate() {
-            pace.did(1)?;
+            meter.scanned(1)?;
             if event.process.is_nemesis() || event.is_invoke() {
                 continue;
             }

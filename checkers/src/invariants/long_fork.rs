@@ -21,7 +21,7 @@
 use std::collections::HashMap;
 
 use super::findings::{Findings, valid_unless};
-use super::shape::{NONE, Numbering, Pace, Undecided, decode_error, or_unknown, validate_answer, word};
+use super::shape::{NONE, Numbering, Undecided, decode_error, or_unknown, validate_answer, word};
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
@@ -29,6 +29,7 @@ use crate::encoding::ValueRef;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus, Operation};
 use crate::initial::{HINT, State};
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -116,7 +117,7 @@ struct Read {
 
 impl LongFork {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let mut numbering = Numbering::of(history);
         let mut keys: Vec<Key<'_>> = Vec::new();
         let none = Key { write: None, writes: 0, failed: None, seen: None, ambiguous: false };
@@ -131,7 +132,7 @@ impl LongFork {
             validate_answer(self, history, &operation)?;
             match txn {
                 Txn::Write(key, value) => {
-                    pace.did(1)?;
+                    meter.scanned(1)?;
                     let number = numbering.number(key);
                     keys.resize(numbering.len(), none);
                     let key = &mut keys[number];
@@ -143,7 +144,7 @@ impl LongFork {
                     }
                 }
                 Txn::Read(txn) if status == OpStatus::Ok => {
-                    pace.did(txn.len())?;
+                    meter.scanned(txn.len())?;
                     reads.push((operation.call, txn));
                 }
                 Txn::Read(_) => {}
@@ -212,7 +213,7 @@ impl LongFork {
                 continue;
             }
             compared += usize::from(group.len() > 1 && group_keys.len() > 1);
-            pace.did(group.len())?;
+            meter.scanned(group.len())?;
             group.sort_by_key(|read| read.sees.len());
             for pair in group.windows(2) {
                 let [less, more] = pair else { continue };

@@ -22,7 +22,7 @@ use std::collections::HashMap;
 
 use super::findings::{Findings, valid_unless};
 use super::shape::{
-    NONE, Numbering, Pace, Undecided, elements, field, or_unknown, require_invocations, shape_error,
+    NONE, Numbering, Undecided, elements, field, or_unknown, require_invocations, shape_error,
     validate_operations,
 };
 use crate::abbreviate::shorten;
@@ -32,6 +32,7 @@ use crate::encoding::ValueRef;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
 use crate::initial::State;
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -123,7 +124,7 @@ impl Monotonic {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         require_invocations(history)?;
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let mut numbering = Numbering::of(history);
         let mut rows: Vec<Added> = Vec::new();
         let none = Added { call: NONE, answered: NONE, failed: NONE, attempt: NONE, last_read: NONE };
@@ -131,7 +132,7 @@ impl Monotonic {
         let mut first_unknown_add = usize::MAX;
         let mut reads = Vec::new();
         for operation in history.operations() {
-            pace.did(1)?;
+            meter.scanned(1)?;
             let status = operation.status();
             if operation.invocation.f == "read" {
                 if let (OpStatus::Ok, Some(ret)) = (status, operation.ret()) {
@@ -181,7 +182,7 @@ impl Monotonic {
             let mut before: Option<Row<'_>> = None;
             let mut of_process: HashMap<&[u8], Row<'_>, FastHash> = HashMap::default();
             for item in elements(history, *ret)? {
-                pace.did(1)?;
+                meter.scanned(1)?;
                 length += 1;
                 let bad =
                     || shape_error(history, *ret, "rows, each an integer or a map with an integer `val`");

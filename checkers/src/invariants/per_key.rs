@@ -4,7 +4,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::answers::without_key;
-use super::shape::{Numbering, Pace, Undecided, decode_error, or_unknown};
+use super::shape::{Numbering, Undecided, decode_error, or_unknown};
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker, check_guarded};
@@ -12,6 +12,7 @@ use crate::encoding::ValueRef;
 use crate::event::EventRef;
 use crate::history::{EventHead, History, HistoryBuilder, OpStatus, Rules};
 use crate::initial::State;
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::value::Value;
 use crate::verdict::{CheckResult, Verdict};
@@ -55,11 +56,11 @@ struct Split<'h> {
 }
 
 fn split<'h>(history: &'h History, budget: &Budget<'_>) -> Result<Split<'h>, Undecided> {
-    let mut pace = Pace::new(budget);
+    let mut meter = BudgetMeter::for_scan(budget);
     let mut keys = Numbering::of(history);
     let mut owners: Vec<(u32, u32)> = Vec::new();
     for operation in history.operations() {
-        pace.did(1)?;
+        meter.scanned(1)?;
         let Some((key, _)) = operation.invocation.value.as_pair() else {
             if operation.status() == OpStatus::Fail {
                 continue;

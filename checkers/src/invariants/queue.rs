@@ -21,7 +21,7 @@
 
 use super::findings::{Findings, MAX_REPORTED, valid_unless};
 use super::shape::{
-    NONE, Numbering, Pace, Undecided, elements, or_unknown, require_invocations, validate_operations,
+    NONE, Numbering, Undecided, elements, or_unknown, require_invocations, validate_operations,
 };
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
@@ -29,6 +29,7 @@ use crate::checker::{Budget, Checker};
 use crate::encoding::{Items, ValueRef};
 use crate::history::{History, OpStatus};
 use crate::initial::{HINT, State};
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -146,7 +147,7 @@ fn survey<'h>(
     // The number of enqueues invoked so far for each element, as dequeues complete.
     let mut begun: Vec<u32> = vec![0; survey.all.len()];
     let mut position = 0;
-    let mut pace = Pace::new(budget);
+    let mut meter = BudgetMeter::for_scan(budget);
     let enqueue = history.f_number("enqueue");
     for (ret, call, drain) in outs {
         while position < ret {
@@ -169,7 +170,7 @@ fn survey<'h>(
         } else {
             vec![value]
         };
-        pace.did(values.len() + 1)?;
+        meter.scanned(values.len() + 1)?;
         for value in values {
             survey.dequeued += 1;
             let number = survey.numbering.number(value);

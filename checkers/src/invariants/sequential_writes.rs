@@ -6,12 +6,13 @@
 //! **out-of-order**.
 
 use super::findings::{Findings, valid_unless};
-use super::shape::{Pace, Undecided, or_unknown, shape_error, validate_operations};
+use super::shape::{Undecided, or_unknown, shape_error, validate_operations};
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
 use crate::history::{History, OpStatus};
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -42,7 +43,7 @@ impl Checker for SequentialWrites {
 impl SequentialWrites {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let mut findings = Findings::new(history);
         let (mut none, mut some, mut all) = (0_usize, 0_usize, 0_usize);
         for operation in history.operations().filter(|operation| operation.invocation.f == "read") {
@@ -53,7 +54,7 @@ impl SequentialWrites {
                 .and_then(|(_, event)| event.value.as_pair())
                 .and_then(|(key, rows)| Some((key, rows.as_list()?)))
                 .ok_or_else(bad)?;
-            pace.did(rows.len() + 1)?;
+            meter.scanned(rows.len() + 1)?;
             let count = rows.len();
             let found = rows.clone().filter(|row| !row.is_nil()).count();
             match found {

@@ -15,7 +15,7 @@
 
 use super::findings::{Findings, valid_unless};
 use super::shape::{
-    NONE, Numbering, Pace, Undecided, elements, or_unknown, require_invocations, validate_operations,
+    NONE, Numbering, Undecided, elements, or_unknown, require_invocations, validate_operations,
 };
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
@@ -23,6 +23,7 @@ use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
 use crate::history::{History, OpStatus};
 use crate::initial::{HINT, State};
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -78,7 +79,7 @@ impl FinalSet {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         require_invocations(history)?;
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let mut numbering = Numbering::of(history);
         let mut all: Vec<Element> = Vec::new();
         let none = Element {
@@ -92,7 +93,7 @@ impl FinalSet {
         };
         let mut reads = Vec::new();
         for operation in history.operations() {
-            pace.did(1)?;
+            meter.scanned(1)?;
             let call = operation.call as u32;
             if operation.invocation.f == "read" {
                 if let (OpStatus::Ok, Some(ret)) = (operation.status(), operation.ret()) {
@@ -124,7 +125,7 @@ impl FinalSet {
         let at = |position: u32| history.origin(position as usize);
         for (read_index, (call, ret)) in reads.iter().enumerate() {
             for value in elements(history, *ret)? {
-                pace.did(1)?;
+                meter.scanned(1)?;
                 let number = numbering.number(value);
                 all.resize(numbering.len(), none.clone());
                 let element = &mut all[number];

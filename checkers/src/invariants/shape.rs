@@ -3,11 +3,12 @@
 use std::collections::HashMap;
 
 use crate::abbreviate::shorten;
-use crate::checker::{Budget, Checker};
+use crate::checker::Checker;
 use crate::encoding::{Items, ValueRef};
 use crate::event::EventType;
 use crate::hash::FastHash;
 use crate::history::{History, Operation};
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -114,32 +115,12 @@ pub(super) fn require_invocations(history: &History) -> Result<(), Undecided> {
     Ok(())
 }
 
-/// Polls the budget's stop signal at intervals.
-pub(super) struct Pace<'b> {
-    budget: &'b Budget<'b>,
-    done: usize,
-    asked: usize,
-}
-
-impl<'b> Pace<'b> {
-    /// The amount of work between two polls.
-    const STRIDE: usize = 1 << 18;
-
-    pub(super) fn new(budget: &'b Budget<'b>) -> Self {
-        Pace { budget, done: 0, asked: 0 }
-    }
-
-    /// Records `work` units, and fails if the check must stop.
-    pub(super) fn did(&mut self, work: usize) -> Result<(), Undecided> {
-        self.done += work;
-        if self.done - self.asked < Self::STRIDE {
-            return Ok(());
-        }
-        self.asked = self.done;
-        match self.budget.stop.and_then(|stop| stop()) {
-            Some(reason) => Err(Undecided::Stopped(format!("{reason} after {} values", self.done))),
-            None => Ok(()),
-        }
+impl BudgetMeter<'_> {
+    /// Counts scanned values. If the check was cancelled, the error says how far it got.
+    #[inline]
+    pub(super) fn scanned(&mut self, values: usize) -> Result<(), Undecided> {
+        self.spend(values as u64)
+            .map_err(|reason| Undecided::Stopped(format!("{reason} after {} values", self.steps())))
     }
 }
 

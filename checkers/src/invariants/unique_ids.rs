@@ -4,13 +4,14 @@
 //! that is returned twice is **duplicated**.
 
 use super::findings::{Findings, valid_unless};
-use super::shape::{Numbering, Pace, Undecided, or_unknown, shape_error, validate_operations};
+use super::shape::{Numbering, Undecided, or_unknown, shape_error, validate_operations};
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
 use crate::history::{History, OpStatus};
 use crate::initial::State;
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -45,14 +46,14 @@ impl Checker for UniqueIds {
 impl UniqueIds {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let mut numbering = Numbering::of(history);
         // The first operation that received each id.
         let mut first: Vec<usize> = Vec::new();
         let mut findings = Findings::new(history);
         let (mut attempted, mut acknowledged) = (0_usize, 0_usize);
         for operation in history.operations() {
-            pace.did(1)?;
+            meter.scanned(1)?;
             attempted += 1;
             let (OpStatus::Ok, Some((ret, completion))) = (operation.status(), operation.completion) else {
                 continue;

@@ -28,9 +28,7 @@ use std::collections::HashMap;
 
 use super::answers::revision;
 use super::findings::{Findings, valid_unless};
-use super::shape::{
-    Pace, Undecided, field, or_unknown, require_invocations, shape_error, validate_operations,
-};
+use super::shape::{Undecided, field, or_unknown, require_invocations, shape_error, validate_operations};
 use crate::abbreviate::shorten;
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
@@ -38,6 +36,7 @@ use crate::encoding::ValueRef;
 use crate::event::Process;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus};
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::verdict::CheckResult;
 
@@ -140,7 +139,7 @@ impl WatchDelivery {
     fn try_check(&self, history: &History, budget: &Budget<'_>) -> Result<CheckResult, Undecided> {
         self.understands(history)?;
         require_invocations(history)?;
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let mut findings = Findings::new(history);
         let mut answers = Vec::new();
         let mut known = Known { revisions: Vec::new(), by_revision: HashMap::default() };
@@ -167,7 +166,7 @@ impl WatchDelivery {
                 }
                 ("watch", Some((at, _))) if status == OpStatus::Ok => {
                     let answer = answer(history, operation.call, at)?;
-                    pace.did(answer.events.len() + 1)?;
+                    meter.scanned(answer.events.len() + 1)?;
                     answers.push((at, answer));
                 }
                 _ => {}
@@ -194,7 +193,7 @@ impl WatchDelivery {
         let mut seen: HashMap<Process, (i64, usize), FastHash> = HashMap::default();
         answers.sort_by_key(|(at, _)| *at);
         for (_, answer) in &answers {
-            pace.did(answer.events.len() + 1)?;
+            meter.scanned(answer.events.len() + 1)?;
             let before = seen.get(&answer.process).copied();
             let start = answer.from.or(before.map(|(last, _)| last.saturating_add(1)));
             self.check_answer(history, answer, start, before, &known, &failed, &mut findings);

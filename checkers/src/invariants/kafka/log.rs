@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 use super::super::findings::{Findings, MAX_REPORTED};
-use super::super::shape::{Key, NONE, Pace, Undecided, entries, shape_error, word};
+use super::super::shape::{Key, NONE, Undecided, entries, shape_error, word};
 use crate::abbreviate::shorten;
 use crate::checker::Budget;
 use crate::encoding::{ValueRef, ValueWriter};
@@ -12,6 +12,7 @@ use crate::event::Process;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus, Operation};
 use crate::invariants::answers;
+use crate::meter::BudgetMeter;
 use crate::model::DecodeError;
 use crate::value::Value;
 
@@ -65,7 +66,7 @@ pub(super) struct Message<'h> {
 
 impl<'h> Operations<'h> {
     pub(super) fn read(history: &'h History, budget: &Budget<'_>) -> Result<Self, Undecided> {
-        let mut pace = Pace::new(budget);
+        let mut meter = BudgetMeter::for_scan(budget);
         let mut all = Operations {
             all: Vec::new(),
             sends: Vec::new(),
@@ -82,7 +83,7 @@ impl<'h> Operations<'h> {
                 "assign" | "subscribe" => all.assignment(history, &operation)?,
                 _ => {}
             }
-            pace.did(1 + all.polls.len() - before)?;
+            meter.scanned(1 + all.polls.len() - before)?;
         }
         Ok(all)
     }
