@@ -9,6 +9,8 @@ use crate::initial::State;
 use crate::model::{DecodeError, Footprint};
 use crate::verdict::CheckResult;
 
+pub use crate::budget::Budget;
+
 /// Decides from a history alone whether a system kept one guarantee.
 pub trait Checker: Send + Sync {
     /// Returns the name under which results are stored, such as `linearizable` or `set-full`.
@@ -82,26 +84,4 @@ pub fn check_guarded(checker: &dyn Checker, history: &History, budget: &Budget<'
             .unwrap_or_else(|| "no message".to_owned());
         CheckResult::unknown("none", format!("the checker `{}` itself failed: {message}", checker.name()))
     })
-}
-
-/// Resource limits for a check. The library has no clock; use [`Budget::stop`] for a time limit.
-#[derive(Clone, Copy)]
-pub struct Budget<'a> {
-    /// The maximum number of search steps across all keys. Explaining a violation may take as many
-    /// again.
-    pub max_steps: u64,
-    /// The maximum size of the search caches in bytes, across all keys.
-    pub max_bytes: usize,
-    /// The maximum number of threads, at least 1.
-    pub threads: usize,
-    /// Polled every few thousand steps. Return a reason, such as `time limit of 60 s`, to cancel the
-    /// check.
-    pub stop: Option<&'a (dyn Fn() -> Option<String> + Sync)>,
-}
-
-impl Default for Budget<'_> {
-    /// One thread, one billion steps, 2 GiB and no cancellation.
-    fn default() -> Self {
-        Budget { max_steps: 1_000_000_000, max_bytes: 2 << 30, threads: 1, stop: None }
-    }
 }

@@ -38,6 +38,7 @@
 mod abbreviate;
 pub mod answers;
 pub mod availability;
+mod budget;
 pub mod checker;
 mod compat;
 pub mod encoding;
@@ -56,6 +57,7 @@ pub mod model;
 pub mod models;
 pub mod registry;
 pub mod sequential;
+pub mod special;
 pub mod staleness;
 pub mod stats;
 mod syntax;

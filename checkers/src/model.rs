@@ -12,12 +12,11 @@ use std::fmt::{self, Debug};
 use std::hash::Hash;
 use std::sync::Arc;
 
-use crate::checker::Budget;
+use crate::budget::Budget;
 use crate::encoding::ValueRef;
 use crate::event::Process;
 use crate::history::{History, OpStatus, Operation};
-use crate::linearizability::special::SpecialResult;
-use crate::models::FailedCas;
+use crate::special::SpecialResult;
 use crate::value::Value;
 
 pub use footprint::{Footprint, Item};
@@ -219,6 +218,17 @@ pub struct RegisterFamily {
     pub keyed: bool,
     /// The meaning of a failed `cas`, or `None` if `cas` is unsupported.
     pub cas: Option<FailedCas>,
+}
+
+/// The meaning of a cas that completed with `fail`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FailedCas {
+    /// The cas did not take effect, for any reason. This is Jepsen's interpretation.
+    #[default]
+    SaysNothing,
+    /// The cas observed a value other than `from`. This is Porcupine's interpretation. Use it only if
+    /// clients report no other errors as `fail`.
+    SawOtherValue,
 }
 
 /// Facts about every complete execution that let the search prune. Any field may be empty.

@@ -9,7 +9,6 @@ use super::registers::{self, OneRegister, Registers};
 use super::rounds::{Searched, StopPoller, WhenHard, map, solve_all};
 use super::search::Limits;
 use super::solve::{Answer, SEARCH};
-use super::special::{SpecialResult, register};
 use crate::answers::Mismatch;
 use crate::checker::{Budget, Checker};
 use crate::encoding::ValueRef;
@@ -17,6 +16,7 @@ use crate::hash::FastHash;
 use crate::history::{History, OpStatus, Operation};
 use crate::initial::State;
 use crate::model::{Call, Calls, DecodeError, Decoded, Footprint, Model, Recorded, footprint};
+use crate::special::{SpecialResult, register};
 use crate::value::Value;
 use crate::verdict::CheckResult;
 

@@ -5,10 +5,10 @@ use std::borrow::Cow;
 use super::explain::Refutation;
 use super::report::{report, report_contradiction};
 use super::solve::Answer;
-use super::special::Contradiction;
 use crate::evidence::Evidence;
 use crate::history::History;
 use crate::model::Model;
+use crate::special::Contradiction;
 use crate::value::Value;
 use crate::verdict::CheckResult;
 

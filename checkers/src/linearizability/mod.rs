@@ -62,7 +62,6 @@ mod rounds;
 mod search;
 mod shrink;
 pub(crate) mod solve;
-pub mod special;
 mod sweep;
 mod symptom_text;
 mod symptoms;

@@ -9,14 +9,13 @@ use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
 use super::rounds::map;
-use super::special::register::{Action, INITIAL, RegisterOp};
-use super::special::{NEVER, Span};
 use crate::encoding::ValueRef;
 use crate::event::EventType;
 use crate::hash::FastHash;
 use crate::history::{Brief, History};
-use crate::model::RegisterFamily;
-use crate::models::FailedCas;
+use crate::model::{FailedCas, RegisterFamily};
+use crate::special::register::{Action, INITIAL, RegisterOp};
+use crate::special::{NEVER, Span};
 use crate::value::Value;
 
 /// With fewer events per thread, starting threads costs more than it saves.

@@ -1,10 +1,10 @@
 //! Turns refutations into evidence that quotes the history.
 
 use super::explain::Refutation;
-use super::special::Contradiction;
 use crate::evidence::{Finding, LinearizabilityEvidence, QuotedOperation};
 use crate::history::{History, OpStatus};
 use crate::model::{Call, Model};
+use crate::special::Contradiction;
 use crate::value::Value;
 
 /// Only the last this many operations of a window are quoted.

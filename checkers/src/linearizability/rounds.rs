@@ -12,9 +12,10 @@ use std::sync::{Mutex, PoisonError};
 use super::problem::Problem;
 use super::search::{Limits, Stop};
 use super::solve::{Answer, Solved, not_started, solve};
-use super::special::{Contradiction, SpecialResult, from_models};
-use crate::checker::Budget;
+use crate::budget::Budget;
 use crate::model::{Calls, Model};
+use crate::models::specialized;
+use crate::special::{Contradiction, SpecialResult};
 
 /// With fewer calls, starting threads costs more than it saves.
 const PARALLEL_THRESHOLD: usize = 2_000;
@@ -45,7 +46,7 @@ fn unwritten_in<M: Model>(
     match answer {
         Answer::Linearizable => None,
         Answer::NotLinearizable(refutation) if refutation.located => None,
-        _ => from_models::unwritten_value(&problem.calls[problem.model.unwritten(&problem.calls)?]),
+        _ => specialized::unwritten_value(&problem.calls[problem.model.unwritten(&problem.calls)?]),
     }
 }
 

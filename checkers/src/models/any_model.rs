@@ -9,13 +9,13 @@ use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use crate::checker::Budget;
+use crate::budget::Budget;
 use crate::history::History;
-use crate::linearizability::special::SpecialResult;
 use crate::model::{
     Call, Calls, DeadStates, DecodeError, Decoded, Effect, Footprint, Model, Recorded, RegisterFamily,
     SearchHints,
 };
+use crate::special::SpecialResult;
 
 /// A type-erased [`Model`].
 #[derive(Clone)]

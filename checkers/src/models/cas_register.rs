@@ -1,7 +1,9 @@
 //! A register with compare-and-set.
 
 use crate::history::OpStatus;
-use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded, RegisterFamily, StateDependence};
+use crate::model::{
+    Call, DecodeError, Decoded, FailedCas, Footprint, Model, Recorded, RegisterFamily, StateDependence,
+};
 use crate::models::footprints;
 use crate::models::register::{self, RegisterInput, RegisterOutput};
 use crate::models::register_hints;
@@ -15,17 +17,6 @@ use crate::value::Value;
 pub struct CasRegister {
     /// How to interpret a cas that completed with `fail`.
     pub failed_cas: FailedCas,
-}
-
-/// The meaning of a cas that completed with `fail`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum FailedCas {
-    /// The cas did not take effect, for any reason. This is Jepsen's interpretation.
-    #[default]
-    SaysNothing,
-    /// The cas observed a value other than `from`. This is Porcupine's interpretation. Use it only if
-    /// clients report no other errors as `fail`.
-    SawOtherValue,
 }
 
 impl Model for CasRegister {

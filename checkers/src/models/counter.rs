@@ -1,10 +1,11 @@
 //! The counter model.
 
 use crate::history::{History, OpStatus};
-use crate::linearizability::special::{SpecialResult, from_models};
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::models::register::repeats_argument;
 use crate::models::shape::{self, decoded};
+use crate::models::specialized;
+use crate::special::SpecialResult;
 
 /// A counter that starts at 0.
 ///
@@ -121,7 +122,7 @@ impl Model for Counter {
         calls: &[Call<CounterInput, CounterOutput>],
         _history: &History,
     ) -> Option<(&'static str, SpecialResult)> {
-        from_models::counter(calls)
+        specialized::counter(calls)
     }
 
     fn describe(&self, input: &CounterInput, output: Option<&CounterOutput>) -> String {

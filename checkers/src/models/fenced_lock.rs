@@ -1,9 +1,10 @@
 //! The model of a lock with fencing tokens.
 
 use crate::history::{History, OpStatus};
-use crate::linearizability::special::{SpecialResult, from_models};
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::models::shape::{self, decoded};
+use crate::models::specialized;
+use crate::special::SpecialResult;
 
 /// A lock whose `acquire` returns strictly increasing integer tokens. `release` may pass its token as
 /// its value.
@@ -130,7 +131,7 @@ impl Model for FencedLock {
         calls: &[Call<FencedLockInput, FencedLockOutput>],
         history: &History,
     ) -> Option<(&'static str, SpecialResult)> {
-        from_models::fenced_lock(calls, history)
+        specialized::fenced_lock(calls, history)
     }
 
     fn describe(&self, input: &FencedLockInput, output: Option<&FencedLockOutput>) -> String {

@@ -4,12 +4,13 @@ use std::hash::{BuildHasher, Hash, Hasher};
 
 use crate::hash::FastHash;
 use crate::history::History;
-use crate::linearizability::special::{SpecialResult, from_models};
 use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::footprints;
 use crate::models::persistent_map::PersistentMap;
 use crate::models::queue::{self, QueueInput, QueueOutput};
 use crate::models::shape;
+use crate::models::specialized;
+use crate::special::SpecialResult;
 use crate::value::Value;
 
 /// An initially empty queue with `enqueue v` and `dequeue`. A dequeue returns the oldest element, or
@@ -123,7 +124,7 @@ impl Model for FifoQueue {
         calls: &[Call<QueueInput, QueueOutput>],
         _history: &History,
     ) -> Option<(&'static str, SpecialResult)> {
-        from_models::fifo_queue(calls)
+        specialized::fifo_queue(calls)
     }
 
     fn heap_bytes(&self, state: &Self::State) -> usize {

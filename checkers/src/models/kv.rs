@@ -5,13 +5,14 @@ mod pieces;
 
 use crate::encoding::ValueRef;
 use crate::history::{History, OpStatus};
-use crate::linearizability::special::{SpecialResult, from_models};
 use crate::model::{Call, DecodeError, Decoded, Effect, Footprint, Model, Recorded, SearchHints, footprint};
 use crate::models::PerKey;
 use crate::models::footprints;
 use crate::models::register::repeats_argument;
 use crate::models::shape::{self, decoded};
+use crate::models::specialized;
 use crate::models::text::Text;
+use crate::special::SpecialResult;
 use crate::value::Value;
 
 /// A key-value store whose operations have values `[key, value]`. Each key is checked independently; see
@@ -322,7 +323,7 @@ impl Model for KvEntry {
         calls: &[Call<KvInput, KvOutput>],
         _history: &History,
     ) -> Option<(&'static str, SpecialResult)> {
-        from_models::unwritten_value(order::unwritten_value(calls)?)
+        specialized::unwritten_value(order::unwritten_value(calls)?)
     }
 
     fn foresight(&self, calls: &[Call<KvInput, KvOutput>]) -> SearchHints<KvValue> {

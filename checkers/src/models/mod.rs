@@ -43,13 +43,15 @@ pub(crate) mod register_hints;
 mod semaphore;
 mod set;
 mod shape;
+pub(crate) mod specialized;
 mod stack;
 mod text;
 mod unordered_queue;
 mod versioned_kv;
 
+pub use crate::model::FailedCas;
 pub use any_model::{AnyModel, AnyNext, AnyValue};
-pub use cas_register::{CasRegister, FailedCas};
+pub use cas_register::CasRegister;
 pub use counter::{Counter, CounterInput, CounterOutput};
 pub use fenced_lock::{FencedLock, FencedLockInput, FencedLockOutput, FencedLockState};
 pub use fifo_queue::{FifoQueue, FifoState};

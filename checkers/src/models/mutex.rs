@@ -1,9 +1,10 @@
 //! A mutex: `acquire` and `release`.
 
 use crate::history::{History, OpStatus};
-use crate::linearizability::special::{SpecialResult, from_models};
 use crate::model::{Call, DecodeError, Decoded, Model, Recorded};
 use crate::models::shape;
+use crate::models::specialized;
+use crate::special::SpecialResult;
 
 /// A mutual-exclusion lock, initially free.
 ///
@@ -76,7 +77,7 @@ impl Model for Mutex {
         calls: &[Call<MutexInput, MutexDone>],
         history: &History,
     ) -> Option<(&'static str, SpecialResult)> {
-        from_models::mutex(calls, history)
+        specialized::mutex(calls, history)
     }
 
     fn describe(&self, input: &MutexInput, _: Option<&MutexDone>) -> String {

@@ -1,12 +1,12 @@
 //! Lifts a model to independent objects identified by keys.
 
-use crate::checker::Budget;
+use crate::budget::Budget;
 use crate::encoding::ValueRef;
 use crate::history::History;
-use crate::linearizability::special::SpecialResult;
 use crate::model::{
     Call, DecodeError, Decoded, Effect, Footprint, Model, Recorded, RegisterFamily, SearchHints,
 };
+use crate::special::SpecialResult;
 use crate::value::Value;
 
 /// A map from keys to objects of the model `M`; every value is `[key, value]`, as in Jepsen's

@@ -1,11 +1,12 @@
 //! The set model.
 
 use crate::history::{History, OpStatus};
-use crate::linearizability::special::{SpecialResult, from_models};
 use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::footprints;
 use crate::models::persistent_map::PersistentMap;
 use crate::models::shape::{self, decoded};
+use crate::models::specialized;
+use crate::special::SpecialResult;
 use crate::value::Value;
 
 /// An initially empty set.
@@ -128,7 +129,7 @@ impl Model for Set {
         calls: &[Call<SetInput, SetOutput>],
         _history: &History,
     ) -> Option<(&'static str, SpecialResult)> {
-        from_models::set(calls)
+        specialized::set(calls)
     }
 
     fn heap_bytes(&self, state: &Self::State) -> usize {

@@ -1,12 +1,13 @@
 //! The unordered queue model.
 
 use crate::history::History;
-use crate::linearizability::special::{SpecialResult, from_models};
 use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::footprints;
 use crate::models::multiset::{add_one, listed, remove_one};
 use crate::models::persistent_map::PersistentMap;
 use crate::models::queue::{self, QueueInput, QueueOutput};
+use crate::models::specialized;
+use crate::special::SpecialResult;
 use crate::value::Value;
 
 /// An initially empty queue with `enqueue v` and `dequeue`, like Knossos's `unordered-queue`. A dequeue
@@ -65,7 +66,7 @@ impl Model for UnorderedQueue {
         calls: &[Call<QueueInput, QueueOutput>],
         _history: &History,
     ) -> Option<(&'static str, SpecialResult)> {
-        from_models::unordered_queue(calls)
+        specialized::unordered_queue(calls)
     }
 
     fn heap_bytes(&self, state: &Self::State) -> usize {

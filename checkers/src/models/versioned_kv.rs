@@ -6,12 +6,12 @@ mod observed;
 mod replay;
 mod revision;
 
-use crate::checker::Budget;
+use crate::budget::Budget;
 use crate::history::History;
-use crate::linearizability::special::SpecialResult;
 use crate::model::{Call, DecodeError, Decoded, Footprint, Model, Recorded};
 use crate::models::persistent_map::PersistentMap;
 use crate::models::shape;
+use crate::special::SpecialResult;
 use crate::value::Value;
 use revision::Base;
 

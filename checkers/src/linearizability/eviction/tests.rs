@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::checker::Budget;
+use crate::budget::Budget;
 use crate::linearizability::{Answer, check_operations, fails_from};
 use crate::model::{Call, Calls, Model};
 use crate::models::{QueueInput, QueueOutput, Stack};

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::{Action, ActionResult, Relation, StoreCall, Target};
 use crate::hash::FastHash;
-use crate::linearizability::special::{Contradiction, Sentence};
+use crate::special::{Contradiction, Sentence};
 use crate::value::Value;
 
 /// The call that made a revision and the call whose result proves it, as indices.

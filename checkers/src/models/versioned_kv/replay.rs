@@ -16,11 +16,12 @@ use std::rc::Rc;
 use super::claims::{Claims, newest_shown};
 use super::observed::Observed;
 use super::{Action, ActionResult, Response, StoreCall, StoreState, Transaction, VersionedKv};
-use crate::checker::Budget;
+use crate::budget::Budget;
 use crate::hash::FastHash;
-use crate::linearizability::special::{Contradiction, SpecialResult, from_models};
 use crate::model::Model;
 use crate::models::persistent_map::PersistentMap;
+use crate::models::specialized;
+use crate::special::{Contradiction, SpecialResult};
 
 const ALGORITHM: &str = "order of revisions";
 /// The general search is fast on fewer calls, and its evidence lists the possible states.
@@ -39,7 +40,7 @@ pub(super) fn decide(calls: &[StoreCall], budget: &Budget<'_>) -> Option<(&'stat
         Err(contradiction) => return Some((ALGORITHM, SpecialResult::Invalid(contradiction))),
     };
     if let Some(at) = VersionedKv.unwritten(calls) {
-        return from_models::unwritten_value(&calls[at]);
+        return specialized::unwritten_value(&calls[at]);
     }
     let changes = (0..calls.len()).filter(|at| calls[*at].ret.is_some() && !only_reads(&calls[*at]));
     let unordered = changes.filter(|at| claims.revision_after(*at).is_none()).count();

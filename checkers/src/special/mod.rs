@@ -22,7 +22,6 @@ pub mod counter;
 pub mod fenced_lock;
 pub mod fetch_and_add;
 pub mod fifo_queue;
-pub(crate) mod from_models;
 pub mod grow_only_set;
 mod id_table;
 pub mod mutex;

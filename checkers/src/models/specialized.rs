@@ -4,23 +4,23 @@
 
 use std::collections::HashMap;
 
-use super::counter::Counter;
-use super::fenced_lock::FencedLockOp;
-use super::fetch_and_add::FetchAndAdd;
-use super::fifo_queue::{QueueAction, QueueOp};
-use super::grow_only_set::GrowOnlySet;
-use super::mutex::MutexOp;
-use super::set::{SetAction, SetOp};
-use super::{
-    Contradiction, NEVER, Sentence, Span, SpecialResult, bag, counter, fenced_lock, fetch_and_add,
-    fifo_queue, grow_only_set, mutex, set,
-};
 use crate::hash::FastHash;
 use crate::history::History;
 use crate::model::Call;
 use crate::models::{
     CounterInput, CounterOutput, FencedLockInput, FencedLockOutput, MutexDone, MutexInput, QueueInput,
     QueueOutput, SetInput, SetOutput,
+};
+use crate::special::counter::Counter;
+use crate::special::fenced_lock::FencedLockOp;
+use crate::special::fetch_and_add::FetchAndAdd;
+use crate::special::fifo_queue::{QueueAction, QueueOp};
+use crate::special::grow_only_set::GrowOnlySet;
+use crate::special::mutex::MutexOp;
+use crate::special::set::{SetAction, SetOp};
+use crate::special::{
+    Contradiction, NEVER, Sentence, Span, SpecialResult, check_bag, counter, fenced_lock, fetch_and_add,
+    fifo_queue, grow_only_set, mutex, set,
 };
 use crate::value::Value;
 
@@ -119,7 +119,7 @@ pub(crate) fn fifo_queue(calls: &[Call<QueueInput, QueueOutput>]) -> Named {
 }
 
 pub(crate) fn unordered_queue(calls: &[Call<QueueInput, QueueOutput>]) -> Named {
-    Some(("intervals of elements", bag::check(&queue_ops(calls)?)))
+    Some(("intervals of elements", check_bag(&queue_ops(calls)?)))
 }
 
 pub(crate) fn set(calls: &[Call<SetInput, SetOutput>]) -> Named {
