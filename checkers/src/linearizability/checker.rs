@@ -152,45 +152,15 @@ impl<M: Model> Checker for Linearizability<M> {
         }
         let family = self.model.register_family();
         match family.and_then(|family| registers::decode(history, family, budget.threads)) {
-            Some(registers) => self.check_registers(history, &registers, budget),
+            Some(registers) => {
+                check_registers(self.model.name(), self.general_only, history, &registers, budget)
+            }
             None => self.check_objects(history, budget),
         }
     }
 }
 
 impl<M: Model> Linearizability<M> {
-    fn when_hard(&self) -> WhenHard {
-        if self.general_only { WhenHard::KeepSearching } else { WhenHard::LookForUnwritten }
-    }
-
-    fn check_registers(&self, history: &History, all: &Registers<'_>, budget: &Budget<'_>) -> CheckResult {
-        let first = if self.general_only { SEARCH } else { ZONES };
-        if let Some(unknown) = nothing_to_check(first, all.answered, all.observed) {
-            return unknown;
-        }
-        let operations: usize = all.registers.iter().map(|register| register.operations).sum();
-        let threads = if operations < PARALLEL_THRESHOLD { 1 } else { budget.threads };
-        // After cancellation, the remaining objects go to the search, which reports the reason.
-        let poller = StopPoller::new(budget.stop);
-        let answers = map(threads, all.registers.len(), |at| {
-            let ops = all.registers[at].take();
-            let answer = match self.general_only || poller.before(ops.len()).is_some() {
-                true => SpecialResult::NotMine("specialized checkers are disabled"),
-                false => register::check(&ops),
-            };
-            let left = match &answer {
-                SpecialResult::NotMine(_) => InternedRegister::calls(&ops),
-                _ => Vec::new(),
-            };
-            FirstPass { special: answer, left }
-        });
-        let named =
-            all.registers.iter().map(|one: &OneRegister<'_>| (one.key.map(|k| k.to_value()), one.operations));
-        let model = InternedRegister { registers: all };
-        search_the_rest(&model, history, ZONES, named.collect(), answers, budget, self.when_hard())
-            .with("model", self.model.name())
-    }
-
     fn check_objects(&self, history: &History, budget: &Budget<'_>) -> CheckResult {
         let objects = match self.objects(history) {
             Ok(objects) => objects,
@@ -227,9 +197,48 @@ impl<M: Model> Linearizability<M> {
             name = if algorithm == SEARCH { name } else { algorithm };
             answers.push(FirstPass { special, left: object.calls });
         }
-        search_the_rest(&self.model, history, name, named, answers, budget, self.when_hard())
+        search_the_rest(&self.model, history, name, named, answers, budget, when_hard(self.general_only))
             .with("model", self.model.name())
     }
+}
+
+fn when_hard(general_only: bool) -> WhenHard {
+    if general_only { WhenHard::KeepSearching } else { WhenHard::LookForUnwritten }
+}
+
+/// Not generic, so that the register search is not compiled again in every crate that has a model.
+fn check_registers(
+    name: &str,
+    general_only: bool,
+    history: &History,
+    all: &Registers<'_>,
+    budget: &Budget<'_>,
+) -> CheckResult {
+    let first = if general_only { SEARCH } else { ZONES };
+    if let Some(unknown) = nothing_to_check(first, all.answered, all.observed) {
+        return unknown;
+    }
+    let operations: usize = all.registers.iter().map(|register| register.operations).sum();
+    let threads = if operations < PARALLEL_THRESHOLD { 1 } else { budget.threads };
+    // After cancellation, the remaining objects go to the search, which reports the reason.
+    let poller = StopPoller::new(budget.stop);
+    let answers = map(threads, all.registers.len(), |at| {
+        let ops = all.registers[at].take();
+        let answer = match general_only || poller.before(ops.len()).is_some() {
+            true => SpecialResult::NotMine("specialized checkers are disabled"),
+            false => register::check(&ops),
+        };
+        let left = match &answer {
+            SpecialResult::NotMine(_) => InternedRegister::calls(&ops),
+            _ => Vec::new(),
+        };
+        FirstPass { special: answer, left }
+    });
+    let named =
+        all.registers.iter().map(|one: &OneRegister<'_>| (one.key.map(|k| k.to_value()), one.operations));
+    let model = InternedRegister { registers: all };
+    search_the_rest(&model, history, ZONES, named.collect(), answers, budget, when_hard(general_only))
+        .with("model", name)
 }
 
 /// A specialized checker's result for one object, with the calls in case a search is needed.
@@ -249,7 +258,7 @@ fn search_the_rest<M: Model>(
     when_hard: WhenHard,
 ) -> CheckResult {
     let mut left: Vec<Calls<M>> = Vec::new();
-    let mut answers: Vec<Option<ObjectResult<M>>> = Vec::with_capacity(first_pass.len());
+    let mut answers: Vec<Option<ObjectResult<'_>>> = Vec::with_capacity(first_pass.len());
     for first_pass in first_pass {
         answers.push(match first_pass.special {
             SpecialResult::Valid => Some(ObjectResult::Valid),
@@ -273,25 +282,23 @@ fn search_the_rest<M: Model>(
     };
     let steps = searched.steps;
     let mut unwritten = searched.unwritten;
-    let mut searched =
-        searched.answers.into_iter().enumerate().map(|(at, answer)| {
-            unwritten.remove(&at).map_or_else(|| answer.into(), ObjectResult::Contradiction)
-        });
+    let mut searched = searched.answers.into_iter().enumerate().map(|(at, answer)| {
+        unwritten.remove(&at).map_or_else(|| ObjectResult::new(model, answer), ObjectResult::Contradiction)
+    });
     let operations: usize = named.iter().map(|(_, operations)| operations).sum();
-    let not_started = || Answer::Unknown {
+    let not_started = || ObjectResult::Unknown {
         reason: "not searched, because another object is not linearizable".to_owned(),
         longest_prefix: 0,
-        out_of_steps: false,
     };
-    let outcomes: Vec<Outcome<M>> = named
+    let outcomes: Vec<Outcome<'_>> = named
         .into_iter()
         .zip(answers)
         .map(|((key, operations), answer)| {
-            let answer = answer.or_else(|| searched.next()).unwrap_or_else(|| not_started().into());
+            let answer = answer.or_else(|| searched.next()).unwrap_or_else(not_started);
             Outcome { key, operations, answer }
         })
         .collect();
-    combine(model, history, algorithm, &outcomes)
+    combine(history, algorithm, &outcomes)
         .with("objects", outcomes.len())
         .with("operations", operations)
         .with("objects_searched", by_search)

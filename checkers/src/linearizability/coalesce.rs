@@ -214,7 +214,7 @@ impl<M: Model, B: Bits> Coalesced<'_, '_, M, B> {
                 Step::End => return (Some(Answer::Linearizable), self.sweep.steps),
                 Step::Interrupted(_) => return (None, self.sweep.steps),
                 Step::Stuck => {
-                    let refutation = explain(problem, layer, limits.stop, |before| {
+                    let refutation = explain(problem, layer, limits.stop, &|before| {
                         let kept = behind.iter().rev().find(|kept| kept.layer() <= before);
                         let known = kept.or(Some(&search.base).filter(|base| base.layer() <= before));
                         known.cloned().unwrap_or_else(|| Frontier::first(problem))

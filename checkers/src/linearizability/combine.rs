@@ -2,10 +2,9 @@
 
 use std::borrow::Cow;
 
-use super::explain::Refutation;
 use super::report::{report, report_contradiction};
 use super::solve::Answer;
-use crate::evidence::Evidence;
+use crate::evidence::{Evidence, LinearizabilityEvidence};
 use crate::history::History;
 use crate::model::Model;
 use crate::special::Contradiction;
@@ -16,29 +15,39 @@ use crate::verdict::CheckResult;
 const MAX_REPORTED_OBJECTS: usize = 8;
 
 /// An object's key, size and result.
-pub(super) struct Outcome<M: Model> {
+pub(super) struct Outcome<'m> {
     pub(super) key: Option<Value>,
     pub(super) operations: usize,
-    pub(super) answer: ObjectResult<M>,
+    pub(super) answer: ObjectResult<'m>,
 }
 
-pub(super) enum ObjectResult<M: Model> {
+/// Renders a refutation for a history and key. It hides the model's type, so that the rest of this
+/// module is compiled only once.
+type Render<'m> = Box<dyn Fn(&History, Option<&Value>) -> LinearizabilityEvidence + 'm>;
+
+pub(super) enum ObjectResult<'m> {
     Valid,
     /// Refuted by a special checker.
     Contradiction(Contradiction),
     /// Refuted by the search.
-    Refutation(Box<Refutation<M>>),
+    Refutation {
+        blocked: usize,
+        render: Render<'m>,
+    },
     Unknown {
         reason: String,
         longest_prefix: usize,
     },
 }
 
-impl<M: Model> From<Answer<M>> for ObjectResult<M> {
-    fn from(answer: Answer<M>) -> Self {
+impl<'m> ObjectResult<'m> {
+    pub(super) fn new<M: Model>(model: &'m M, answer: Answer<M>) -> Self {
         match answer {
             Answer::Linearizable => ObjectResult::Valid,
-            Answer::NotLinearizable(refutation) => ObjectResult::Refutation(refutation),
+            Answer::NotLinearizable(refutation) => ObjectResult::Refutation {
+                blocked: refutation.blocked,
+                render: Box::new(move |history, key| report(model, history, key, &refutation)),
+            },
             Answer::Unknown { reason, longest_prefix, .. } => {
                 ObjectResult::Unknown { reason, longest_prefix }
             }
@@ -46,13 +55,12 @@ impl<M: Model> From<Answer<M>> for ObjectResult<M> {
     }
 }
 
-pub(super) fn combine<M: Model>(
-    model: &M,
+pub(super) fn combine(
     history: &History,
     algorithm: Cow<'static, str>,
-    outcomes: &[Outcome<M>],
+    outcomes: &[Outcome<'_>],
 ) -> CheckResult {
-    let mut refuted: Vec<(usize, &Outcome<M>)> = Vec::new();
+    let mut refuted: Vec<(usize, &Outcome<'_>)> = Vec::new();
     let mut open = Vec::new();
     for outcome in outcomes {
         match &outcome.answer {
@@ -61,7 +69,7 @@ pub(super) fn combine<M: Model>(
                 let last = contradiction.operations.last().map_or(0, |&call| call as usize);
                 refuted.push((last, outcome));
             }
-            ObjectResult::Refutation(refutation) => refuted.push((refutation.blocked, outcome)),
+            ObjectResult::Refutation { blocked, .. } => refuted.push((*blocked, outcome)),
             ObjectResult::Unknown { reason, longest_prefix } => open.push((outcome, reason, *longest_prefix)),
         }
     }
@@ -81,7 +89,7 @@ pub(super) fn combine<M: Model>(
         // Report the earliest violation first.
         refuted.sort_by_key(|(at, _)| *at);
         let reported = refuted.iter().take(MAX_REPORTED_OBJECTS);
-        let evidence = reported.filter_map(|(_, outcome)| evidence(model, history, outcome)).collect();
+        let evidence = reported.filter_map(|(_, outcome)| evidence(history, outcome)).collect();
         CheckResult::invalid(algorithm, evidence).with("objects_invalid", refuted.len())
     } else if let Some((outcome, reason, longest_prefix)) = open.first() {
         let after = match longest_prefix {
@@ -99,15 +107,13 @@ pub(super) fn combine<M: Model>(
     result.with("objects_linearizable", done).with("objects_open", open.len()).with("open", still_open)
 }
 
-fn evidence<M: Model>(model: &M, history: &History, outcome: &Outcome<M>) -> Option<Evidence> {
+fn evidence(history: &History, outcome: &Outcome<'_>) -> Option<Evidence> {
     let key = outcome.key.as_ref();
     match &outcome.answer {
         ObjectResult::Contradiction(found) => {
             Some(Evidence::Finding(report_contradiction(history, key, found)))
         }
-        ObjectResult::Refutation(found) => {
-            Some(Evidence::Linearizability(report(model, history, key, found)))
-        }
+        ObjectResult::Refutation { render, .. } => Some(Evidence::Linearizability(render(history, key))),
         ObjectResult::Valid | ObjectResult::Unknown { .. } => None,
     }
 }

@@ -9,7 +9,7 @@
 //! false violation.
 
 use super::bits::Bits;
-use super::problem::{Cursor, Problem, Role};
+use super::problem::{Cursor, Problem, Role, sort_calls};
 use super::search::{CHECKPOINT, Frontier, Limits, Stop};
 use super::sweep::{Reached, Step, Sweep};
 use crate::model::{Call, Calls, Model};
@@ -79,7 +79,7 @@ pub(super) fn explain<M: Model, B: Bits>(
     problem: &Problem<'_, M>,
     end: usize,
     stop: Stop<'_>,
-    starts: impl Fn(usize) -> Frontier<B, M::State>,
+    starts: &dyn Fn(usize) -> Frontier<B, M::State>,
 ) -> Refutation<M> {
     let mut limits = Limits { steps: STEPS.min(problem.explanation), bytes: BYTES, stop };
     let mut refutation = bare(problem, end);
@@ -335,7 +335,7 @@ impl<'p, 'm, M: Model, B: Bits> LeadUp<'p, 'm, M, B> {
                 window.push(free(event.call));
             }
         }
-        window.sort_by_key(|call| call.call);
+        sort_calls(&mut window);
         window
     }
 

@@ -52,7 +52,7 @@ impl<'m, M: Model> Problem<'m, M> {
     pub(super) fn new(model: &'m M, mut calls: Calls<M>) -> Self {
         // An optional read-only operation adds no constraint.
         calls.retain(|c| c.ret.is_some() || !model.is_read_only(&c.input, c.output.as_ref()));
-        calls.sort_by_key(|call| call.call);
+        sort_calls(&mut calls);
         let roles: Vec<Role> = calls.iter().map(|call| role(model, call)).collect();
         let events = order_events(&calls);
         let mut problem = Problem {
@@ -138,6 +138,11 @@ impl<'m, M: Model> Problem<'m, M> {
         let call = self.call(at);
         self.model.step(state, &call.input, call.output.as_ref())
     }
+}
+
+/// Sorts by invocation. Sharing this function avoids one copy of the sort for each call site.
+pub(super) fn sort_calls<I, O>(calls: &mut [Call<I, O>]) {
+    calls.sort_by_key(|call| call.call);
 }
 
 fn role<M: Model>(model: &M, call: &Call<M::Input, M::Output>) -> Role {

@@ -74,9 +74,7 @@ pub(super) fn solve_all<M: Model>(
     let bytes = budget.max_bytes / threads;
     let poller = StopPoller::new(budget.stop);
     let mut answers: Vec<Option<Answer<M>>> = problems.iter().map(|_| None).collect();
-    let mut open: Vec<usize> = (0..problems.len()).collect();
-    // Start with the largest object so that it does not delay the end of the round.
-    open.sort_by_key(|&at| std::cmp::Reverse(problems[at].events.len()));
+    let mut open = largest_first(problems.iter().map(|problem| problem.events.len()).collect());
     let mut by = BTreeSet::new();
     let mut unwritten = BTreeMap::new();
     let mut spent = 0_u64;
@@ -165,16 +163,24 @@ pub(super) fn map<T: Send>(threads: usize, count: usize, work: impl Fn(usize) ->
     if threads <= 1 || count <= 1 {
         return (0..count).map(work).collect();
     }
+    let slots: Vec<Mutex<Option<T>>> = (0..count).map(|_| Mutex::new(None)).collect();
+    for_each(threads, count, &|at| {
+        let result = work(at);
+        *slots[at].lock().unwrap_or_else(PoisonError::into_inner) = Some(result);
+    });
+    slots.into_iter().filter_map(|slot| slot.into_inner().unwrap_or_else(PoisonError::into_inner)).collect()
+}
+
+/// Not generic, so that the thread machinery is compiled once instead of for each caller and model.
+fn for_each(threads: usize, count: usize, work: &(dyn Fn(usize) + Sync)) {
     let next = AtomicUsize::new(0);
-    let results = Mutex::new(Vec::with_capacity(count));
     let worker = || {
         loop {
             let at = next.fetch_add(1, Ordering::Relaxed);
             if at >= count {
                 return;
             }
-            let result = work(at);
-            results.lock().unwrap_or_else(PoisonError::into_inner).push((at, result));
+            work(at);
         }
     };
     std::thread::scope(|scope| {
@@ -184,7 +190,11 @@ pub(super) fn map<T: Send>(threads: usize, count: usize, work: impl Fn(usize) ->
         }
         worker();
     });
-    let mut results = results.into_inner().unwrap_or_else(PoisonError::into_inner);
-    results.sort_by_key(|(at, _)| *at);
-    results.into_iter().map(|(_, result)| result).collect()
+}
+
+/// Orders objects so that the largest does not start last and delay the end of a round.
+fn largest_first(sizes: Vec<usize>) -> Vec<usize> {
+    let mut order: Vec<usize> = (0..sizes.len()).collect();
+    order.sort_by_key(|&at| std::cmp::Reverse(sizes[at]));
+    order
 }

@@ -273,7 +273,7 @@ fn search_and_explain<M: Model, B: Bits>(
     let answer = match found {
         SearchOutcome::Linearizable => Answer::Linearizable,
         SearchOutcome::Stuck { layer } => {
-            Answer::NotLinearizable(Box::new(explain(problem, layer, limits.stop, |before| {
+            Answer::NotLinearizable(Box::new(explain(problem, layer, limits.stop, &|before| {
                 let checkpoint = before / CHECKPOINT * CHECKPOINT;
                 let kept = search.at_checkpoint(checkpoint);
                 match search.base.layer() {
@@ -318,7 +318,7 @@ fn sweep_part<M: Model, B: Bits>(
             Step::End => break Answer::Linearizable,
             Step::Interrupted(cause) => break unknown(problem, cause, furthest.max(layer)),
             Step::Stuck => {
-                break Answer::NotLinearizable(Box::new(explain(problem, layer, limits.stop, |before| {
+                break Answer::NotLinearizable(Box::new(explain(problem, layer, limits.stop, &|before| {
                     let kept = behind.iter().rev().find(|kept| kept.layer() <= before);
                     kept.cloned().unwrap_or_else(|| part.before(before))
                 })));

@@ -18,18 +18,25 @@ use crate::value::Value;
 pub struct PerKey<M> {
     inner: M,
     name: String,
+    keyed: bool,
 }
 
 impl<M: Model> PerKey<M> {
     /// Creates a model with one `inner` object per key.
     pub fn new(inner: M) -> Self {
         let name = format!("per-key-{}", inner.name());
-        PerKey { inner, name }
+        PerKey { inner, name, keyed: true }
     }
 
     /// Like [`new`](Self::new), but uses `name` instead of `per-key-…`.
     pub fn named(inner: M, name: &str) -> Self {
-        PerKey { inner, name: name.to_owned() }
+        PerKey { inner, name: name.to_owned(), keyed: true }
+    }
+
+    /// Behaves exactly like `inner`, but has the type of the keyed model so that both share one
+    /// compiled search.
+    pub(crate) fn unkeyed(inner: M) -> Self {
+        PerKey { name: inner.name().to_owned(), inner, keyed: false }
     }
 }
 
@@ -66,6 +73,10 @@ impl<M: Model> Model for PerKey<M> {
     }
 
     fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<Self>>, DecodeError> {
+        if !self.keyed {
+            let decoded = self.inner.decode(operation)?;
+            return Ok(decoded.map(|Decoded { key, input, output }| Decoded { key, input, output }));
+        }
         let Some((key, argument)) = operation.argument.as_pair() else {
             let inner = self.inner.name();
             let alone = if operation.f == "cas" && operation.argument.as_triple().is_some() {
@@ -141,7 +152,7 @@ impl<M: Model> Model for PerKey<M> {
 
     fn register_family(&self) -> Option<RegisterFamily> {
         let one = self.inner.register_family()?;
-        (!one.keyed).then_some(RegisterFamily { keyed: true, ..one })
+        (!one.keyed).then_some(RegisterFamily { keyed: self.keyed, ..one })
     }
 
     fn special(
