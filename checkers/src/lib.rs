@@ -73,6 +73,7 @@ pub use evidence::Evidence;
 pub use history::{History, HistoryError, HistoryProblem, OpStatus, Operation};
 pub use invariants::{SetFull, SetGuarantee};
 pub use linearizability::Linearizability;
+pub use model::Spec;
 pub use sequential::Sequential;
 pub use staleness::Staleness;
 pub use stats::StatsChecker;

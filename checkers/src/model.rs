@@ -7,6 +7,8 @@
 //! nondeterministic or the search needs hints.
 
 pub(crate) mod footprint;
+pub(crate) mod observation;
+mod spec;
 
 use std::fmt::{self, Debug};
 use std::hash::Hash;
@@ -20,6 +22,7 @@ use crate::special::SpecialResult;
 use crate::value::Value;
 
 pub use footprint::{Footprint, Item};
+pub use spec::Spec;
 
 #[doc(hidden)]
 pub use crate::compat::models::model::*;
@@ -27,8 +30,8 @@ pub use crate::compat::models::model::*;
 /// The full interface between a sequential specification and the checkers. [`Spec`] is a simpler way to
 /// implement it.
 ///
-/// The required methods define the behaviour. `describe`, `describe_state`, `object` and `requirement`
-/// supply the wording of evidence.
+/// `initial` and `step` define the behaviour, and `decode` reads operations from a history. `name`,
+/// `describe`, `describe_state`, `object` and `requirement` supply the wording of results.
 ///
 /// The other methods are *search hints*, and their defaults are always safe. The search trusts an
 /// overridden hint, so one that breaks its contract can cause a wrong verdict.
@@ -43,7 +46,9 @@ pub trait Model: Send + Sync {
     type Next: IntoIterator<Item = Self::State>;
 
     /// Returns the name used in results and error messages.
-    fn name(&self) -> &str;
+    fn name(&self) -> &str {
+        "custom"
+    }
 
     /// Returns the state before the first operation.
     fn initial(&self) -> Self::State;
@@ -54,6 +59,37 @@ pub trait Model: Send + Sync {
     /// If `output` is `None`, the result is unknown. Return the states in which the operation *took
     /// effect*. The checker itself considers the case in which it did not.
     fn step(&self, state: &Self::State, input: &Self::Input, output: Option<&Self::Output>) -> Self::Next;
+
+    /// Converts a recorded operation to its typed form. Returns `None` for operations that can be
+    /// ignored, such as failures and indeterminate reads.
+    ///
+    /// # Errors
+    /// Fails if the function is unsupported or a value has the wrong shape. The default always fails,
+    /// which is enough for [`check_operations`](crate::linearizability::check_operations).
+    fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<Self>>, DecodeError> {
+        Err(operation.bad_call("this model cannot read histories; implement `Model::decode`"))
+    }
+
+    /// Formats an operation without its process, such as `read 7`. The default uses `Debug`.
+    fn describe(&self, input: &Self::Input, output: Option<&Self::Output>) -> String {
+        output.map_or_else(|| format!("{input:?}"), |output| format!("{input:?} -> {output:?}"))
+    }
+
+    /// Formats a state, such as `7`. The default uses `Debug`.
+    fn describe_state(&self, state: &Self::State) -> String {
+        format!("{state:?}")
+    }
+
+    /// Returns a noun phrase for the object, such as `the register`.
+    fn object(&self) -> &str {
+        "the state"
+    }
+
+    /// Describes the operation's precondition, such as `reading 7 needs the register to be 7`. Returns
+    /// `None` if it has none or to use generic wording.
+    fn requirement(&self, _input: &Self::Input, _output: Option<&Self::Output>) -> Option<String> {
+        None
+    }
 
     /// Returns whether the operation leaves the state unchanged whenever it is possible.
     ///
@@ -68,13 +104,6 @@ pub trait Model: Send + Sync {
     fn accepts(&self, state: &Self::State, input: &Self::Input, output: Option<&Self::Output>) -> bool {
         self.step(state, input, output).into_iter().next().is_some()
     }
-
-    /// Converts a recorded operation to its typed form. Returns `None` for operations that can be
-    /// ignored, such as failures and indeterminate reads.
-    ///
-    /// # Errors
-    /// Fails if the function is unsupported or a value has the wrong shape.
-    fn decode(&self, operation: &Recorded<'_>) -> Result<Option<Decoded<Self>>, DecodeError>;
 
     /// Simplifies the calls on one object without changing the verdict.
     ///
@@ -113,10 +142,10 @@ pub trait Model: Send + Sync {
     /// The default looks for a call with a [`requirement`](Self::requirement). Failing that, it tries
     /// each result in a sample of the states that the calls produce.
     fn observes(&self, calls: &[Call<Self::Input, Self::Output>]) -> bool {
-        let observes = |call: &Call<Self::Input, Self::Output>| {
+        let has_requirement = |call: &Call<Self::Input, Self::Output>| {
             call.output.is_some() && self.requirement(&call.input, call.output.as_ref()).is_some()
         };
-        calls.iter().any(observes)
+        calls.iter().any(has_requirement) || observation::depends_on_state(self, calls)
     }
 
     /// Runs a [specialized checker](crate::special) on one object's calls. Returns its name and result,
@@ -196,19 +225,6 @@ pub trait Model: Send + Sync {
     fn heap_bytes(&self, _state: &Self::State) -> usize {
         0
     }
-
-    /// Formats an operation without its process, such as `read 7`. The default uses `Debug`.
-    fn describe(&self, input: &Self::Input, output: Option<&Self::Output>) -> String;
-
-    /// Formats a state, such as `7`. The default uses `Debug`.
-    fn describe_state(&self, state: &Self::State) -> String;
-
-    /// Returns a noun phrase for the object, such as `the register`.
-    fn object(&self) -> &str;
-
-    /// Describes the operation's precondition, such as `reading 7 needs the register to be 7`. Returns
-    /// `None` if it has none or to use generic wording.
-    fn requirement(&self, input: &Self::Input, output: Option<&Self::Output>) -> Option<String>;
 }
 
 /// The variant of the built-in register that a model is equivalent to.

@@ -15,7 +15,7 @@ use crate::encoding::ValueRef;
 use crate::hash::FastHash;
 use crate::history::{History, OpStatus, Operation};
 use crate::initial::State;
-use crate::model::{Call, Calls, DecodeError, Decoded, Footprint, Model, Recorded, footprint};
+use crate::model::{Call, Calls, DecodeError, Decoded, Footprint, Model, Recorded, footprint, observation};
 use crate::special::{SpecialResult, register};
 use crate::value::Value;
 use crate::verdict::CheckResult;
@@ -87,7 +87,7 @@ impl<M: Model> Linearizability<M> {
 }
 
 /// Checks whether typed `calls` on one object are linearizable, without a [`History`] or decoding.
-/// Returns [`Answer::Unknown`] if the budget runs out. See [`Spec`](crate::model::Spec) for an example.
+/// Returns [`Answer::Unknown`] if the budget runs out. See [`Spec`](crate::Spec) for an example.
 ///
 /// The calls may be in any order but must have distinct `call` positions. A call without `ret` is
 /// optional. Positions are not validated: a `ret` before its `call` is treated as equal to it. An empty
@@ -167,7 +167,7 @@ impl<M: Model> Linearizability<M> {
             Err(error) => return CheckResult::unknown(SEARCH, error.to_string()),
         };
         let answered = history.operations().any(|operation| operation.status() == OpStatus::Ok);
-        let observed = objects.iter().any(|object| self.model.observes(&object.calls));
+        let observed = objects.iter().any(|object| observation::needs_check(&self.model, &object.calls));
         if let Some(unknown) = nothing_to_check(SEARCH, answered, observed) {
             return unknown;
         }

@@ -46,7 +46,7 @@ fn unwritten_in<M: Model>(
     match answer {
         Answer::Linearizable => None,
         Answer::NotLinearizable(refutation) if refutation.located => None,
-        _ => specialized::unwritten_value(&problem.calls[problem.model.unwritten(&problem.calls)?]),
+        _ => specialized::unwritten_value(problem.calls.get(problem.model.unwritten(&problem.calls)?)?),
     }
 }
 
