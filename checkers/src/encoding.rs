@@ -78,7 +78,7 @@ impl ValueRef<'static> {
 impl<'t> ValueRef<'t> {
     /// Wraps `bytes`, which must hold exactly one encoded value. Empty input is nil.
     pub(crate) fn new(bytes: &'t [u8]) -> Self {
-        debug_assert!(bytes.is_empty() || length(bytes) == bytes.len());
+        debug_assert!(is_single_value(bytes));
         if bytes.is_empty() { ValueRef(&[NIL]) } else { ValueRef(bytes) }
     }
 
@@ -348,6 +348,12 @@ impl fmt::Debug for Entries<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_map().entries(self.clone()).finish()
     }
+}
+
+/// Returns whether the output of a [`ValueWriter`] is one finished value, or empty, which means nil.
+#[inline]
+pub(crate) fn is_single_value(bytes: &[u8]) -> bool {
+    bytes.is_empty() || length(bytes) == bytes.len()
 }
 
 /// Returns the `N` bytes after the tag.

@@ -1,6 +1,6 @@
 //! Structured evidence for an `invalid` verdict.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::encoding::ValueRef;
 use crate::event::EventType;
@@ -35,16 +35,28 @@ impl Evidence {
 
     /// Returns the invocation positions of the quoted operations.
     pub fn positions(&self) -> Vec<usize> {
+        self.operations().iter().map(|operation| operation.call).collect()
+    }
+
+    pub(crate) fn operations(&self) -> &[QuotedOperation] {
         match self {
-            Evidence::Linearizability(e) => e.window.iter().map(|op| op.call).collect(),
-            Evidence::SetElement(e) => e.operations.iter().map(|op| op.call).collect(),
-            Evidence::Finding(e) => e.operations.iter().map(|op| op.call).collect(),
-            Evidence::TransactionCycle(e) => e.transactions.iter().map(|op| op.call).collect(),
+            Evidence::Linearizability(e) => &e.window,
+            Evidence::SetElement(e) => &e.operations,
+            Evidence::Finding(e) => &e.operations,
+            Evidence::TransactionCycle(e) => &e.transactions,
         }
     }
-}
 
-impl Evidence {
+    /// Returns the reasoning, one sentence per step.
+    pub(crate) fn steps(&self) -> Vec<&String> {
+        match self {
+            Evidence::Linearizability(e) => e.steps.iter().collect(),
+            Evidence::SetElement(_) => Vec::new(),
+            Evidence::Finding(e) => e.steps.iter().collect(),
+            Evidence::TransactionCycle(e) => e.steps.iter().map(|step| &step.sentence).collect(),
+        }
+    }
+
     /// Translates evidence about the sub-history of `key` to the full history. `origin` maps the
     /// positions.
     pub(crate) fn lifted(mut self, key: &Value, origin: impl Fn(usize) -> usize) -> Self {
@@ -109,6 +121,15 @@ pub struct QuotedOperation {
     pub text: String,
 }
 
+/// JSON has the same `null` for a nil output and a missing one, but every `ok` has an output.
+fn restore_nil_outputs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<QuotedOperation>, D::Error> {
+    let mut operations = Vec::<QuotedOperation>::deserialize(deserializer)?;
+    for operation in operations.iter_mut().filter(|operation| operation.fate == OpStatus::Ok.as_str()) {
+        operation.output.get_or_insert(Value::Nil);
+    }
+    Ok(operations)
+}
+
 impl QuotedOperation {
     /// Quotes the operation invoked at `call`. If `keyed` is set, the key is removed from its values.
     ///
@@ -170,6 +191,7 @@ pub struct LinearizabilityEvidence {
     ///
     /// If there are no start states, the budget ran out before a window was found. This then lists
     /// operations near the violation, which are not a proof by themselves.
+    #[serde(deserialize_with = "restore_nil_outputs")]
     pub window: Vec<QuotedOperation>,
     /// Invocation positions of the operations that may or may not take effect in the window: those that
     /// are indeterminate or overlap either end.
@@ -199,6 +221,7 @@ pub struct Finding {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected: Option<String>,
     /// As few operations as show the violation, in history order.
+    #[serde(deserialize_with = "restore_nil_outputs")]
     pub operations: Vec<QuotedOperation>,
 }
 
@@ -244,6 +267,7 @@ pub struct TransactionCycle {
     /// A one-sentence summary of the violation.
     pub sentence: String,
     /// The transactions in the order of the cycle; the sentences call them T1, T2, ….
+    #[serde(deserialize_with = "restore_nil_outputs")]
     pub transactions: Vec<QuotedOperation>,
     /// The dependency from each transaction to the next.
     pub steps: Vec<TransactionStep>,
@@ -278,6 +302,7 @@ pub struct SetElementEvidence {
     /// A one-sentence summary of the violation.
     pub sentence: String,
     /// The add, the last read that contains the element, and the first read that lacks it.
+    #[serde(deserialize_with = "restore_nil_outputs")]
     pub operations: Vec<QuotedOperation>,
 }
 

@@ -7,10 +7,12 @@ use crate::event::{Event, EventRef, EventType, Extra, Name, Process};
 
 mod builder;
 mod file;
+mod recorder;
 mod rules;
 
 pub use builder::{EventHead, HistoryBuilder, NameId};
 pub(crate) use file::Lines;
+pub use recorder::{PendingOperation, Recorder, RecorderClient};
 pub use rules::{HistoryError, HistoryProblem, Rules};
 
 #[doc(hidden)]

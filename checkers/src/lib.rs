@@ -70,14 +70,14 @@ pub use checker::{Budget, Checker, check_guarded};
 pub use encoding::ValueRef;
 pub use event::{Event, EventRef, EventType, Extra, Name, Process};
 pub use evidence::Evidence;
-pub use history::{History, HistoryError, HistoryProblem, OpStatus, Operation};
+pub use history::{History, HistoryError, HistoryProblem, OpStatus, Operation, Recorder};
 pub use invariants::{SetFull, SetGuarantee};
 pub use linearizability::Linearizability;
 pub use model::Spec;
 pub use sequential::Sequential;
 pub use staleness::Staleness;
 pub use stats::StatsChecker;
-pub use value::Value;
+pub use value::{Value, to_value};
 pub use verdict::{CheckResult, Verdict};
 
 #[doc(hidden)]

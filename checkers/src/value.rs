@@ -108,6 +108,30 @@ impl Value {
         }
     }
 
+    /// Returns the boolean, or `None` for any other type.
+    pub fn as_bool(&self) -> Option<bool> {
+        match self {
+            Value::Bool(b) => Some(*b),
+            _ => None,
+        }
+    }
+
+    /// Returns the elements of a three-element list.
+    pub fn as_triple(&self) -> Option<(&Value, &Value, &Value)> {
+        match self.as_list()? {
+            [first, second, third] => Some((first, second, third)),
+            _ => None,
+        }
+    }
+
+    /// Returns the entries of a map, or `None` for any other type.
+    pub fn as_map(&self) -> Option<&[(Value, Value)]> {
+        match self {
+            Value::Map(entries) => Some(entries),
+            _ => None,
+        }
+    }
+
     /// Looks up a string key in a map.
     pub fn get(&self, key: &str) -> Option<&Value> {
         let Value::Map(entries) = self else { return None };
@@ -169,6 +193,52 @@ impl From<i64> for Value {
         Value::Int(n)
     }
 }
+impl From<u32> for Value {
+    fn from(n: u32) -> Self {
+        Value::Int(n.into())
+    }
+}
+
+/// A number above `i64::MAX` becomes a decimal string, so that distinct numbers stay distinct.
+impl From<u64> for Value {
+    fn from(n: u64) -> Self {
+        i64::try_from(n).map_or_else(|_| n.to_string().into(), Value::Int)
+    }
+}
+
+/// Converts like `u64`.
+impl From<usize> for Value {
+    fn from(n: usize) -> Self {
+        (n as u64).into()
+    }
+}
+
+/// A whole number up to 2^53 becomes an integer, as it does in a history. This includes -0.
+impl From<f64> for Value {
+    fn from(x: f64) -> Self {
+        if x.fract() == 0.0 && x.abs() <= MAX_EXACT { Value::Int(x as i64) } else { Value::Float(Float(x)) }
+    }
+}
+
+/// `None` becomes nil.
+impl<T: Into<Value>> From<Option<T>> for Value {
+    fn from(value: Option<T>) -> Self {
+        value.map_or(Value::Nil, Into::into)
+    }
+}
+
+impl<A: Into<Value>, B: Into<Value>> From<(A, B)> for Value {
+    fn from((first, second): (A, B)) -> Self {
+        Value::pair(first, second)
+    }
+}
+
+impl<T: Into<Value>, const N: usize> From<[T; N]> for Value {
+    fn from(values: [T; N]) -> Self {
+        Value::list(values.map(Into::into))
+    }
+}
+
 impl From<bool> for Value {
     fn from(b: bool) -> Self {
         Value::Bool(b)
@@ -184,6 +254,7 @@ impl From<String> for Value {
         Value::Str(text.into())
     }
 }
+// Not generic over the element type: that would make `Value::from(Vec::new())` ambiguous.
 impl From<Vec<Value>> for Value {
     fn from(values: Vec<Value>) -> Self {
         Value::List(values.into())
@@ -234,7 +305,7 @@ impl<'de> Deserialize<'de> for Value {
 }
 
 /// 2^53. Above this, an `f64` cannot represent every integer.
-const MAX_EXACT: f64 = 9_007_199_254_740_992.0;
+pub(crate) const MAX_EXACT: f64 = 9_007_199_254_740_992.0;
 
 struct ValueVisitor;
 
@@ -265,11 +336,7 @@ impl<'de> Visitor<'de> for ValueVisitor {
         if x.fract() == 0.0 && x.abs() >= 9_223_372_036_854_775_808.0 {
             return Err(too_large(x));
         }
-        // The conversion is exact in this range. It also normalizes -0 to 0.
-        if x.fract() == 0.0 && x.abs() <= MAX_EXACT {
-            return Ok(Value::Int(x as i64));
-        }
-        Ok(Value::Float(Float(x)))
+        Ok(x.into())
     }
     fn visit_str<E: de::Error>(self, text: &str) -> Result<Value, E> {
         Ok(Value::Str(text.into()))

@@ -43,6 +43,7 @@ impl std::fmt::Display for Verdict {
 
 /// A verdict with its reason and evidence.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[must_use = "inspect the verdict or call `assert_valid`"]
 pub struct CheckResult {
     /// Whether the guarantee held.
     pub verdict: Verdict,
@@ -77,10 +78,24 @@ impl CheckResult {
     }
 
     /// Adds an entry to `details`.
-    #[must_use]
     pub fn with(mut self, name: &str, value: impl Serialize) -> Self {
         self.details.insert(name.to_owned(), to_value(&value));
         self
+    }
+
+    /// Returns whether the verdict is `valid`. It is false for `unknown`.
+    #[must_use]
+    pub fn is_valid(&self) -> bool {
+        self.verdict == Verdict::Valid
+    }
+
+    /// Asserts that the verdict is `valid`.
+    ///
+    /// # Panics
+    /// Panics with the reason and evidence if the verdict is `invalid` or `unknown`.
+    #[track_caller]
+    pub fn assert_valid(&self) {
+        assert!(self.is_valid(), "{self}");
     }
 
     fn new(verdict: Verdict, algorithm: impl Into<Cow<'static, str>>, reason: String) -> Self {
@@ -91,5 +106,27 @@ impl CheckResult {
             evidence: Vec::new(),
             details: BTreeMap::new(),
         }
+    }
+}
+
+/// Formats the verdict, algorithm and reason on the first line, followed by the evidence.
+impl std::fmt::Display for CheckResult {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} ({})", self.verdict, self.algorithm)?;
+        if !self.reason.is_empty() {
+            write!(f, ": {}", self.reason)?;
+        }
+        for (index, evidence) in self.evidence.iter().enumerate() {
+            if index > 0 || evidence.sentence() != self.reason {
+                write!(f, "\n{}", evidence.sentence())?;
+            }
+            for operation in evidence.operations() {
+                write!(f, "\n  event {}: {} ({})", operation.call, operation.text, operation.fate)?;
+            }
+            for step in evidence.steps() {
+                write!(f, "\n  - {step}")?;
+            }
+        }
+        Ok(())
     }
 }

@@ -8,25 +8,30 @@ use super::{
     LONG_HEADER, MAP, MAP_LONG, NIL, SHORT_HEADER, STR, STR_LONG, TRUE, ValueRef,
 };
 use crate::text::shortened;
-use crate::value::Value;
-
-/// 2^53. Above this, an `f64` cannot represent every integer.
-const MAX_EXACT: f64 = 9_007_199_254_740_992.0;
+use crate::value::{MAX_EXACT, Value};
 
 /// Appends encoded values to a buffer.
 ///
 /// To write a list, call [`begin`](Self::begin), write the elements, then call
 /// [`end_list`](Self::end_list) with their count. A map works the same way, with each key written before
 /// its value.
+///
+/// # Panics
+/// The `end_*` methods panic if the count differs from what was written.
 #[derive(Debug)]
 pub struct ValueWriter<'t> {
     bytes: &'t mut Vec<u8>,
+    /// The number of values written to the innermost open collection.
+    count: usize,
 }
 
 /// A list, set or map that is still being written.
 #[derive(Debug)]
 #[must_use = "finish the collection with `end_list`, `end_set` or `end_map`"]
-pub struct OpenCollection(usize);
+pub struct OpenCollection {
+    start: usize,
+    parent_count: usize,
+}
 
 /// The reason why a value cannot be encoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,22 +57,25 @@ impl std::error::Error for EncodeError {}
 impl<'t> ValueWriter<'t> {
     /// Creates a writer that appends to `bytes`.
     pub(crate) fn new(bytes: &'t mut Vec<u8>) -> Self {
-        ValueWriter { bytes }
+        ValueWriter { bytes, count: 0 }
     }
 
     /// Writes nil.
     pub fn nil(&mut self) {
+        self.count += 1;
         self.bytes.push(NIL);
     }
 
     /// Writes a boolean.
     pub fn bool(&mut self, b: bool) {
+        self.count += 1;
         self.bytes.push(if b { TRUE } else { FALSE });
     }
 
     /// Writes an integer in its shortest form.
     #[inline]
     pub fn int(&mut self, n: i64) {
+        self.count += 1;
         if (i64::from(FIRST_INLINE) - INLINE_BIAS..=255 - INLINE_BIAS).contains(&n) {
             self.bytes.push((n + INLINE_BIAS) as u8);
         } else if let Ok(n) = i16::try_from(n) {
@@ -90,6 +98,7 @@ impl<'t> ValueWriter<'t> {
         }
         self.bytes.push(FLOAT);
         self.bytes.extend_from_slice(&x.to_le_bytes());
+        self.count += 1;
     }
 
     /// Writes a string.
@@ -111,6 +120,7 @@ impl<'t> ValueWriter<'t> {
             }
         }
         self.bytes.extend_from_slice(text);
+        self.count += 1;
         Ok(())
     }
 
@@ -126,6 +136,7 @@ impl<'t> ValueWriter<'t> {
 
     /// Copies an already encoded value.
     pub fn copy(&mut self, value: ValueRef<'_>) {
+        self.count += 1;
         self.bytes.extend_from_slice(value.as_bytes());
     }
 
@@ -133,7 +144,7 @@ impl<'t> ValueWriter<'t> {
     pub fn begin(&mut self) -> OpenCollection {
         let at = self.bytes.len();
         self.bytes.extend_from_slice(&[0; SHORT_HEADER]);
-        OpenCollection(at)
+        OpenCollection { start: at, parent_count: std::mem::take(&mut self.count) }
     }
 
     /// Finishes a list of `elements` values.
@@ -142,7 +153,8 @@ impl<'t> ValueWriter<'t> {
     /// Fails if the list is larger than 4 GiB.
     #[inline]
     pub fn end_list(&mut self, list: OpenCollection, elements: usize) -> Result<(), EncodeError> {
-        self.end(list.0, elements, LIST, LIST_LONG)
+        self.expect_count(elements);
+        self.end(list, elements, LIST, LIST_LONG)
     }
 
     /// Finishes a map of `entries` key-value pairs and sorts it by key.
@@ -150,8 +162,9 @@ impl<'t> ValueWriter<'t> {
     /// # Errors
     /// Fails if a key appears twice or the map is larger than 4 GiB.
     pub fn end_map(&mut self, map: OpenCollection, entries: usize) -> Result<(), EncodeError> {
-        self.sort_entries(map.0 + SHORT_HEADER, entries)?;
-        self.end(map.0, entries, MAP, MAP_LONG)
+        self.expect_count(entries.saturating_mul(2));
+        self.sort_entries(map.start + SHORT_HEADER, entries)?;
+        self.end(map, entries, MAP, MAP_LONG)
     }
 
     /// Finishes a set of `elements` values, which is stored as a sorted list.
@@ -159,7 +172,8 @@ impl<'t> ValueWriter<'t> {
     /// # Errors
     /// Fails if the set is larger than 4 GiB.
     pub fn end_set(&mut self, set: OpenCollection, elements: usize) -> Result<(), EncodeError> {
-        let start = set.0 + SHORT_HEADER;
+        self.expect_count(elements);
+        let start = set.start + SHORT_HEADER;
         let left = u32::try_from(elements).map_err(|_| EncodeError::TooLarge)?;
         let mut items: Vec<ValueRef<'_>> = Items { rest: &self.bytes[start..], left }.collect();
         if !items.is_sorted_by(|one, other| compare(*one, *other).is_le()) {
@@ -201,7 +215,15 @@ impl<'t> ValueWriter<'t> {
         Ok(())
     }
 
-    fn end(&mut self, at: usize, count: usize, short: u8, long: u8) -> Result<(), EncodeError> {
+    #[inline]
+    fn expect_count(&self, declared: usize) {
+        let written = self.count;
+        assert!(written == declared, "the collection has {written} values, but its count implies {declared}");
+    }
+
+    fn end(&mut self, open: OpenCollection, count: usize, short: u8, long: u8) -> Result<(), EncodeError> {
+        let at = open.start;
+        self.count = open.parent_count + 1;
         let content = self.bytes.len() - at - SHORT_HEADER;
         if let (Ok(length), Ok(count)) = (u8::try_from(content), u8::try_from(count)) {
             self.bytes[at..at + SHORT_HEADER].copy_from_slice(&[short, length, count]);

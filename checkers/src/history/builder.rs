@@ -1,11 +1,12 @@
 //! Builds a history incrementally, validating and pairing events as they arrive.
 
 use std::collections::HashMap;
+use std::hash::BuildHasher;
 
 use super::{
     HAS_EXTRA, Head, History, HistoryError, HistoryProblem, NO_NAME, NONE, OFFSET, Rules, TYPE_SHIFT,
 };
-use crate::encoding::{ValueRef, ValueWriter};
+use crate::encoding::{ValueRef, ValueWriter, is_single_value};
 use crate::event::{Event, EventType, Extra, Name, Process};
 use crate::hash::FastHash;
 use crate::text::shortened;
@@ -35,11 +36,15 @@ pub struct EventHead {
 
 /// An interned name. It is valid only in the [`HistoryBuilder`] that returned it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct NameId(u16);
+pub struct NameId {
+    index: u16,
+    /// A hash of the name, which exposes an ID that means something else in another builder.
+    checksum: u32,
+}
 
 impl NameId {
     pub(crate) fn to_bytes(self) -> [u8; 2] {
-        self.0.to_le_bytes()
+        self.index.to_le_bytes()
     }
 }
 
@@ -66,6 +71,8 @@ pub struct HistoryBuilder {
     value_start: usize,
     states: HashMap<Process, ProcessState, FastHash>,
     ids: HashMap<Box<str>, NameId, FastHash>,
+    /// The IDs that this builder has returned, by index.
+    issued: Vec<NameId>,
     previous_time: u64,
     any_invocation: bool,
 }
@@ -79,6 +86,7 @@ impl HistoryBuilder {
             value_start: 0,
             states: HashMap::default(),
             ids: HashMap::default(),
+            issued: Vec::new(),
             previous_time: 0,
             any_invocation: false,
         }
@@ -106,7 +114,8 @@ impl HistoryBuilder {
         if number >= usize::from(NO_NAME) {
             return Err(self.error(HistoryProblem::TooManyNames));
         }
-        let id = NameId(number as u16);
+        let id = NameId { index: number as u16, checksum: FastHash::default().hash_one(text) as u32 };
+        self.issued.push(id);
         self.history.names.push(Name::from(text));
         self.ids.insert(text.into(), id);
         Ok(id)
@@ -130,18 +139,29 @@ impl HistoryBuilder {
         let head = &history.heads[position];
         let ends =
             history.heads.get(position + 1).map_or(self.value_start, |next| (next.packed & OFFSET) as usize);
-        (NameId(head.f), ValueRef::new(&history.values[(head.packed & OFFSET) as usize..ends]))
+        (
+            self.issued[usize::from(head.f)],
+            ValueRef::new(&history.values[(head.packed & OFFSET) as usize..ends]),
+        )
     }
 
     /// Appends an event with the value that was just written.
     ///
     /// # Errors
-    /// Fails, without adding the event, if it breaks a rule.
+    /// Fails, without adding the event, if it breaks a rule, uses another builder's name, or does not
+    /// have exactly one finished value.
     pub fn push(&mut self, mut head: EventHead) -> Result<(), HistoryError> {
+        let is_issued = |id: NameId| self.issued.get(usize::from(id.index)) == Some(&id);
+        if !is_issued(head.f) || !head.node.is_none_or(is_issued) {
+            return Err(self.error(HistoryProblem::ForeignName));
+        }
+        if !is_single_value(&self.history.values[self.value_start..]) {
+            return Err(self.error(HistoryProblem::MalformedValue));
+        }
         self.push_head(&mut head)
     }
 
-    /// Like [`push`](Self::push), but takes `head.extra` only on success.
+    /// Like [`push`](Self::push), but trusts the names and value, and takes `head.extra` only on success.
     pub(crate) fn push_head(&mut self, head: &mut EventHead) -> Result<(), HistoryError> {
         let position = self.len();
         if position >= NONE as usize - 1 {
@@ -152,7 +172,7 @@ impl HistoryBuilder {
         if time < previous && !self.rules.time_may_decrease {
             return Err(self.error(HistoryProblem::TimeDecreases { time, previous }));
         }
-        let partner = if process.is_nemesis() { NONE } else { self.pair(process, event_type, f.0)? };
+        let partner = if process.is_nemesis() { NONE } else { self.pair(process, event_type, f.index)? };
         self.previous_time = time;
         if partner != NONE {
             self.history.partners[partner as usize] = position as u32;
@@ -166,8 +186,8 @@ impl HistoryBuilder {
             time,
             packed: (event_type as u64) << TYPE_SHIFT | has_extra | self.value_start as u64,
             process,
-            f: f.0,
-            node: node.map_or(NO_NAME, |node| node.0),
+            f: f.index,
+            node: node.map_or(NO_NAME, |node| node.index),
         });
         self.value_start = self.history.values.len();
         Ok(())

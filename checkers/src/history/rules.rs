@@ -91,6 +91,10 @@ pub enum HistoryProblem {
     TooManyNames,
     /// A value that cannot be stored.
     Value(EncodeError),
+    /// A [`NameId`](super::NameId) that came from another builder.
+    ForeignName,
+    /// An event with several values or an unfinished collection.
+    MalformedValue,
 }
 
 impl fmt::Display for HistoryError {
@@ -138,6 +142,12 @@ impl fmt::Display for HistoryProblem {
                 NO_NAME - 1
             ),
             HistoryProblem::Value(error) => error.fmt(f),
+            HistoryProblem::ForeignName => {
+                f.write_str("the name ID belongs to another builder; call `name` on this one")
+            }
+            HistoryProblem::MalformedValue => {
+                f.write_str("the event has several values or an unfinished collection; write one value")
+            }
         }
     }
 }

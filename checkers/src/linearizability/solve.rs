@@ -33,6 +33,7 @@ pub(super) struct Solved<M: Model> {
 
 /// The result of [`check_operations`](super::check_operations).
 #[derive(Clone, Debug)]
+#[must_use = "the calls may not be linearizable"]
 pub enum Answer<M: Model> {
     /// A valid order exists.
     Linearizable,

@@ -156,6 +156,13 @@ where
 pub(super) fn repeats_argument(operation: &Recorded<'_>) -> Result<(), DecodeError> {
     let (f, argument) = (operation.f, operation.argument);
     match operation.result {
+        Some(result) if f == "cas" && result.as_bool() == Some(false) => {
+            Err(operation.bad_completion(format!(
+                "`cas` was invoked with {argument} at event {}, and its `ok` has false; an `ok` must repeat \
+                 the value or have null, so record a failed comparison as `fail`",
+                operation.call
+            )))
+        }
         Some(result) if !result.is_nil() && result != argument => Err(operation.bad_completion(format!(
             "`{f}` was invoked with {argument} at event {}, and its `ok` has {result}; \
              an `ok` must repeat the value or have null, correct the history",

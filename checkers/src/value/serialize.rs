@@ -109,7 +109,7 @@ impl Serializer for ToValue {
         Ok(Value::Int(n.into()))
     }
     fn serialize_u64(self, n: u64) -> Result<Value, Unserializable> {
-        Ok(i64::try_from(n).map_or_else(|_| Value::from(n.to_string()), Value::Int))
+        Ok(n.into())
     }
     fn serialize_f32(self, x: f32) -> Result<Value, Unserializable> {
         self.serialize_f64(x.into())

@@ -20,6 +20,7 @@ mod isolation_mutation;
 mod isolation_oracle;
 mod isolation_text;
 mod kv_store;
+mod library;
 mod model_cases;
 mod model_evidence;
 mod model_mutation;
