@@ -19,9 +19,6 @@ const HISTORY: &str = r#"
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let history = jsonl::read(HISTORY.trim_start().as_bytes(), TornTail::Refuse)?.history;
     let result = Linearizability::new(Register).check(&history, &Budget::default());
-    println!("{} ({}): {}", result.verdict, result.algorithm, result.reason);
-    for evidence in &result.evidence {
-        println!("operations {:?}: {}", evidence.positions(), evidence.sentence());
-    }
+    println!("{result}");
     Ok(())
 }

@@ -1,6 +1,14 @@
 //! Limits on the steps, memory and threads of a check.
 
 /// Resource limits for a check. The library has no clock; use [`Budget::stop`] for a time limit.
+///
+/// ```
+/// use std::sync::atomic::{AtomicBool, Ordering};
+///
+/// let cancelled = AtomicBool::new(false);
+/// let stop = || cancelled.load(Ordering::Relaxed).then(|| "cancelled".to_owned());
+/// let budget = checkers::Budget { threads: 4, stop: Some(&stop), ..Default::default() };
+/// ```
 #[derive(Clone, Copy)]
 pub struct Budget<'a> {
     /// The maximum number of search steps across all keys. Explaining a violation may take as many

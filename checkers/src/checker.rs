@@ -12,6 +12,14 @@ use crate::verdict::CheckResult;
 pub use crate::budget::Budget;
 
 /// Decides from a history alone whether a system kept one guarantee.
+///
+/// ```
+/// use checkers::{Budget, Checker, History, SetFull, Verdict};
+///
+/// let checker: Box<dyn Checker> = Box::new(SetFull::default());
+/// let empty = History::default();
+/// assert_eq!(checker.check(&empty, &Budget::default()).verdict, Verdict::Unknown);
+/// ```
 pub trait Checker: Send + Sync {
     /// Returns the name under which results are stored, such as `linearizable` or `set-full`.
     fn name(&self) -> &str;

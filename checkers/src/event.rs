@@ -137,6 +137,14 @@ impl EventType {
 
 /// An owned event, as recorders and generators use it. A [`History`](crate::History) stores events more
 /// compactly and returns them as [`EventRef`]s.
+///
+/// ```
+/// use checkers::{Event, EventType, Process};
+///
+/// let write = Event::new(0, Process::client(3).unwrap(), EventType::Invoke, "write", ("x", 7));
+/// let on_node = Event { node: Some("n1".into()), ..write };
+/// assert!(on_node.is_invoke());
+/// ```
 #[derive(Clone, Debug, PartialEq)]
 pub struct Event {
     /// Nanoseconds since the run began, on a monotonic clock.

@@ -34,6 +34,18 @@ const OFFSET: u64 = HAS_EXTRA - 1;
 ///
 /// An event takes 28 bytes plus its [encoded value](crate::encoding), so ten million transactions fit in
 /// the memory of a small machine.
+///
+/// ```
+/// use checkers::{Event, EventType, History, OpStatus, Process};
+///
+/// let process = Process::client(0).unwrap();
+/// let history = History::new([
+///     Event::new(10, process, EventType::Invoke, "read", ()),
+///     Event::new(20, process, EventType::Ok, "read", 7),
+/// ])?;
+/// assert_eq!(history.operations().next().unwrap().status(), OpStatus::Ok);
+/// # Ok::<(), checkers::HistoryError>(())
+/// ```
 #[derive(Clone, Debug, Default)]
 pub struct History {
     heads: Vec<Head>,

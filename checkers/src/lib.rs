@@ -20,19 +20,23 @@
 //! | [`linearizability`], [`special`] | linearizability: the general search and near-linear special cases |
 //! | [`sequential`] | sequential consistency |
 //! | [`staleness`] | how far reads lag, in versions and in time |
+//! | [`transactions`] | isolation levels and their anomalies |
 //! | [`invariants`] | checkers for sets, banks, queues, counters, logs, locks and elections |
 //! | [`stats`], [`availability`] | success rates and latencies |
 //! | [`registry`] | checkers, models, consistency levels and formats by name |
 //!
 //! ```
-//! use checkers::jsonl::{self, TornTail};
+//! use checkers::models::Register;
+//! use checkers::{Budget, Checker, Linearizability, Recorder};
 //!
-//! let lines = br#"{"index":0,"time":10,"process":0,"type":"invoke","f":"write","value":["k",1]}
-//! {"index":1,"time":20,"process":0,"type":"ok","f":"write","value":["k",1]}
-//! "#;
-//! let reading = jsonl::read(&lines[..], TornTail::Refuse)?;
-//! assert_eq!(reading.history.operations().count(), 1);
-//! # Ok::<(), checkers::jsonl::ReadError>(())
+//! let recorder = Recorder::new();
+//! let (mut writer, mut reader) = (recorder.client(), recorder.client());
+//! let write = writer.invoke("write", 1);
+//! reader.invoke("read", ()).ok(1); // A read may observe a write that is still in flight.
+//! write.ok(());
+//!
+//! Linearizability::new(Register).check(&recorder.history()?, &Budget::default()).assert_valid();
+//! # Ok::<(), checkers::HistoryError>(())
 //! ```
 
 mod abbreviate;
@@ -82,3 +86,11 @@ pub use verdict::{CheckResult, Verdict};
 
 #[doc(hidden)]
 pub use crate::compat::root::*;
+
+#[cfg(any(doc, doctest))]
+#[doc = include_str!("../GUIDE.md")]
+pub mod guide {}
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+mod readme {}

@@ -35,6 +35,28 @@ pub use crate::compat::models::model::*;
 ///
 /// The other methods are *search hints*, and their defaults are always safe. The search trusts an
 /// overridden hint, so one that breaks its contract can cause a wrong verdict.
+///
+/// ```
+/// use checkers::model::Model;
+///
+/// /// Returns increasing IDs and may skip one, which is nondeterministic.
+/// struct Ids;
+///
+/// impl Model for Ids {
+///     type State = u64;
+///     type Input = ();
+///     type Output = u64;
+///     type Next = Vec<u64>;
+///
+///     fn initial(&self) -> u64 {
+///         0
+///     }
+///
+///     fn step(&self, last: &u64, _: &(), output: Option<&u64>) -> Vec<u64> {
+///         (last + 1..=last + 2).filter(|id| output.is_none_or(|output| output == id)).collect()
+///     }
+/// }
+/// ```
 pub trait Model: Send + Sync {
     /// The state of one object.
     type State: Clone + Eq + Hash + Debug + Send + Sync;

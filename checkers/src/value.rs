@@ -17,6 +17,14 @@ pub use serialize::to_value;
 ///
 /// Lists and strings are reference-counted, because a completion usually repeats the value of its
 /// invocation.
+///
+/// ```
+/// use checkers::{Value, to_value};
+///
+/// assert_eq!(Value::from(("x", [Some(1), None])).to_string(), r#"["x",[1,null]]"#);
+/// // `to_value` converts any serializable type.
+/// assert_eq!(to_value(&vec![1, 2]), Value::from([1, 2]));
+/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Value {
     /// No value, such as a pending read or an unwritten register. JSON `null`.

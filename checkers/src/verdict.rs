@@ -42,6 +42,15 @@ impl std::fmt::Display for Verdict {
 }
 
 /// A verdict with its reason and evidence.
+///
+/// JSON preserves it, except that a nil key or version reads back as `None`, a whole float as an
+/// integer, and a non-string map key as a string.
+///
+/// ```
+/// let result = checkers::CheckResult::unknown("counting", "no read succeeded").with("reads", 0);
+/// assert!(!result.is_valid());
+/// assert_eq!(result.to_string(), "unknown (counting): no read succeeded");
+/// ```
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[must_use = "inspect the verdict or call `assert_valid`"]
 pub struct CheckResult {

@@ -33,6 +33,21 @@ const PARALLEL_THRESHOLD: usize = 20_000;
 ///
 /// Each object goes to a [near-linear checker](crate::special) if one applies, and to the general search
 /// otherwise. [`CheckResult::algorithm`] names the algorithms that were used.
+///
+/// ```
+/// use checkers::models::Register;
+/// use checkers::{Budget, Checker, Linearizability, Recorder};
+///
+/// let recorder = Recorder::new();
+/// let mut client = recorder.client();
+/// client.invoke("write", 1).ok(());
+/// client.invoke("write", 2).ok(());
+/// client.invoke("read", ()).ok(1);
+/// let checker = Linearizability::new(Register);
+/// let result = checker.check(&recorder.history()?, &Budget::default());
+/// assert_eq!(result.verdict, checkers::Verdict::Invalid);
+/// # Ok::<(), checkers::HistoryError>(())
+/// ```
 #[derive(Clone, Debug)]
 pub struct Linearizability<M> {
     model: M,

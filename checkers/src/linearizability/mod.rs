@@ -7,24 +7,6 @@
 //! invocation, or never. A `fail` has no effect. Operation `a` precedes `b` if its completion comes
 //! before `b`'s invocation in the history. Timestamps are ignored.
 //!
-//! | file | purpose |
-//! |---|---|
-//! | `checker.rs` | entry points; **start here** |
-//! | `registers.rs`, `interned_register.rs` | fast decoding of register histories |
-//! | `rounds.rs` | checks objects in parallel under one budget |
-//! | `parts.rs` | splits one object's long history into independent parts |
-//! | `solve.rs` | chooses the algorithm for one object or part |
-//! | `problem.rs`, `bits.rs` | lays out calls as events and slots |
-//! | `search.rs`, `lookahead.rs` | the depth-first search and its pruning |
-//! | `sweep.rs` | the breadth-first search |
-//! | `coalesce.rs`, `eviction.rs` | find exact frontiers so that the cache can be dropped |
-//! | `explain.rs` | finds a small failing window |
-//! | `combine.rs`, `report.rs` | build the check result |
-//! | `symptoms.rs`, `symptom_text.rs` | name and describe register anomalies |
-//! | `answers.rs` | lists the legal results of a read |
-//! | `unwritten.rs` | detects reads of values that were never written |
-//! | `shrink.rs` | minimizes a counterexample |
-//!
 //! # Algorithms
 //!
 //! Two algorithms explore the same *configurations*: a position in the event sequence, the in-flight
@@ -44,6 +26,24 @@
 //! Wing and Gong track the set of *all* calls that have taken effect. A call can take effect only while
 //! it is in flight, so the position of the first unexplained return determines that set except for the
 //! in-flight calls. Each such return allows the same choices as Lowe's just-in-time rule.
+
+// | file | purpose |
+// |---|---|
+// | `checker.rs` | entry points; **start here** |
+// | `registers.rs`, `interned_register.rs` | fast decoding of register histories |
+// | `rounds.rs` | checks objects in parallel under one budget |
+// | `parts.rs` | splits one object's long history into independent parts |
+// | `solve.rs` | chooses the algorithm for one object or part |
+// | `problem.rs`, `bits.rs` | lays out calls as events and slots |
+// | `search.rs`, `lookahead.rs` | the depth-first search and its pruning |
+// | `sweep.rs` | the breadth-first search |
+// | `coalesce.rs`, `eviction.rs` | find exact frontiers so that the cache can be dropped |
+// | `explain.rs` | finds a small failing window |
+// | `combine.rs`, `report.rs` | build the check result |
+// | `symptoms.rs`, `symptom_text.rs` | name and describe register anomalies |
+// | `answers.rs` | lists the legal results of a read |
+// | `unwritten.rs` | detects reads of values that were never written |
+// | `shrink.rs` | minimizes a counterexample |
 
 mod answers;
 mod bits;

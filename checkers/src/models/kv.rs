@@ -17,6 +17,21 @@ use crate::value::Value;
 
 /// A key-value store whose operations have values `[key, value]`. Each key is checked independently; see
 /// [`KvEntry`] for the operations.
+///
+/// ```
+/// use checkers::models::Kv;
+/// use checkers::{Budget, Checker, Linearizability, Recorder};
+///
+/// let recorder = Recorder::new();
+/// let mut client = recorder.client();
+/// client.invoke("put", ("x", "a")).ok(());
+/// client.invoke("append", ("x", "b")).ok(());
+/// client.invoke("get", ("x", ())).ok(("x", "ab"));
+/// let checker = Linearizability::new(Kv::kv());
+/// let result = checker.check(&recorder.history()?, &Budget::default());
+/// result.assert_valid();
+/// # Ok::<(), checkers::HistoryError>(())
+/// ```
 pub type Kv = PerKey<KvEntry>;
 
 impl Kv {

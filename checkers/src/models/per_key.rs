@@ -14,6 +14,20 @@ use crate::value::Value;
 ///
 /// Linearizability is local (Herlihy and Wing 1990, §3.3): the whole is linearizable if and only
 /// if every object is, so a state of this model is a state of one object.
+///
+/// ```
+/// use checkers::models::{CasRegister, PerKey};
+/// use checkers::{Budget, Checker, Linearizability, Recorder};
+///
+/// let recorder = Recorder::new();
+/// let mut client = recorder.client();
+/// client.invoke("write", ("x", 1)).ok(());
+/// client.invoke("read", ("y", ())).ok(("y", ()));
+/// let checker = Linearizability::new(PerKey::new(CasRegister::default()));
+/// let result = checker.check(&recorder.history()?, &Budget::default());
+/// result.assert_valid();
+/// # Ok::<(), checkers::HistoryError>(())
+/// ```
 #[derive(Clone, Debug)]
 pub struct PerKey<M> {
     inner: M,
