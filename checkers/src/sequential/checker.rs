@@ -17,7 +17,7 @@ use crate::initial::State;
 use crate::linearizability::special::{Special, register};
 use crate::linearizability::{Answer, check_operations};
 use crate::meter::{BudgetMeter, StopReason};
-use crate::model::{Calls, DecodeError, Model};
+use crate::model::{Calls, DecodeError, Model, observation};
 use crate::models::{AnyModel, RegisterInput, RegisterOutput, Thing};
 use crate::verdict::{CheckResult, Verdict};
 
@@ -122,7 +122,7 @@ impl<M: Model> Checker for Sequential<M> {
             Err(error) => return CheckResult::unknown(SEARCH, error.to_string()),
         };
         // A failed CAS can be an observation too.
-        let observed = all.calls().iter().any(|calls| self.model.observes(calls));
+        let observed = all.calls().iter().any(|calls| observation::needs_check(&self.model, calls));
         if !observed && !history.operations().any(|operation| operation.status() == OpStatus::Ok) {
             return CheckResult::unknown(
                 SEARCH,
