@@ -45,7 +45,7 @@ pub fn linearizable_by_name(model: &str) -> Option<Box<dyn Checker>> {
     // Only the most common models get a specialised search, because each adds ten seconds of compile
     // time.
     Some(match model {
-        "cas-register" => Box::new(Linearizability::new(CasRegister::default())),
+        "cas-register" => Box::new(Linearizability::new(PerKey::unkeyed(CasRegister::default()))),
         "per-key-cas-register" => Box::new(Linearizability::new(PerKey::new(CasRegister::default()))),
         _ => Box::new(Linearizability::new(model_by_name(model)?)),
     })
