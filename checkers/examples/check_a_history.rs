@@ -2,7 +2,7 @@
 //!
 //! `cargo run -p checkers --example check_a_history`
 
-use checkers::jsonl::{self, TornTail};
+use checkers::jsonl::{self, TruncatedTail};
 use checkers::models::Register;
 use checkers::{Budget, Checker, Linearizability};
 
@@ -17,7 +17,7 @@ const HISTORY: &str = r#"
 "#;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let history = jsonl::read(HISTORY.trim_start().as_bytes(), TornTail::Refuse)?.history;
+    let history = jsonl::read(HISTORY.trim_start().as_bytes(), TruncatedTail::Refuse)?.history;
     let result = Linearizability::new(Register).check(&history, &Budget::default());
     println!("{result}");
     Ok(())

@@ -4,7 +4,7 @@
 
 use checkers::formats::{self, Format};
 use checkers::transactions::history::Holds;
-use checkers::transactions::{Isolation, Level, ListAppend, Promise};
+use checkers::transactions::{Guarantee, Isolation, Level, ListAppend};
 use checkers::{Budget, Checker};
 
 /// Write skew, in Jepsen's EDN: each transaction reads the key that the other appends to and finds it
@@ -19,7 +19,7 @@ const HISTORY: &str = "
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let history = formats::read(Format::Edn, HISTORY.as_bytes())?;
     for model in ["serializable", "snapshot-isolation"] {
-        let promise = Promise::models(&[model])?;
+        let promise = Guarantee::models(&[model])?;
         let result = ListAppend { promise }.check(&history, &Budget::default());
         println!("{model}: {}. {}", result.verdict, result.reason);
     }

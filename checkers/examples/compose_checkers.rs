@@ -3,7 +3,7 @@
 //! `cargo run -p checkers --example compose_checkers`
 
 use checkers::formats::{self, Format};
-use checkers::invariants::{Composition, PerKey};
+use checkers::invariants::{Composition, PerKeyChecker};
 use checkers::{Budget, Checker, SetFull, registry};
 
 /// Two sets, with values `[key, value]`. Set 2 loses the acknowledged element 7.
@@ -22,9 +22,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let history = formats::read(Format::Edn, HISTORY.as_bytes())?;
     let stats = registry::checker_by_name("stats").ok_or("unknown checker `stats`")?;
     let all = Composition::new("all")
-        .with_named("sets", Box::new(PerKey::new(Box::new(SetFull::default()))))
+        .with_named("sets", Box::new(PerKeyChecker::new(Box::new(SetFull::default()))))
         .with_named("stats", stats);
-    for (name, result) in all.judgements(&history, &Budget::default()) {
+    for (name, result) in all.results(&history, &Budget::default()) {
         println!("{name}: {}. {}", result.verdict, result.reason);
     }
     // The overall verdict is the worst of the individual ones.

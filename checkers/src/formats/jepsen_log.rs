@@ -246,7 +246,7 @@ mod tests {
             ("a 1 :invoke :w [1\n", "line 1: the file ends in the middle"),
             ("x\na 1 :invoke :w 007\n", "line 2, column 16: the number `007` begins with 0"),
             ("1 :invoke", "line 1, column 10: the function that was called is missing"),
-            ("1 :ok :w 1\n1 :invoke :w 2", "process 1 invokes, but the events before are completions"),
+            ("1 :ok :w 1\n1 :invoke :w 2", "process 1 invokes, but the earlier events are completions"),
             (
                 "1 :invoke :w 1\n1 :invoke :w 2\n",
                 "line 2: process 1 invokes again although its operation at event 0",

@@ -319,7 +319,7 @@ impl Shrinker<'_, '_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::jsonl::{self, TornTail};
+    use crate::jsonl::{self, TruncatedTail};
     use crate::linearizability::{Linearizability, register_symptoms};
     use crate::models::{CasRegister, PerKey};
 
@@ -340,7 +340,7 @@ mod tests {
             line(1, "invoke", "read", "[\"r\",null]".to_owned());
             line(1, "ok", "read", format!("[\"r\",{read}]"));
         }
-        jsonl::read(lines.as_bytes(), TornTail::Refuse).unwrap().history
+        jsonl::read(lines.as_bytes(), TruncatedTail::Refuse).unwrap().history
     }
 
     fn shrunk(history: &History, general: bool) -> Counterexample {

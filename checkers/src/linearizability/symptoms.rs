@@ -370,7 +370,7 @@ impl<'h> Register<'h> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::jsonl::{self, TornTail};
+    use crate::jsonl::{self, TruncatedTail};
     use crate::linearizability::possible_answers;
 
     /// Returns the symptom names for one register's `(process, type, f, value)` events.
@@ -381,7 +381,7 @@ mod tests {
             )
         };
         let lines: String = events.iter().enumerate().map(line).collect();
-        let history = jsonl::read(lines.as_bytes(), TornTail::Refuse).unwrap().history;
+        let history = jsonl::read(lines.as_bytes(), TruncatedTail::Refuse).unwrap().history;
         register_symptoms(&history, true).into_iter().map(|symptom| symptom.name).collect()
     }
 
@@ -473,7 +473,7 @@ mod tests {
             format!("{{\"time\":{at},\"process\":{process},\"type\":\"{kind}\",\"f\":\"{f}\",\"value\":{value}}}\n")
         })
         .collect();
-        let history = jsonl::read(lines.as_bytes(), TornTail::Refuse).unwrap().history;
+        let history = jsonl::read(lines.as_bytes(), TruncatedTail::Refuse).unwrap().history;
         let stale = &register_symptoms(&history, false)[0];
         assert_eq!((stale.name, stale.read), ("stale-read", Some(8)));
         assert_eq!(stale.candidates, [8, 7, 3].map(Value::from));
@@ -494,7 +494,7 @@ mod tests {
 {"time":6,"process":2,"type":"fail","f":"write","value":9}
 {"time":7,"process":3,"type":"info","f":"cas","value":[9,5]}
 "#;
-        let history = jsonl::read(lines.as_bytes(), TornTail::Refuse).unwrap().history;
+        let history = jsonl::read(lines.as_bytes(), TruncatedTail::Refuse).unwrap().history;
         let found = &register_symptoms(&history, false)[0];
         assert_eq!((found.name, found.read), ("aborted-read", Some(3)));
         let checker = crate::linearizability::Linearizability::new(crate::models::CasRegister::default());
@@ -558,7 +558,7 @@ mod tests {
         let (mut valid, mut named, mut invalid) = (0, 0, 0);
         for _ in 0..20_000 {
             let lines = random(&mut draw);
-            let history = jsonl::read(lines.as_bytes(), TornTail::Refuse).unwrap().history;
+            let history = jsonl::read(lines.as_bytes(), TruncatedTail::Refuse).unwrap().history;
             let checker = Linearizability::new(CasRegister::default());
             let found = register_symptoms(&history, false);
             match checker.check(&history, &Budget::default()).verdict {

@@ -3,7 +3,7 @@
 use checkers::history::{HistoryBuilder, Rules};
 use checkers::stats::Stats;
 use checkers::transactions::history::Holds;
-use checkers::transactions::{Isolation, Level, ListAppend, Promise, RwRegister};
+use checkers::transactions::{Guarantee, Isolation, Level, ListAppend, RwRegister};
 use checkers::{Budget, Checker, Event, EventType, History, Process, Value, Verdict, registry};
 
 /// Builds a history with decreasing timestamps, which imported histories can have.
@@ -89,7 +89,7 @@ fn observed_indeterminate_transaction_keeps_process_order() {
         (3, Ok, "txn", r#"[["r", "x", [4]], ["r", "y", [7, 1]]]"#),
     ]);
     let check = |model| {
-        let promise = Promise::models(&[model]).unwrap();
+        let promise = Guarantee::models(&[model]).unwrap();
         ListAppend { promise }.check(&list_append, &Budget::default())
     };
     assert_eq!(check("strong-session-serializable").verdict, Verdict::Invalid);

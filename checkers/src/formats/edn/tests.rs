@@ -107,7 +107,7 @@ fn errors_include_line_and_column() {
         (op("1x"), "`1x` is not a number"),
         (op("1/0"), "divides by zero"),
         (op("1e999"), "too large for a float"),
-        (op("{1 2 1 3}"), "the key 1 stands twice in one object"),
+        (op("{1 2 1 3}"), "the key 1 appears twice in one object"),
         (op("{1}"), "a map ends after a key without a value"),
         (op("[1 }"), "line 2, column 12: `}` closes a bracket that is not open here"),
         (op("'a"), "is Clojure and not EDN"),

@@ -155,6 +155,6 @@ fn evidence_names_the_skipped_element() {
     let Special::Invalid(found) = fifo_queue::check(&ops) else { panic!() };
     assert_eq!(
         found.finding.write(|at| format!("#{at}")),
-        "#4 passed over the element of #0, which was put in earlier and never taken out"
+        "#4 skipped the element of #0, which was enqueued earlier and never dequeued"
     );
 }

@@ -172,11 +172,11 @@ fn stale_read_evidence_explains_the_overlap() {
     assert_eq!(
         steps,
         [
-            "the register held the value that only #0 leaves for one stretch of time, \
+            "the register held the value that only #0 writes for a single interval, \
              which began before #0 returned and ended after #6 was invoked",
-            "the register held the value that only #2 leaves for one stretch of time, \
+            "the register held the value that only #2 writes for a single interval, \
              which began before #2 returned and ended after #4 was invoked",
-            "the first stretch began before the second ended, because #0 had returned before #4 was invoked",
+            "the first interval began before the second ended, because #0 had returned before #4 was invoked",
             "the second began before the first ended, because #2 had returned before #6 was invoked",
             "so they overlap, but a register holds one value at a time",
         ]
