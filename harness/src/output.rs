@@ -6,6 +6,9 @@
 use std::fmt::Display;
 use std::io::{ErrorKind, Write};
 
+/// The width to which lists and tables are wrapped.
+const COLUMNS: usize = 80;
+
 /// Prints a line to standard output.
 pub fn out(line: impl Display) {
     match writeln!(std::io::stdout(), "{line}") {
@@ -19,4 +22,31 @@ pub fn out(line: impl Display) {
 /// Prints a line to standard error.
 pub fn err(line: impl Display) {
     let _ = writeln!(std::io::stderr(), "{line}");
+}
+
+/// Returns `prefix` followed by `text`, wrapped at spaces. Continuation lines are indented by `indent`,
+/// and every line ends with a newline.
+pub(crate) fn wrap(prefix: &str, indent: usize, text: &str) -> String {
+    wrap_with(prefix, indent, text, "")
+}
+
+/// Like [`wrap`], but ends broken lines with a backslash so that a shell command can be pasted.
+pub(crate) fn wrap_command(prefix: &str, indent: usize, command: &str) -> String {
+    wrap_with(prefix, indent, command, " \\")
+}
+
+fn wrap_with(prefix: &str, indent: usize, text: &str, line_end: &str) -> String {
+    let mut words = text.split_whitespace();
+    let mut line = format!("{prefix}{}", words.next().unwrap_or_default());
+    let mut wrapped = String::new();
+    for word in words {
+        if line.chars().count() + 1 + word.chars().count() + line_end.len() <= COLUMNS {
+            line.push(' ');
+        } else {
+            wrapped.extend([&line, line_end, "\n"]);
+            line = " ".repeat(indent);
+        }
+        line.push_str(word);
+    }
+    wrapped + &line + "\n"
 }

@@ -27,7 +27,20 @@ pub use crate::compat::commands::args::*;
     name = "stormglass",
     version,
     propagate_version = true,
-    after_help = "Examples:\n  stormglass run raft-kv\n  stormglass run raft-kv --bug raft.leader-reads-locally --faults partition:primaries\n  stormglass check runs/latest\n\nExit codes: 0 valid, 1 invalid, 2 unknown, 3 safe but not recovered, 254 bad input, 255 harness failure, 130 interrupted."
+    max_term_width = 100,
+    after_help = "Examples:
+  stormglass run raft-kv
+  stormglass run raft-kv --bug raft.leader-reads-locally -f partition:primaries
+  stormglass check runs/latest
+
+Exit codes:
+    0  valid: no violation found
+    1  invalid: a guarantee was violated
+    2  unknown: the check or its coverage was inconclusive
+    3  no violation found, but the system did not recover
+  130  interrupted
+  254  bad arguments or input
+  255  the harness failed"
 )]
 pub struct Cli {
     /// The command to execute.
@@ -39,51 +52,66 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Start a system, inject faults under load, and check the history
-    #[command(
-        after_help = "Examples:\n  stormglass run raft-kv\n  stormglass run raft-kv --bug raft.leader-reads-locally --faults partition:primaries\n  stormglass run redis --faults kill,disk:lose-unsynced --workload set\n  stormglass run etcd --nodes 3 --workload append --profile brutal\n  stormglass run redis --endpoint db1:6379\n  stormglass run raft-kv --schedule runs/latest/schedule.json --seed 7"
-    )]
+    #[command(after_help = "Examples:
+  stormglass run raft-kv
+  stormglass run raft-kv --bug raft.leader-reads-locally -f partition:primaries
+  stormglass run redis --faults kill,disk:lose-unsynced --workload set
+  stormglass run etcd --nodes 3 --workload append --profile brutal
+  stormglass run redis --endpoint db1:6379
+  stormglass run raft-kv --schedule runs/latest/schedule.json --seed 7")]
     Run(Box<RunArgs>),
     /// Run the cases of a suite file and compare with the expected results
-    #[command(
-        after_help = "Examples:\n  stormglass suite ci/suites/smoke.toml --jobs 2\n  stormglass suite night.toml --shard 2/4 --budget 50m --retry-harness 1\n  stormglass suite night.toml --resume\n  stormglass suite night.toml --only \"redis/*\" --repeat 10 --keep always"
-    )]
+    #[command(after_help = "Examples:
+  stormglass suite ci/suites/smoke.toml --jobs 2
+  stormglass suite night.toml --shard 2/4 --budget 50m --retry-harness 1
+  stormglass suite night.toml --resume
+  stormglass suite night.toml --only \"redis/*\" --repeat 10 --keep always")]
     Suite(SuiteArgs),
     /// Combine the results of a suite's shards
-    #[command(after_help = "Examples:\n  stormglass merge shard-*/suite-night --out runs/night")]
+    #[command(after_help = "Examples:
+  stormglass merge shard-*/suite-night --out runs/night")]
     Merge(MergeArgs),
     /// Check a stored run or a history file
-    #[command(
-        after_help = "Examples:\n  stormglass check runs/latest\n  stormglass check history.edn --model cas-register --report page.html\n  stormglass check store/test/latest --workload list-append -c serializable\n  stormglass check history.jsonl --model per-key-register --counterexample small.jsonl"
-    )]
+    #[command(after_help = "Examples:
+  stormglass check runs/latest
+  stormglass check history.edn --model cas-register --report page.html
+  stormglass check store/test/latest --workload list-append -c serializable
+  stormglass check history.csv --model register --counterexample small.jsonl")]
     Check(CheckArgs),
     /// Convert a history to another format
-    #[command(
-        after_help = "Examples:\n  stormglass convert runs/latest --to edn --out history.edn\n  stormglass convert runs/latest --to edn --key r6 --out r6.edn"
-    )]
+    #[command(after_help = "Examples:
+  stormglass convert runs/latest --to edn --out history.edn
+  stormglass convert runs/latest --to edn --key r6 --out r6.edn")]
     Convert(ConvertArgs),
     /// List the available targets, workloads, faults, checkers and more
-    #[command(
-        after_help = "Examples:\n  stormglass list faults\n  stormglass list anomalies\n  stormglass list bugs --json"
-    )]
+    #[command(after_help = "Examples:
+  stormglass list faults
+  stormglass list anomalies
+  stormglass list bugs --json")]
     List(ListArgs),
     /// Regenerate the HTML report of a stored run
-    #[command(after_help = "Examples:\n  stormglass report runs/latest")]
+    #[command(after_help = "Examples:
+  stormglass report runs/latest")]
     Report(ReportArgs),
     /// Serve a web page for browsing stored and live runs
-    #[command(
-        after_help = "Examples:\n  stormglass serve\n  STORMGLASS_TOKEN=$(openssl rand -hex 16) stormglass serve runs --listen 0.0.0.0:7878"
-    )]
+    #[command(after_help = "Examples:
+  stormglass serve
+  export STORMGLASS_TOKEN=$(openssl rand -hex 16)
+  stormglass serve runs --listen 0.0.0.0:7878")]
     Serve(ServeArgs),
     /// Show which faults work on this machine and how to enable the rest
-    #[command(after_help = "Examples:\n  stormglass doctor\n  stormglass doctor --node root@db1")]
+    #[command(after_help = "Examples:
+  stormglass doctor
+  stormglass doctor --node root@db1")]
     Doctor(DoctorArgs),
     /// Remove Docker containers and networks left by aborted runs
-    #[command(after_help = "Examples:\n  stormglass clean --dry-run")]
+    #[command(after_help = "Examples:
+  stormglass clean --dry-run")]
     Clean(CleanArgs),
     /// Generate shell completions or man pages
-    #[command(
-        after_help = "Examples:\n  stormglass manual completions bash > /etc/bash_completion.d/stormglass\n  stormglass manual pages /usr/local/share/man/man1"
-    )]
+    #[command(after_help = "Examples:
+  stormglass manual completions bash > /etc/bash_completion.d/stormglass
+  stormglass manual pages /usr/local/share/man/man1")]
     Manual(ManualArgs),
     /// Run a built-in system under test as a server
     #[command(hide = true)]
@@ -102,65 +130,72 @@ pub struct RunArgs {
     /// System to test: a built-in target (see `stormglass list targets`) or the path of a target file
     pub target: String,
     /// Workload to run (see `stormglass list workloads`) [default: the target's first workload]
-    #[arg(short, long, value_name = "NAME")]
+    #[arg(short, long, value_name = "NAME", help_heading = "Workload")]
     pub workload: Option<String>,
     /// Number of nodes [default: 5, or the nearest number that the target supports]
-    #[arg(short, long, value_name = "N")]
+    #[arg(short, long, value_name = "N", help_heading = "Cluster")]
     pub nodes: Option<usize>,
     /// Test a running Redis or etcd server at HOST:PORT instead of starting nodes (repeatable)
     ///
     /// No faults are injected. Configure the connection with the options `user`, `password`, `tls` and
     /// `prefix`, for example `--opt password=env:DB_PASSWORD`.
-    #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["nodes", "hosts", "backend", "image", "bug", "profile", "grudge", "when", "at_elections", "schedule", "pcap", "mtu", "require_faults"])]
+    #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["nodes", "hosts", "backend", "image", "bug", "profile", "grudge", "when", "at_elections", "schedule", "pcap", "mtu", "require_faults"], help_heading = "Cluster")]
     pub endpoint: Vec<String>,
     /// Number of clients: `10` in total, or `2n` for two per node
-    #[arg(short, long, default_value = "2n", value_name = "N")]
+    #[arg(short, long, default_value = "2n", value_name = "N", help_heading = "Workload")]
     pub concurrency: Concurrency,
     /// Operations per second across all clients; 0 means unlimited
-    #[arg(short, long, default_value_t = 1000.0, value_name = "OPS", allow_negative_numbers = true)]
+    #[arg(
+        short,
+        long,
+        default_value_t = 1000.0,
+        value_name = "OPS",
+        allow_negative_numbers = true,
+        help_heading = "Workload"
+    )]
     pub rate: f64,
     /// Duration of the workload, such as `500ms`, `30s` or `5m`
     ///
     /// The workload runs up to 60s longer if the system recovers too slowly for every requested fault to
     /// be injected in time.
-    #[arg(short, long, default_value = "30s", value_parser = duration, value_name = "TIME")]
+    #[arg(short, long, default_value = "30s", value_parser = duration, value_name = "TIME", help_heading = "Workload")]
     pub time_limit: Duration,
     /// Faults to inject: a comma-separated list, `all` or `none` [default: partition,kill,pause]
     ///
     /// Write each fault as `CLASS[:VARIETY][=AMOUNT][@NODES]`, for example `kill`, `clock:strobe=200ms`
     /// or `disk:full@primaries`. See `stormglass list faults`.
-    #[arg(short, long, value_name = "LIST")]
+    #[arg(short, long, value_name = "LIST", help_heading = "Faults")]
     pub faults: Option<String>,
     /// Use a predefined set of faults instead of --faults
-    #[arg(long, value_enum, conflicts_with = "faults")]
+    #[arg(long, value_enum, conflicts_with = "faults", help_heading = "Faults")]
     pub profile: Option<Profile>,
     /// Maximum number of faults active at once [default: one per class]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), help_heading = "Faults")]
     pub max_faults: Option<u32>,
     /// Exit with an error before the run if a requested fault is unavailable
-    #[arg(long)]
+    #[arg(long, help_heading = "Faults")]
     pub require_faults: bool,
     /// Average duration of a fault
     ///
     /// The pause between two faults of one class is slightly shorter. `auto` means 5s, or less if the
     /// time limit is short.
-    #[arg(long, default_value = "auto", value_parser = duration_or_auto, value_name = "TIME")]
+    #[arg(long, default_value = "auto", value_parser = duration_or_auto, value_name = "TIME", help_heading = "Faults")]
     pub fault_interval: Duration,
     /// Inject a custom partition, such as `n1:n2,n3;n2:n1` (repeatable)
     ///
     /// In this example, n1 drops packets from n2 and n3, and n2 drops packets from n1. Use `clients` in
     /// place of a node name to cut off the clients.
-    #[arg(long = "partition", alias = "grudge", value_name = "LINKS")]
+    #[arg(long = "partition", alias = "grudge", value_name = "LINKS", help_heading = "Faults")]
     pub grudge: Vec<Grudge>,
     /// Delay each fault until an event: `election`, `recovery` (a server restarts) or `log:TEXT` (a
     /// server logs TEXT)
-    #[arg(long, value_name = "EVENT")]
+    #[arg(long, value_name = "EVENT", help_heading = "Faults")]
     pub when: Option<Trigger>,
     /// Same as `--when election`
-    #[arg(long, conflicts_with = "when")]
+    #[arg(long, conflicts_with = "when", help_heading = "Faults")]
     pub at_elections: bool,
     /// Replay the faults in a schedule file instead of generating them
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["faults", "profile", "max_faults", "grudge", "when", "at_elections"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["faults", "profile", "max_faults", "grudge", "when", "at_elections"], help_heading = "Faults")]
     pub schedule: Option<PathBuf>,
     /// Seed for the workload and the faults [default: random]
     ///
@@ -168,20 +203,20 @@ pub struct RunArgs {
     #[arg(long, value_name = "N")]
     pub seed: Option<u64>,
     /// Enable a seeded bug (repeatable; see `stormglass list bugs`)
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = "Cluster")]
     pub bug: Vec<String>,
     /// Set a target or workload option (repeatable; see `stormglass list targets` and
     /// `stormglass list workloads`)
     #[arg(long, value_name = "NAME=VALUE")]
     pub opt: Vec<String>,
     /// Where to run the nodes [default: ssh with --node, docker with --image, otherwise local]
-    #[arg(long, value_enum)]
+    #[arg(long, value_enum, help_heading = "Cluster")]
     pub backend: Option<BackendKind>,
     /// Run a node on this SSH host (repeat for each node)
     ///
     /// Write `user@host`, `user@host:2222`, or `user@host,peer=10.0.0.1` if the other nodes reach the
     /// host at a different address.
-    #[arg(long = "node", value_name = "HOST", conflicts_with = "nodes")]
+    #[arg(long = "node", value_name = "HOST", conflicts_with = "nodes", help_heading = "SSH")]
     pub hosts: Vec<SshHost>,
     /// The SSH settings for `hosts`.
     #[command(flatten)]
@@ -190,37 +225,37 @@ pub struct RunArgs {
     ///
     /// This affects every process on the host. Stormglass restores the clock afterwards. Without a
     /// value, the flag means `needed`.
-    #[arg(long, value_enum, value_name = "WHEN", requires = "hosts", num_args = 0..=1, require_equals = true, default_missing_value = "needed")]
+    #[arg(long, value_enum, value_name = "WHEN", requires = "hosts", num_args = 0..=1, require_equals = true, default_missing_value = "needed", help_heading = "SSH")]
     pub allow_host_clock: Option<HostClockUse>,
     /// Docker image that contains the system under test [default: an image built from this binary]
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = "Cluster")]
     pub image: Option<String>,
-    /// Capture the traffic between local nodes in DIR, one pcapng file per node
-    #[arg(long, value_name = "DIR")]
-    pub pcap: Option<PathBuf>,
     /// MTU of the network between local nodes [default: 1500]
-    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(i64::from(crate::net::MIN_MTU)..=i64::from(crate::net::MAX_MTU)))]
+    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(i64::from(crate::net::MIN_MTU)..=i64::from(crate::net::MAX_MTU)), help_heading = "Cluster")]
     pub mtu: Option<u32>,
     /// Timeout for one operation; after it, the outcome is unknown
-    #[arg(long, default_value = "2s", value_parser = duration, value_name = "TIME")]
+    #[arg(long, default_value = "2s", value_parser = duration, value_name = "TIME", help_heading = "Workload")]
     pub op_timeout: Duration,
     /// Time allowed for the system to recover after all faults are healed
-    #[arg(long, default_value = "20s", value_parser = duration, value_name = "TIME")]
+    #[arg(long, default_value = "20s", value_parser = duration, value_name = "TIME", help_heading = "Checking")]
     pub recovery_limit: Duration,
     /// Time limit for checking the history
-    #[arg(long, default_value = "5m", value_parser = duration, value_name = "TIME")]
+    #[arg(long, default_value = "5m", value_parser = duration, value_name = "TIME", help_heading = "Checking")]
     pub check_limit: Duration,
     /// Directory in which to store the run
-    #[arg(long, default_value = "runs", value_name = "DIR")]
+    #[arg(long, default_value = "runs", value_name = "DIR", help_heading = "Output")]
     pub out: PathBuf,
+    /// Capture the traffic between local nodes in DIR, one pcapng file per node
+    #[arg(long, value_name = "DIR", help_heading = "Output")]
+    pub pcap: Option<PathBuf>,
     /// Print the result as JSON to stdout, and all other output to stderr
-    #[arg(long)]
+    #[arg(long, help_heading = "Output")]
     pub json: bool,
     /// Also print the harness log
-    #[arg(short, long, conflicts_with = "quiet")]
+    #[arg(short, long, conflicts_with = "quiet", help_heading = "Output")]
     pub verbose: bool,
     /// Print only the verdict
-    #[arg(short, long)]
+    #[arg(short, long, help_heading = "Output")]
     pub quiet: bool,
 }
 
@@ -254,7 +289,7 @@ pub struct DoctorArgs {
     #[arg(long)]
     pub json: bool,
     /// Examine this SSH host (`user@host`) instead of the local machine (repeatable)
-    #[arg(long = "node", value_name = "HOST")]
+    #[arg(long = "node", value_name = "HOST", help_heading = "SSH")]
     pub hosts: Vec<SshHost>,
     /// The SSH settings for `hosts`.
     #[command(flatten)]
@@ -269,19 +304,19 @@ pub struct DoctorArgs {
 pub struct LoginArgs {
     /// Private key to log in with (repeatable) [default: the keys in ssh-agent and the standard keys in
     /// ~/.ssh]
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = "SSH")]
     pub identity: Vec<PathBuf>,
     /// Trust and remember the keys of unknown hosts instead of rejecting them
-    #[arg(long)]
+    #[arg(long, help_heading = "SSH")]
     pub accept_new_hosts: bool,
     /// Use `sudo` to become root on the hosts
-    #[arg(long)]
+    #[arg(long, help_heading = "SSH")]
     pub sudo: bool,
     /// Stormglass binary to upload, for hosts with a different architecture [default: this binary]
-    #[arg(long, value_name = "FILE", requires = "hosts")]
+    #[arg(long, value_name = "FILE", requires = "hosts", help_heading = "SSH")]
     pub agent_binary: Option<PathBuf>,
     /// Directory on the hosts for the binary and the node data [default: ~/.cache/stormglass]
-    #[arg(long, value_name = "DIR", requires = "hosts")]
+    #[arg(long, value_name = "DIR", requires = "hosts", help_heading = "SSH")]
     pub remote_dir: Option<String>,
 }
 

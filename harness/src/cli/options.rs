@@ -12,7 +12,7 @@ use super::values::{FieldValues, field_values};
 pub struct RunOptions {
     /// State of the system before the first operation, as JSON: `0`, `[1,2]`, or `KEY=VALUE` once per
     /// key [default: empty]
-    #[arg(long, value_name = "VALUE", allow_negative_numbers = true)]
+    #[arg(long, value_name = "VALUE", allow_negative_numbers = true, help_heading = "Checking")]
     pub initial: Vec<String>,
 }
 
@@ -29,15 +29,15 @@ impl RunOptions {
 pub struct CheckOptions {
     /// State of the system before the first operation, as JSON: `0`, `[1,2]`, or `KEY=VALUE` once per
     /// key [default: as recorded in the run, otherwise empty]
-    #[arg(long, value_name = "VALUE", allow_negative_numbers = true)]
+    #[arg(long, value_name = "VALUE", allow_negative_numbers = true, help_heading = "What to check")]
     pub initial: Vec<String>,
     /// Set a workload option, such as `promise=durable` (repeatable; see `stormglass list workloads`)
-    #[arg(long, value_name = "NAME=VALUE")]
+    #[arg(long, value_name = "NAME=VALUE", help_heading = "What to check")]
     pub opt: Vec<String>,
     /// Store the result under `checks/` in the run's directory, keeping the original result
-    #[arg(long, conflicts_with = "out")]
+    #[arg(long, conflicts_with = "out", help_heading = "Output")]
     pub save: bool,
     /// Store the results, report, summary and counterexample in DIR
-    #[arg(short, long, value_name = "DIR")]
+    #[arg(short, long, value_name = "DIR", help_heading = "Output")]
     pub out: Option<PathBuf>,
 }

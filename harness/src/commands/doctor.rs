@@ -72,7 +72,8 @@ fn render_host(host: &str, found: &Json) -> String {
     for capability in all("capabilities").filter(|capability| capability["works"] == false) {
         let word = |field: &str| capability[field].as_str().unwrap_or_default().to_owned();
         if needed(&word("name")) {
-            text += &format!("  {}: {}; to fix: {}\n", word("name"), word("detail"), word("fix"));
+            let advice = format!("{}: {}; to fix: {}", word("name"), word("detail"), word("fix"));
+            text += &output::wrap("  ", 4, &advice);
         }
     }
     text

@@ -37,6 +37,22 @@ impl Entry {
     fn new(name: &str, summary: &str) -> Self {
         Entry { name: name.to_owned(), summary: summary.to_owned(), more: Vec::new() }
     }
+    fn render(&self) -> String {
+        let mut lines = format!("{}\n{}", self.name, output::wrap("    ", 4, &self.summary));
+        for (key, text) in &self.more {
+            // The keys are part of the JSON output and cannot change.
+            lines += &match *key {
+                "run" => output::wrap_command("    run: ", 8, text),
+                "aims" => output::wrap("    nodes: ", 8, text),
+                "of" => output::wrap("    applies to: ", 8, text),
+                "option" => output::wrap("    --opt ", 8, text),
+                "variety" => output::wrap("    - ", 8, text),
+                key => output::wrap(&format!("    {key}: "), 8, text),
+            };
+        }
+        lines
+    }
+
     fn with(mut self, label: &'static str, text: impl Into<String>) -> Self {
         let text = text.into();
         if !text.is_empty() {
@@ -58,10 +74,7 @@ pub fn list(args: &ListArgs) -> Exit {
             output::out(format_args!("{}{}", if i > 0 { "\n" } else { "" }, title(*listing).to_uppercase()));
         }
         for entry in entries(*listing) {
-            output::out(format_args!("{:<22} {}", entry.name, entry.summary));
-            for (label, text) in entry.more {
-                output::out(format_args!("{:<22}   {label}: {text}", ""));
-            }
+            output::out(entry.render().trim_end());
         }
     }
     Exit::Valid

@@ -210,6 +210,6 @@ mod tests {
             table.contains("kill         yes            no (1)") && table.contains("(1) needs Docker\n"),
             "{table}"
         );
-        assert!(table.lines().all(|line| line.chars().count() <= 100), "{table}");
+        assert!(table.lines().all(|line| line.chars().count() <= 80), "{table}");
     }
 }

@@ -1,11 +1,8 @@
 //! Formats findings for a terminal.
 
-use std::fmt::Write;
-
 use super::Finding;
+use crate::output::wrap;
 
-/// The width of the table.
-const COLUMNS: usize = 100;
 const NAME_COLUMNS: usize = 17;
 const VERDICT_COLUMNS: usize = 5;
 
@@ -26,27 +23,9 @@ pub fn render(findings: &[Finding]) -> String {
     table
 }
 
-/// Writes a text beside a label, in lines that begin below each other.
 fn paragraph(table: &mut String, label: &str, text: &str) {
     let indent = NAME_COLUMNS + VERDICT_COLUMNS;
-    let room = COLUMNS - indent;
-    let mut lines = vec![String::new()];
-    for word in text.split_whitespace() {
-        let line = lines.last_mut().expect("there is always a line");
-        if line.is_empty() {
-            line.push_str(word);
-        } else if line.chars().count() + 1 + word.chars().count() <= room {
-            line.push(' ');
-            line.push_str(word);
-        } else {
-            lines.push(word.to_owned());
-        }
-    }
-    for (number, line) in lines.iter().enumerate() {
-        let label = if number == 0 { label } else { "" };
-        let written = writeln!(table, "{label:indent$}{line}");
-        debug_assert!(written.is_ok(), "a string takes everything");
-    }
+    table.push_str(&wrap(&format!("{label:indent$}"), indent, text));
 }
 
 #[cfg(test)]
@@ -75,12 +54,12 @@ mod tests {
         ];
         let expected = "\
 TAP              yes  device made
-user namespaces  no   the kernel refused namespaces even with a user namespace: EPERM: Operation not
-                      permitted
+user namespaces  no   the kernel refused namespaces even with a user namespace:
+                      EPERM: Operation not permitted
                       needed for: every fault on local nodes; more
                       to fix: set a sysctl
 ";
         assert_eq!(render(&findings), expected);
-        assert!(expected.lines().all(|line| line.len() <= COLUMNS));
+        assert!(expected.lines().all(|line| line.len() <= 80));
     }
 }

@@ -1,4 +1,6 @@
-//! The text and JSON output of `list` and `doctor`.
+//! The text and JSON output of `list` and `doctor`, and the layout of help.
+
+use clap::CommandFactory;
 
 use crate::program::{finish, stormglass};
 
@@ -35,4 +37,21 @@ fn doctor_prints_text_and_json() {
     }
     let text = finish(stormglass(["doctor"])).with_code(0).stdout;
     assert!(text.contains("sandbox"), "{text}");
+}
+
+#[test]
+fn help_list_and_doctor_fit_in_80_columns() {
+    let program = harness::cli::CommandLine::command();
+    let mut commands = vec![vec!["list"], vec!["doctor"], vec!["--help"]];
+    for name in program.get_subcommands().map(clap::Command::get_name) {
+        commands.extend([vec![name, "-h"], vec![name, "--help"]]);
+    }
+    for args in commands {
+        let mut command = stormglass(args.iter().copied());
+        command.env("COLUMNS", "80");
+        for line in finish(command).with_code(0).stdout.lines() {
+            let is_one_word = !line.trim().contains(' ');
+            assert!(line.chars().count() <= 80 || is_one_word, "{args:?}: {line}");
+        }
+    }
 }
