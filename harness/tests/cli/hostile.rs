@@ -33,6 +33,7 @@ while True:
 const CLIENT: &str = r#"
 import json, sys
 evil = json.loads(r'"EVIL"')
+length = 1 << 20
 for line in sys.stdin:
     request = json.loads(line)
     f, value = request["f"], request["value"]
@@ -40,7 +41,8 @@ for line in sys.stdin:
     if f == "read":
         answer = {**answer, "value": [value[0], None]}
     elif f != "hello":
-        answer = {**answer, "type": "fail", "error": evil + "x" * (1 << 20 if request["id"] % 20 == 0 else 3), "node": evil}
+        answer = {**answer, "type": "fail", "error": evil + "x" * length, "node": evil}
+        length = 3
     print(json.dumps(answer), flush=True)
 "#;
 

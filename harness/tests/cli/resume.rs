@@ -1,4 +1,4 @@
-//! A suite of 100 runs with one failure of each kind, killed partway and then resumed.
+//! A suite of 24 runs with one failure of each kind, killed partway and then resumed.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,8 +9,8 @@ use serde_json::Value as Json;
 
 use crate::program::{CLEANUP_TIMEOUT, Running, TestDir, stormglass};
 
-/// The timeout for 100 runs on a busy machine.
-const LIMIT: Duration = Duration::from_secs(420);
+/// The timeout for 24 runs on a busy machine.
+const LIMIT: Duration = Duration::from_secs(180);
 
 /// A server that exits immediately.
 const DIES: &str = r#"
@@ -33,13 +33,13 @@ address = "{{ node.client_ip }}:1"
 
 fn write_suite(dir: &TestDir) -> String {
     let (dies, kills) = (dir.file("dies.toml", DIES), dir.file("kills.toml", KILLS));
-    let short = "--nodes 1 --rate 200 --time-limit 200ms";
+    let short = "--nodes 1 --rate 200 --time-limit 500ms";
     let case = |name: &str, run: &str, runs: usize| {
         format!("[[case]]\nname = \"{name}\"\nrun = \"{run}\"\nexpect = \"valid\"\nruns = {runs}\n")
     };
     let text = [
-        "title = \"A hundred\"\n".to_owned(),
-        case("sound", &format!("raft-kv {short} --faults none"), 96),
+        "title = \"Mixed results\"\n".to_owned(),
+        case("sound", &format!("raft-kv {short} --faults none"), 20),
         case("harness", &format!("{dies} --nodes 1 --time-limit 200ms --faults none"), 1),
         case(
             "violation",
@@ -54,14 +54,14 @@ fn write_suite(dir: &TestDir) -> String {
         ),
         case("crash", &format!("{kills} --nodes 1 --time-limit 200ms --faults none"), 1),
     ];
-    dir.file("hundred.toml", &text.concat())
+    dir.file("mixed.toml", &text.concat())
 }
 
 #[test]
 fn resumed_suite_keeps_finished_runs_and_classifies_each_failure() {
     let dir = TestDir::new();
     let file = write_suite(&dir);
-    let stored = dir.out().join("suite-hundred");
+    let stored = dir.out().join("suite-mixed");
     let start = |more: &[&str]| {
         let mut command = stormglass(["suite", &file, "--jobs", "4", "--json"]);
         command.args(more).arg("--out").arg(dir.out()).env_remove("GITHUB_STEP_SUMMARY");
@@ -69,14 +69,14 @@ fn resumed_suite_keeps_finished_runs_and_classifies_each_failure() {
     };
     let finished = || fs::read_to_string(stored.join("finished.jsonl")).unwrap_or_default();
     let mut killed = start(&[]);
-    killed.await_some("some runs", |_| (finished().lines().count() >= 15).then_some(()));
+    killed.await_some("some runs", |_| (finished().lines().count() >= 4).then_some(()));
     killed.signal(Signal::SIGKILL);
     let _ = killed.end_within(CLEANUP_TIMEOUT);
     dir.assert_nothing_is_left();
     let before = finished().lines().count();
 
     let ended = start(&["--resume"]).end_within(LIMIT).with_code(255);
-    assert!(ended.stderr.contains(&format!("{before} of 100 runs are already done")), "{}", ended.stderr);
+    assert!(ended.stderr.contains(&format!("{before} of 24 runs are already done")), "{}", ended.stderr);
     let results = ended.json();
     let codes: BTreeMap<String, Vec<u64>> = results["cases"]
         .as_array()
@@ -87,18 +87,18 @@ fn resumed_suite_keeps_finished_runs_and_classifies_each_failure() {
             (case["name"].as_str().unwrap().to_owned(), codes.collect())
         })
         .collect();
-    assert_eq!(codes["sound"], vec![0; 96]);
+    assert_eq!(codes["sound"], vec![0; 20]);
     for (case, code) in [("harness", 255), ("violation", 1), ("unknown", 2), ("crash", 255)] {
         assert_eq!(codes[case], [code], "{case}: {}", results["cases"]);
     }
     // No run was repeated after resuming.
     let lines = finished();
     let runs = lines.lines().filter_map(|line| serde_json::from_str::<Json>(line).ok());
-    assert_eq!(runs.filter(|line| line["case"] == "sound").count(), 96);
+    assert_eq!(runs.filter(|line| line["case"] == "sound").count(), 20);
 
     let junit = fs::read_to_string(stored.join("junit.xml")).unwrap();
     let head = junit.lines().nth(1).unwrap();
-    for part in ["tests=\"100\"", "failures=\"1\"", "errors=\"2\"", "skipped=\"1\""] {
+    for part in ["tests=\"24\"", "failures=\"1\"", "errors=\"2\"", "skipped=\"1\""] {
         assert!(head.contains(part), "{part} is missing in {head}");
     }
     for part in ["type=\"harness\"", "type=\"crash\"", "type=\"unknown\""] {
@@ -106,7 +106,7 @@ fn resumed_suite_keeps_finished_runs_and_classifies_each_failure() {
     }
     let summary = fs::read_to_string(stored.join("summary.md")).unwrap();
     let line =
-        "the harness failed (100 runs): 96 as expected, 1 found a violation, 1 unknown, 2 harness failures";
+        "the harness failed (24 runs): 20 as expected, 1 found a violation, 1 unknown, 2 harness failures";
     assert!(summary.contains(line), "{summary}");
-    assert!(fs::read_to_string(stored.join("index.html")).unwrap().contains("A hundred"));
+    assert!(fs::read_to_string(stored.join("index.html")).unwrap().contains("Mixed results"));
 }

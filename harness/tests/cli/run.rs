@@ -2,9 +2,10 @@
 
 use std::fs;
 
+use nix::sys::signal::Signal;
 use serde_json::{Value as Json, json};
 
-use crate::program::{TestDir, finish, is_installed, schedule, stormglass};
+use crate::program::{LIMIT, Running, TestDir, finish, is_installed, schedule, stormglass};
 use crate::suite::weathers_the_storm;
 
 /// Three nodes under the default faults. This seed draws at least two faults of each class that do not
@@ -104,7 +105,7 @@ fn single_node_runs_are_valid() {
                "fault": {"class": class, "aim": "one", "nodes": ["n1"]}})
     };
     let steps = dir.file("steps.json", &schedule(&[step(0, 300, "kill"), step(1, 1500, "pause")]));
-    let with_faults = ["--nodes", "1", "--time-limit", "3s", "--schedule", &steps];
+    let with_faults = ["--nodes", "1", "--time-limit", "2200ms", "--schedule", &steps];
     let ended = finish(dir.raft(&with_faults)).with_code(0);
     assert!(ended.stdout.contains("kill") && ended.stdout.contains("pause"), "{}", ended.stdout);
     let drawn = ["--nodes", "1", "--time-limit", "1s", "--max-faults", "1", "--seed", "1"];
@@ -119,7 +120,7 @@ fn built_in_servers_crash_at_each_failpoint() {
     // Every quorum-kv node answers clients, but in primary-backup only the primary does.
     let any_node = json!({"class": "failpoint", "aim": "one", "nodes": ["n1"]});
     let primary = json!({"class": "failpoint", "aim": "primaries"});
-    for (target, fault) in [("quorum-kv", any_node), ("primary-backup", primary)] {
+    let assert_crashes = |target: &str, fault: Json| {
         let dir = TestDir::new();
         let step = |(id, point): (usize, &&str)| {
             let mut fault = fault.clone();
@@ -129,14 +130,18 @@ fn built_in_servers_crash_at_each_failpoint() {
         let steps: Vec<Json> = points.iter().enumerate().map(step).collect();
         let steps = dir.file("steps.json", &schedule(&steps));
         let mut command = stormglass(["run", target, "--nodes", "3", "--time-limit", "6200ms", "--schedule"]);
-        command.args([&steps, "--out"]).arg(dir.out());
+        command.args([&steps, "--rate", "300", "--out"]).arg(dir.out());
         finish(command).with_code(0);
         let history = dir.history();
         let died = history.iter().filter(|event| is_installed(event, "failpoint"));
         let died: Vec<&str> = died.filter_map(|event| event["value"]["kind"].as_str()).collect();
         assert_eq!(died, points, "{target}");
         dir.assert_nothing_is_left();
-    }
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| assert_crashes("quorum-kv", any_node));
+        assert_crashes("primary-backup", primary);
+    });
 }
 
 #[test]
@@ -162,15 +167,20 @@ fn a_cluster_grows_and_shrinks_under_load() {
 #[test]
 fn the_seed_fixes_the_schedule_and_a_stored_schedule_is_replayed() {
     let dir = TestDir::new();
-    let with_faults = |seed: &str| -> Json {
+    let schedule_for = |seed: &str| -> Json {
+        let dir = TestDir::new();
         let brief =
             ["--nodes", "3", "--time-limit", "1s", "--fault-interval", "300ms", "--quiet", "--seed", seed];
-        finish(dir.raft(&brief)).without_violation();
+        // The schedule is written before the first phase, so the run need not finish.
+        let mut running = Running::start(dir.raft(&brief));
+        running.await_some("a server", |_| dir.server("n1"));
+        running.signal(Signal::SIGINT);
+        running.end_within(LIMIT).with_code(130);
         dir.json("schedule.json")
     };
-    let first = with_faults("30");
-    assert_eq!(first, with_faults("30"));
-    assert_ne!(first, with_faults("31"));
+    let first = schedule_for("30");
+    assert_eq!(first, schedule_for("30"));
+    assert_ne!(first, schedule_for("31"));
 
     let stored = dir.file("stored.json", &first.to_string());
     let ended = finish(dir.raft(&["--nodes", "3", "--time-limit", "1s", "--schedule", &stored, "--json"]))

@@ -129,8 +129,12 @@ fn second_interrupt_exits_immediately() {
     ]));
     running.await_some("operations on paused servers", |_| {
         let history = dir.history();
-        let pause = history.iter().position(|event| is_installed(event, "pause"))?;
-        history[pause..].iter().find(|event| event["type"] == "invoke").map(drop)
+        let count = |kind: &str| {
+            history.iter().filter(|event| event["process"].is_number() && event["type"] == kind).count()
+        };
+        // All six clients may already be blocked when the pause is recorded.
+        let outstanding = count("invoke") - count("ok") - count("fail") - count("info");
+        (outstanding == 6 && history.iter().any(|event| is_installed(event, "pause"))).then_some(())
     });
     running.signal(Signal::SIGINT);
     running.await_stderr("press Ctrl-C again");
