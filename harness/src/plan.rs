@@ -89,7 +89,7 @@ pub struct Plan {
 #[non_exhaustive]
 pub enum PlanError {
     /// A name is not recognized.
-    #[error("unknown {what} `{given}`{hint}; available: {known}")]
+    #[error("unknown {what} `{given}`{hint}; expected one of: {known}")]
     Unknown {
         /// The kind of name, such as "target".
         what: &'static str,
@@ -427,7 +427,7 @@ fn split_options(
     for text in &args.opt {
         let Some((name, value)) = text.split_once('=') else {
             return Err(PlanError::Bad(format!(
-                "--opt {text}: write name=value; available: {}",
+                "--opt {text}: write name=value; the names are: {}",
                 known.join(", ")
             )));
         };

@@ -20,22 +20,31 @@ fn assert_rejected(args: &[&str], expected: &[&str]) {
 
 #[test]
 fn unknown_name_lists_valid_names_and_suggests_the_closest() {
-    assert_rejected(&["raft-kw"], &["target `raft-kw`", "did you mean `raft-kv`?", "available: etcd"]);
+    assert_rejected(&["raft-kw"], &["target `raft-kw`", "did you mean `raft-kv`?", "expected one of: etcd"]);
     assert_rejected(
         &["raft-kv", "--workload", "regster"],
-        &["workload `regster`", "did you mean `register`?", "available: append, convergence"],
+        &["workload `regster`", "did you mean `register`?", "expected one of: append, convergence"],
     );
     assert_rejected(
         &["raft-kv", "--faults", "kill,partion"],
-        &["--faults", "fault `partion`", "did you mean `partition`?", "there are: partition, kill, pause"],
+        &[
+            "--faults",
+            "fault `partion`",
+            "did you mean `partition`?",
+            "expected one of: partition, kill, pause",
+        ],
     );
     assert_rejected(
         &["raft-kv", "--faults", "kill:primries"],
-        &["aim of kill `primries`", "did you mean `primaries`?", "there are: one, minority, majority"],
+        &[
+            "node selector `primries`",
+            "did you mean `primaries`?",
+            "expected one of: one, minority, majority",
+        ],
     );
     assert_rejected(
         &["raft-kv", "--faults", "partition:halvs"],
-        &["shape of partition `halvs`", "did you mean `halves`?", "there are: one, halves, majority"],
+        &["partition shape `halvs`", "did you mean `halves`?", "expected one of: one, halves, majority"],
     );
     assert_rejected(
         &["raft-kv", "--bug", "raft.vote"],
@@ -43,13 +52,13 @@ fn unknown_name_lists_valid_names_and_suggests_the_closest() {
     );
     assert_rejected(
         &["raft-kv", "--opt", "rad-mode=any-node"],
-        &["option for this target `rad-mode`", "did you mean `read-mode`?", "available: read-mode"],
+        &["option for this target `rad-mode`", "did you mean `read-mode`?", "expected one of: read-mode"],
     );
 }
 
 #[test]
 fn dissimilar_name_gets_no_suggestion() {
-    assert_rejected(&["xyzzy"], &["unknown target `xyzzy`; available: ", "raft-kv"]);
+    assert_rejected(&["xyzzy"], &["unknown target `xyzzy`; expected one of: ", "raft-kv"]);
 }
 
 #[test]

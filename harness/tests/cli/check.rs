@@ -198,7 +198,7 @@ fn model_can_be_checked_at_weaker_levels() {
     let _ = with(&["-c", "staleness"]).with_code(0);
     let _ = with(&["-c", "staleness", "--max-k", "1"]).with_code(1);
     let ended = with(&["-c", "serializable"]).with_code(254);
-    assert!(ended.stderr.contains("available: linearizable, sequential"), "{}", ended.stderr);
+    assert!(ended.stderr.contains("expected one of: linearizable, sequential"), "{}", ended.stderr);
 }
 
 #[test]

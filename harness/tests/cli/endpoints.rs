@@ -55,7 +55,7 @@ fn existing_redis_is_tested_and_left_unchanged() {
     let json = result.json();
     assert_eq!(json["verdict"], "valid", "{}", json["reason"]);
     assert!(
-        json["plan"]["impossible"][0].as_str().unwrap().contains("not ours to touch"),
+        json["plan"]["impossible"][0].as_str().unwrap().contains("faults cannot be injected"),
         "{}",
         json["plan"]
     );
@@ -67,13 +67,10 @@ fn existing_redis_is_tested_and_left_unchanged() {
     let plan = std::fs::read_to_string(dir.latest().join("plan.json")).unwrap();
     assert!(plan.contains("password=***") && !plan.contains("password=secret"), "{plan}");
 
-    let refused = run(&["--opt", "password=wrong"]).with_code(255).stdout;
-    assert!(
-        refused.contains("the client cannot use the system") && refused.contains("WRONGPASS"),
-        "{refused}"
-    );
-    let refused = run(&["--faults", "kill"]).with_code(254).stderr;
-    assert!(refused.contains("--faults: the servers at endpoints are not ours to touch"), "{refused}");
+    let error = run(&["--opt", "password=wrong"]).with_code(255).stdout;
+    assert!(error.contains("the client cannot use the system") && error.contains("WRONGPASS"), "{error}");
+    let error = run(&["--faults", "kill"]).with_code(254).stderr;
+    assert!(error.contains("--faults: faults cannot be injected"), "{error}");
 }
 
 #[test]

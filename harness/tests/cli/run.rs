@@ -209,7 +209,7 @@ fn a_run_whose_fault_never_took_effect_is_unknown() {
     assert_eq!((&result["verdict"], &result["coverage"]["verdict"]), (&"unknown".into(), &"thin".into()));
     let reason = result["reason"].as_str().unwrap();
     assert!(reason.contains("`pause` was requested but never took effect"), "{reason}");
-    assert!(reason.contains("none of the nodes has a running server"), "{reason}");
+    assert!(reason.contains("all of the servers are down or already paused"), "{reason}");
     assert_eq!(result["checkers"]["linearizable"]["verdict"], "valid");
 }
 

@@ -51,7 +51,7 @@ fn suite_reports_expected_unexpected_and_skipped_cases() {
         "| ✓ | `sound` | 2 of 2 |",
         "| ✓ | `broken` | 1 of 1 |",
         "valid 1 of 1 |",
-        "| – | `absent` | skipped: there is no `no-such-program`; install the package `a-package` |",
+        "| – | `absent` | skipped: cannot find `no-such-program`; install the package `a-package` |",
     ] {
         assert!(table.contains(row), "{row} is missing in\n{table}");
     }

@@ -37,7 +37,7 @@ pub fn clean() {
     let network = &removed.networks[0];
     assert!(dry.contains(&format!("network {network}: would be removed")), "{dry}");
     assert!(real.contains(&format!("network {network}: removed")), "{real}");
-    assert!(real.contains(&format!("run {}: left alone, process", spared.owner.run)), "{real}");
+    assert!(real.contains(&format!("run {}: skipped, process", spared.owner.run)), "{real}");
     assert!(resources(dead.pid()).is_none());
     let still = resources(living.pid()).expect("the live run");
     assert_eq!((still.containers, still.networks), (spared.containers, spared.networks));

@@ -24,7 +24,7 @@ fn errors_name_their_line() {
     let valid = case(&format!("{run}\nexpect = \"valid\""));
     let known = |lines: &str| format!("{valid}[[known]]\nlink = \"x\"\n{lines}");
     for (text, expected) in [
-        (case(&format!("{run}\nexpect = \"invald\"")), "s.toml:5: `invald`"),
+        (case(&format!("{run}\nexpect = \"invald\"")), "s.toml:5: unknown expectation `invald`"),
         (case(&format!("{run}\nexpect = \"invalid:lots\"")), "s.toml:5: unknown anomaly `lots`"),
         (
             case("run = \"raft-vk\"\nexpect = \"valid\""),
