@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
-use checkers::formats::encoding;
+use checkers::formats::charset;
 
 /// The limit for suite files, target files, certificates, keys and passwords, in MiB.
 pub const CONFIG_MIB: u64 = 4;
@@ -26,13 +26,13 @@ pub fn read(path: &Path, limit_mib: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Like [`read`], but decodes text in any form that [`encoding::decode`] accepts.
+/// Like [`read`], but decodes text in any form that [`charset::decode`] accepts.
 ///
 /// # Errors
 /// Fails like [`read`], or with [`ErrorKind::InvalidData`] if the encoding is unsupported.
 pub fn read_text(path: &Path, limit_mib: u64) -> io::Result<String> {
     let mut text = Vec::new();
-    encoding::decode(io::Cursor::new(read(path, limit_mib)?))?.read_to_end(&mut text)?;
+    charset::decode(io::Cursor::new(read(path, limit_mib)?))?.read_to_end(&mut text)?;
     String::from_utf8(text).map_err(|error| {
         let line = error.as_bytes()[..error.utf8_error().valid_up_to()].split(|byte| *byte == b'\n').count();
         io::Error::new(

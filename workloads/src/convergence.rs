@@ -91,7 +91,7 @@ impl Workload for Convergence {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        let each = invariants::PerKey::new(Box::new(invariants::Convergence {
+        let each = invariants::PerKeyChecker::new(Box::new(invariants::Convergence {
             finals_only: true,
             ..invariants::Convergence::default()
         }));
@@ -99,7 +99,7 @@ impl Workload for Convergence {
     }
 
     fn checkers_of_others(&self) -> Vec<Box<dyn Checker>> {
-        let each = invariants::PerKey::new(Box::new(invariants::Convergence::default()));
+        let each = invariants::PerKeyChecker::new(Box::new(invariants::Convergence::default()));
         vec![Box::new(each), Box::new(StatsChecker)]
     }
 }

@@ -65,7 +65,7 @@ impl Workload for Counter {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        let each = invariants::PerKey::new(Box::new(invariants::Counter::default()));
+        let each = invariants::PerKeyChecker::new(Box::new(invariants::CounterBounds::default()));
         vec![Box::new(each), Box::new(StatsChecker)]
     }
 }

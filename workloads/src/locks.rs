@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use checkers::invariants::{LockSafety, LockWaits, PerKey};
+use checkers::invariants::{LockSafety, LockWaits, PerKeyChecker};
 use checkers::stats::StatsChecker;
 use checkers::{Checker, Event, EventType, Value};
 use rand::Rng;
@@ -85,7 +85,7 @@ impl Workload for Locks {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        let safe = PerKey::new(Box::new(LockSafety::default()));
+        let safe = PerKeyChecker::new(Box::new(LockSafety::default()));
         vec![Box::new(LockWaits), Box::new(safe), Box::new(StatsChecker)]
     }
 }

@@ -64,11 +64,11 @@ impl Workload for WatchWorkload {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(invariants::Watch { to_the_end: true }), Box::new(StatsChecker)]
+        vec![Box::new(invariants::WatchDelivery { to_the_end: true }), Box::new(StatsChecker)]
     }
 
     fn checkers_of_others(&self) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(invariants::Watch::default()), Box::new(StatsChecker)]
+        vec![Box::new(invariants::WatchDelivery::default()), Box::new(StatsChecker)]
     }
 }
 

@@ -211,7 +211,7 @@ fn unknown_names_are_rejected_with_alternatives() {
         (&["--workload", "list-append", "--anomalies", "G3"], "unknown anomaly `G3`"),
         (&["--checker", "bank", "-c", "serializable"], "--consistency does not apply"),
         (&["--workload", "list-append", "-c", "linearizable"], "no known transaction anomaly"),
-        (&["--model", "register", "--format", "eden"], "there is no format `eden`"),
+        (&["--model", "register", "--format", "eden"], "unknown format `eden`"),
     ] {
         let ended = check(STALE_EDN, args).with_code(254);
         assert!(ended.stderr.contains(expected), "{}\nshould say\n{expected}", ended.stderr);

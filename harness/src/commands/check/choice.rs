@@ -1,7 +1,7 @@
 //! Builds the checkers that the flags of `check` select.
 
 use checkers::history::Operation;
-use checkers::invariants::{Bank, LongFork, PerKey};
+use checkers::invariants::{Bank, LongFork, PerKeyChecker};
 use checkers::model::DecodeError;
 use checkers::registry::{self, CHECKERS, MODELS, OBJECT_CONSISTENCY};
 use checkers::sequential::Scope;
@@ -189,7 +189,7 @@ impl<'a> Choice<'a> {
             return Err(PlanError::unknown("checker", name, &known));
         }
         if let Some(inner) = name.strip_prefix(PER_KEY) {
-            let lifted = |checker| Box::new(PerKey::new(checker)) as Box<dyn Checker>;
+            let lifted = |checker| Box::new(PerKeyChecker::new(checker)) as Box<dyn Checker>;
             return Ok(self.of_checker(inner)?.into_iter().map(lifted).collect());
         }
         let checker: Box<dyn Checker> = match name {

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::{Path, PathBuf};
 
 use checkers::History;
-use checkers::formats::{self, DETECT_BYTES, Format, FormatError, encoding};
+use checkers::formats::{self, DETECT_BYTES, Format, FormatError, charset};
 use checkers::jsonl::ReadError;
 use results::store::file as stored;
 
@@ -61,7 +61,7 @@ pub fn read(path: &Path, format: Option<Format>) -> Result<History, Box<dyn std:
         Box::new(File::open(path).map_err(|error| format!("cannot open {shown}: {error}"))?)
     };
     let unreadable = |error| format!("cannot read {shown}: {error}");
-    let mut input = compressed::expand(input).and_then(encoding::decode).map_err(unreadable)?;
+    let mut input = compressed::expand(input).and_then(charset::decode).map_err(unreadable)?;
     let mut head = Vec::new();
     input.by_ref().take(DETECT_BYTES as u64).read_to_end(&mut head).map_err(unreadable)?;
     let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
@@ -70,7 +70,7 @@ pub fn read(path: &Path, format: Option<Format>) -> Result<History, Box<dyn std:
         // An empty file is an empty history in any format.
         None if head.trim_ascii().is_empty() => Format::Jsonl,
         None => {
-            let known: Vec<&str> = Format::ALL.map(Format::name).to_vec();
+            let known: Vec<&str> = Format::all().iter().map(|format| format.name()).collect();
             return Err(format!(
                 "{shown}: line 1 does not match any known history format; specify one with --format: {}",
                 known.join(", ")

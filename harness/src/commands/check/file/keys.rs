@@ -5,9 +5,6 @@ use checkers::{History, registry};
 use crate::cli::args::CheckArgs;
 use crate::plan::workload_by_name;
 
-/// Models and checkers that accept `[key, value]` without the prefix `per-key-`.
-const KEYED: &[&str] =
-    &["kv", "versioned-kv", "staleness", "adya-g2", "sequential-writes", "lock-waits", "stats"];
 /// Workloads whose values are `[key, value]`.
 const KEYED_WORKLOADS: &[&str] = &["register", "counter", "convergence", "locks"];
 
@@ -40,7 +37,7 @@ fn per_key_alternative(args: &CheckArgs) -> Option<String> {
         let advice = "`--checker per-key-NAME` (see `stormglass list checkers`)";
         return (!KEYED_WORKLOADS.contains(&name)).then(|| advice.to_owned());
     }
-    if name.starts_with("per-key-") || KEYED.contains(&name) || args.consistency == ["staleness"] {
+    if registry::accepts_keys(name) || args.consistency == ["staleness"] {
         return None;
     }
     if args.model.is_some() && registry::model_by_name(name).is_some() {
