@@ -14,7 +14,7 @@ mod entry;
 mod formats;
 mod models;
 
-pub use anomalies::{ANOMALIES, anomaly_summary};
+pub use anomalies::{ANOMALIES, anomaly_aliases, anomaly_matches, anomaly_name, anomaly_summary};
 pub use checkers::{CHECKERS, checker_by_name};
 pub use consistency::{OBJECT_CONSISTENCY, TRANSACTION_CONSISTENCY};
 pub use entry::Listed;

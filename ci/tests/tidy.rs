@@ -175,8 +175,7 @@ fn first_arguments<'a>(text: &'a str, function: &'a str) -> impl Iterator<Item =
 fn whatever_checkers_report_is_listed_with_its_meaning() {
     let sources = sources();
     let text = |path: &str| &sources.iter().find(|(known, _)| known == Path::new(path)).expect(path).1;
-    let listed: BTreeSet<&str> =
-        first_arguments(text("checkers/src/registry/anomalies.rs"), "listed(").collect();
+    let listed: BTreeSet<&str> = first_arguments(text("checkers/src/registry/anomalies.rs"), "(").collect();
     let mut reported = 0;
     for (path, text) in sources.iter().filter(|(path, _)| path.starts_with("checkers/src/invariants")) {
         for name in first_arguments(text, ".add(").chain(first_arguments(text, ".add_about(")) {

@@ -19,13 +19,10 @@ pub const ANOMALIES: &[Listed] = &[
     // Sets, queues, logs and streams.
     listed("lost", "acknowledged data was lost"),
     listed("stale", "acknowledged data was temporarily missing"),
-    listed("duplicate", "an element appeared twice"),
     listed("duplicated", "an element appeared twice"),
-    listed("never-added", "an element appeared that no client had added"),
     listed("never-sent", "a message was received that no client had sent"),
-    listed("never-written", "a read returned a value that no client had written"),
     listed("unwritten-value", "a read returned a value that no client had written"),
-    listed("unexpected", "an element appeared that no client had added"),
+    listed("unexpected-element", "an element appeared that no client had added"),
     listed("unexpected-key", "a read returned an account that does not exist"),
     listed("unexpected-write", "a client wrote a value out of sequence"),
     listed("unseen", "an acknowledged message was never delivered"),
@@ -74,6 +71,17 @@ pub const ANOMALIES: &[Listed] = &[
     listed("refused-but-committed", "a rejected transaction was committed"),
 ];
 
+/// Pairs of an alias and the name of its anomaly.
+///
+/// Evidence keeps the alias that its checker has always used, because programs match on it. Suites can
+/// tell `never-added` from `unexpected`, so neither of them can become the name that covers both.
+const ALIASES: &[(&str, &str)] = &[
+    ("duplicate", "duplicated"),
+    ("never-written", "unwritten-value"),
+    ("never-added", "unexpected-element"),
+    ("unexpected", "unexpected-element"),
+];
+
 /// Families of transaction anomalies. An anomaly belongs to the first family that is a prefix of its
 /// name.
 const FAMILIES: &[Listed] = &[
@@ -94,9 +102,25 @@ const FAMILIES: &[Listed] = &[
     listed("cyclic-versions", "the versions of a key formed a cycle"),
 ];
 
+/// Returns the name to show for an anomaly in evidence. Anything but an alias is returned unchanged.
+pub fn anomaly_name(reported: &str) -> &str {
+    ALIASES.iter().find(|(alias, _)| *alias == reported).map_or(reported, |(_, name)| name)
+}
+
+/// Returns the aliases under which checkers report the named anomaly.
+pub fn anomaly_aliases(name: &str) -> Vec<&'static str> {
+    ALIASES.iter().filter(|(_, target)| *target == name).map(|(alias, _)| *alias).collect()
+}
+
+/// Returns whether `wanted`, given by a user, selects the `reported` anomaly. A name also selects its
+/// aliases, but an alias only selects itself.
+pub fn anomaly_matches(wanted: &str, reported: &str) -> bool {
+    wanted == reported || wanted == anomaly_name(reported)
+}
+
 /// Returns a short lowercase description of an anomaly, or `None` if the name is unknown.
 pub fn anomaly_summary(name: &str) -> Option<&'static str> {
-    let exactly = ANOMALIES.iter().find(|listed| listed.name == name);
+    let exactly = ANOMALIES.iter().find(|listed| listed.name == anomaly_name(name));
     // With a real-time edge, these families all mean that an earlier commit was missed.
     let late = name.ends_with("-realtime")
         && ["G-single", "G2", "G-nonadjacent"].iter().any(|of| name.starts_with(of));
@@ -111,6 +135,16 @@ pub fn anomaly_summary(name: &str) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn aliases_resolve_to_listed_names() {
+        let is_listed = |name| ANOMALIES.iter().any(|listed| listed.name == name);
+        for &(alias, name) in ALIASES {
+            assert!(is_listed(name) && !is_listed(alias), "{alias}");
+            assert_eq!(anomaly_summary(alias), anomaly_summary(name));
+            assert!(anomaly_matches(name, alias) && !anomaly_matches(alias, name), "{alias}");
+        }
+    }
 
     #[test]
     fn only_known_anomalies_have_a_summary() {

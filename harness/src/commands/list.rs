@@ -2,7 +2,7 @@
 
 use checkers::registry::{
     ANOMALIES, CHECKERS, FORMATS, Listed, MODELS, OBJECT_CONSISTENCY, TRANSACTION_CONSISTENCY,
-    anomaly_summary,
+    anomaly_aliases, anomaly_summary,
 };
 use checkers::transactions::consistency::{Anomaly, Model};
 use serde_json::{Map, Value as Json, json};
@@ -168,7 +168,10 @@ fn faults() -> Vec<Entry> {
 fn anomalies() -> Vec<Entry> {
     let of_transactions = Anomaly::all()
         .filter_map(|anomaly| Some(Entry::new(anomaly.name(), anomaly_summary(anomaly.name())?)));
-    listed(ANOMALIES).chain(of_transactions).collect()
+    let others = ANOMALIES.iter().map(|listed| {
+        Entry::new(listed.name, listed.summary).with("aliases", anomaly_aliases(listed.name).join(", "))
+    });
+    others.chain(of_transactions).collect()
 }
 
 fn listed(all: &'static [Listed]) -> impl Iterator<Item = Entry> {

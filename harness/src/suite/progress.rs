@@ -4,6 +4,7 @@
 use std::io::IsTerminal;
 use std::time::Duration;
 
+use checkers::registry::anomaly_name;
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use results::suite::SuiteRun;
 use results::text::{shorten, visible};
@@ -106,7 +107,7 @@ fn control_suffix(control: bool) -> &'static str {
 
 fn ended(case: &Case, control: bool, expected: bool, run: &SuiteRun) -> String {
     let sign = if expected { '✓' } else { '✕' };
-    let found = run.anomalies.first().map_or_else(String::new, |name| format!(", {name}"));
+    let found = run.anomalies.first().map_or_else(String::new, |name| format!(", {}", anomaly_name(name)));
     let SuiteRun { exit_code, reason, .. } = run;
     let case = format!("{}{}, {}", case.name, control_suffix(control), run.name());
     let line = format!("{sign} {case}: exit code {exit_code}{found}: {reason}");

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use checkers::registry::anomaly_name;
 use checkers::{Evidence, History, OpStatus, Operation};
 use serde_json::{Value, json};
 
@@ -34,6 +35,14 @@ pub(super) fn json(input: &ReportInput<'_>) -> String {
     script_json(&value(input))
 }
 
+/// Replaces an anomaly alias in `field` with the name that `stormglass list anomalies` shows.
+fn resolve_alias(mut object: Value, field: &str) -> Value {
+    if let Some(Value::String(name)) = object.get_mut(field) {
+        *name = anomaly_name(name).to_owned();
+    }
+    object
+}
+
 fn value(input: &ReportInput<'_>) -> Value {
     let ReportInput { results, history, .. } = input;
     let scale = TimeScale::of(history);
@@ -58,7 +67,7 @@ fn value(input: &ReportInput<'_>) -> Value {
         "verdict": results.verdict,
         "exit_code": results.exit_code,
         "reason": trimmed_text(&results.reason, PROSE.characters),
-        "headline": trimmed(&json!(results.headline), PROSE),
+        "headline": trimmed(&resolve_alias(json!(results.headline), "anomaly"), PROSE),
         // JavaScript would round a number above 2^53.
         "seed": results.seed.map(|seed| seed.to_string()),
         "checkers": checkers(results, history),
@@ -232,7 +241,7 @@ fn shown_evidence(evidence: &Evidence, history: &History) -> Value {
             shown["context"] = context.iter().filter_map(|call| quoted(history, *call, keyed)).collect();
             shown
         }
-        other => json!(other),
+        other => resolve_alias(json!(other), "problem"),
     };
     trimmed(&shown, Limits { elements: 300, ..PROSE })
 }

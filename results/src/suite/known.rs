@@ -2,6 +2,7 @@
 
 use std::time::SystemTime;
 
+use checkers::registry::anomaly_matches;
 use serde::{Deserialize, Serialize};
 
 use super::SuiteRun;
@@ -45,8 +46,9 @@ impl KnownIssue {
 
     /// Returns whether the run shows this issue and all its anomalies are unexpired known issues.
     pub(super) fn accepts(&self, run: &SuiteRun, all: &[KnownIssue]) -> bool {
-        let is_known = |name: &String| all.iter().any(|known| known.anomaly == *name && !known.expired);
-        !self.expired && run.anomalies.contains(&self.anomaly) && run.anomalies.iter().all(is_known)
+        let is_known =
+            |name: &String| all.iter().any(|known| anomaly_matches(&known.anomaly, name) && !known.expired);
+        !self.expired && run.shows(&self.anomaly) && run.anomalies.iter().all(is_known)
     }
 }
 

@@ -13,6 +13,7 @@ mod run;
 
 use std::collections::BTreeMap;
 
+use checkers::registry::{anomaly_matches, anomaly_name};
 use serde::{Deserialize, Serialize};
 
 pub use expectation::Expectation;
@@ -156,7 +157,7 @@ impl CaseResult {
 
     /// Returns the known issues that no run reproduced, provided that all planned runs finished.
     pub fn missing_known_issues(&self) -> impl Iterator<Item = &KnownIssue> {
-        let shown = |known: &KnownIssue| self.runs.iter().any(|run| run.anomalies.contains(&known.anomaly));
+        let shown = |known: &KnownIssue| self.runs.iter().any(|run| run.shows(&known.anomaly));
         let whole = self.runs.len() >= self.planned && self.planned > 0;
         self.known.iter().filter(move |known| whole && !shown(known))
     }
@@ -195,7 +196,7 @@ impl CaseResult {
             Expectation::Invalid(names) if !names.is_empty() => names.clone(),
             _ => Vec::new(),
         };
-        let fits = |name: &&String| wanted.is_empty() || wanted.contains(name);
+        let fits = |name: &&String| wanted.is_empty() || wanted.iter().any(|one| anomaly_matches(one, name));
         let mut counts = BTreeMap::new();
         for name in self.runs.iter().filter_map(|run| run.anomalies.iter().find(fits).cloned()) {
             *counts.entry(name).or_insert(0_usize) += 1;
@@ -212,7 +213,8 @@ impl CaseResult {
             exit_code::NOT_RECOVERED => "not recovered",
             _ => "harness failure",
         };
-        self.most_frequent_anomaly().unwrap_or_else(|| verdict().to_owned())
+        self.most_frequent_anomaly()
+            .map_or_else(|| verdict().to_owned(), |name| anomaly_name(&name).to_owned())
     }
 }
 

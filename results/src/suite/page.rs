@@ -1,5 +1,6 @@
 //! Renders suite results as an HTML page that links to the report of each run.
 
+use checkers::registry::anomaly_name;
 use serde_json::json;
 
 use super::{CaseResult, SuiteResults, SuiteRun};
@@ -43,7 +44,7 @@ fn of_case(case: &CaseResult) -> serde_json::Value {
             "standing": outcome,
             "exit_code": run.exit_code,
             "reason": visible(&shorten(&run.reason, MAX_REASON_CHARS)),
-            "anomalies": run.anomalies,
+            "anomalies": run.anomalies.iter().map(|name| anomaly_name(name)).collect::<Vec<_>>(),
             "took": run.took,
             "folder": run.folder,
             "rerun": visible(&run.rerun),

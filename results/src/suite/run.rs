@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::Verdict;
+use checkers::registry::anomaly_matches;
 use serde::{Deserialize, Serialize};
 
 use super::Expectation;
@@ -101,9 +102,14 @@ impl SuiteRun {
             Expectation::NotRecovered => self.exit_code == exit_code::NOT_RECOVERED,
             Expectation::Invalid(names) => {
                 self.exit_code == exit_code::INVALID
-                    && (names.is_empty() || names.iter().any(|name| self.anomalies.contains(name)))
+                    && (names.is_empty() || names.iter().any(|name| self.shows(name)))
             }
         }
+    }
+
+    /// Returns whether the run has the anomaly with this name or alias.
+    pub(super) fn shows(&self, anomaly: &str) -> bool {
+        self.anomalies.iter().any(|reported| anomaly_matches(anomaly, reported))
     }
 
     /// Returns a name such as `seed 7`, or `seed 7 again (2)` for a repetition.

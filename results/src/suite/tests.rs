@@ -194,3 +194,13 @@ fn merges_shards_and_lists_missing_ones() {
     assert_eq!(error, MergeError::OtherSuite { title: "All".to_owned(), other: "Other".to_owned() });
     assert_eq!(SuiteResults::merge([]).unwrap_err(), MergeError::Nothing);
 }
+
+#[test]
+fn anomaly_name_selects_its_aliases_and_an_alias_only_itself() {
+    let runs = [(1, "never-added"), (1, "never-added")];
+    for (name, selects) in [("unexpected-element", true), ("never-added", true), ("unexpected", false)] {
+        assert_eq!(case(&format!("invalid:{name}"), &runs, &[]).exit_code() == 0, selects, "{name}");
+        let accepted = CaseResult { known: vec![known(name, true, false)], ..case("valid", &runs, &[]) };
+        assert_eq!(accepted.exit_code() == 0, selects, "{name}");
+    }
+}
