@@ -6,9 +6,10 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::address::{self, MAX_NODES};
-use super::grudge::{Endpoint, Grudge};
+use super::endpoint::Endpoint;
 use super::netlink::NetlinkError;
 use super::netlink::nftables::{Counted, Counting, Filter, Ports};
+use super::partition::Partition;
 use super::switch::links::{LinkCounts, Traffic};
 
 /// The kernel counts packets without the headers of their frames.
@@ -31,9 +32,9 @@ impl Bridge {
         Ok(Self { filter: Mutex::new(Filter::install(&links)?) })
     }
 
-    /// Cuts exactly the links between nodes that `grudge` cuts, all at once.
-    pub(super) fn cut(&self, grudge: &Grudge) -> Result<(), NetlinkError> {
-        let links = grudge.links().filter_map(|link| match link {
+    /// Cuts exactly the links between nodes that `partition` cuts, all at once.
+    pub(super) fn cut(&self, partition: &Partition) -> Result<(), NetlinkError> {
+        let links = partition.links().filter_map(|link| match link {
             (Endpoint::Node(source), Endpoint::Node(destination)) => Some(ports(source, destination)),
             _ => None,
         });

@@ -13,10 +13,10 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use super::address::{self, MAX_LANES, Mac};
-use super::grudge::{Endpoint, Grudge};
+use super::endpoint::Endpoint;
 use super::netlink::aliases::Aliases;
 use super::netlink::{Netlink, NetlinkError};
-use super::switch::links::LinkState;
+use super::partition::{LinkState, Partition};
 use super::wiring::ControlEnds;
 
 /// All lanes of a network.
@@ -133,16 +133,16 @@ impl ControlLink {
         Ok(Self { netlink: theirs, ends, lanes: lanes.all().iter().map(open).collect() })
     }
 
-    fn set(&mut self, node: usize, grudge: &Grudge, ours: &mut Netlink) -> Result<(), NetlinkError> {
+    fn set(&mut self, node: usize, partition: &Partition, ours: &mut Netlink) -> Result<(), NetlinkError> {
         let end = Endpoint::Node(node);
         for LaneState { lane, from_clients, to_clients } in &mut self.lanes {
-            let wanted = grudge.state(lane.users, end);
+            let wanted = partition.state(lane.users, end);
             if wanted != *from_clients {
                 let mac = open_or_nobody(wanted, Mac::control(node));
                 ours.set_neighbour(self.ends.controller, lane.node(node), mac)?;
                 *from_clients = wanted;
             }
-            let wanted = grudge.state(end, lane.users);
+            let wanted = partition.state(end, lane.users);
             if wanted != *to_clients {
                 let mac = open_or_nobody(wanted, Mac::controller(node));
                 self.netlink.set_neighbour(self.ends.node, lane.clients(node), mac)?;
@@ -157,10 +157,10 @@ impl ControlLink {
 /// controller's namespace.
 pub(super) fn set(
     links: &mut [ControlLink],
-    grudge: &Grudge,
+    partition: &Partition,
     ours: &mut Netlink,
 ) -> Result<(), NetlinkError> {
-    links.iter_mut().enumerate().try_for_each(|(node, link)| link.set(node, grudge, ours))
+    links.iter_mut().enumerate().try_for_each(|(node, link)| link.set(node, partition, ours))
 }
 
 /// How many frames the receiver of a client link has ignored; `None` where the

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use super::address;
 use super::bridge::Bridge;
 use super::conditions::Conditions;
-use super::grudge::Grudge;
 use super::netlink::{Netlink, NetlinkError};
 use super::network::NetworkError;
 use super::options::NetworkOptions;
+use super::partition::Partition;
 use super::switch::Switch;
 use super::switch::capture::Capture;
 use super::switch::links::{LinkCounts, Links, Traffic, Vanished};
@@ -65,14 +65,14 @@ impl Fabric {
         Ok(Self::Switch { switch, links, capture })
     }
 
-    /// Cuts exactly the links between nodes that `grudge` cuts, all at once.
-    pub(super) fn cut(&self, grudge: &Grudge) -> Result<(), NetlinkError> {
+    /// Cuts exactly the links between nodes that `partition` cuts, all at once.
+    pub(super) fn cut(&self, partition: &Partition) -> Result<(), NetlinkError> {
         match self {
             Self::Switch { links, .. } => {
-                links.set(grudge);
+                links.set(partition);
                 Ok(())
             }
-            Self::Bridge(bridge) => bridge.cut(grudge),
+            Self::Bridge(bridge) => bridge.cut(partition),
         }
     }
 

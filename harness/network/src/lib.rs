@@ -7,7 +7,7 @@
 //! * `network`, `options`: nodes, and what is put into force between them
 //! * `wiring`, `clients`: how a node is furnished and joined to the others, and to us; lanes for
 //!   clients that can be cut off while control is not
-//! * `grudge`, `conditions`: which links are cut, and what others do to frames, as data
+//! * `partition`, `conditions`: which links are cut, and what others do to frames, as data
 //! * `fabric`: what joins the nodes: our `switch`, or a `bridge` of the kernel
 //! * `evidence`: what is seen of all that from inside the nodes
 //! * [`mod@bench`]: what it costs
@@ -40,25 +40,27 @@ pub mod address;
 pub mod bench;
 mod bridge;
 mod clients;
+mod compat;
 mod conditions;
+mod endpoint;
 mod evidence;
 mod fabric;
-mod grudge;
 mod namespace;
 mod netlink;
 mod network;
 mod options;
+mod partition;
 mod switch;
 pub mod trial;
 mod tuning;
 mod wiring;
 
 pub use conditions::{Conditions, ConditionsError, Delay, Distribution, Loss};
+pub use endpoint::{CLIENTS, Endpoint, EndpointError, client_name, client_number};
 pub use evidence::{
     ConditionEvidence, ConditionSummary, Evidence, EvidenceSummary, Finding, LinkEvidence, LinkSymptoms,
     Symptom,
 };
-pub use grudge::{Endpoint, EndpointError, Grudge};
 pub use namespace::{NetNamespace, enter};
 pub use netlink::host_filter::Spared;
 pub use netlink::host_filter::{Action, HostFilter, Rule, Way, remove_host_filter};
@@ -66,4 +68,8 @@ pub use netlink::host_queue::{HostQueue, Suffered, beyond_queues};
 pub use netlink::{NetlinkError, bring_up_loopback};
 pub use network::{Network, NetworkError, Node};
 pub use options::{MAX_MTU, MIN_MTU, NetworkOptions};
-pub use switch::{LinkCounts, LinkState, PortBackend, PortError, Traffic};
+pub use partition::{LinkState, Partition, PartitionError};
+pub use switch::{LinkCounts, PortBackend, PortError, Traffic};
+
+#[doc(hidden)]
+pub use compat::root::*;

@@ -14,16 +14,17 @@ use thiserror::Error;
 use super::address::{self, MAX_NODES, MIN_NODES};
 use super::clients::{self, ControlLink, Lanes};
 use super::conditions::{Conditions, ConditionsError};
+use super::endpoint::{Endpoint, EndpointError};
 use super::evidence::observer::Observer;
 use super::evidence::post;
 use super::evidence::probe::{NodeSockets, Prober};
 use super::evidence::{ConditionEvidence, Evidence, Finding, LinkEvidence};
 use super::fabric::Fabric;
-use super::grudge::{Endpoint, Grudge};
 use super::namespace::NetNamespace;
 use super::netlink::{Netlink, NetlinkError};
 use super::options::{MAX_MTU, MIN_MTU, NetworkOptions};
-use super::switch::{LinkCounts, LinkState, PortError, Traffic};
+use super::partition::{LinkState, Partition};
+use super::switch::{LinkCounts, PortError, Traffic};
 use super::tuning;
 use super::wiring::{self, Interfaces, Joint};
 
@@ -107,6 +108,9 @@ pub enum NetworkError {
     /// A probe socket could not be opened.
     #[error("a probe socket could not be opened: {0}; try again when the machine has memory to spare")]
     Probe(#[source] io::Error),
+    /// A partition contains an invalid name.
+    #[error(transparent)]
+    Endpoint(#[from] EndpointError),
 }
 
 /// A network of nodes, joined by a switch of ours.
@@ -140,7 +144,7 @@ struct Wiring {
     netlink: Netlink,
     control_links: Vec<ControlLink>,
     prober: Prober,
-    grudge: Grudge,
+    partition: Partition,
     _interfaces: Interfaces,
 }
 
@@ -195,7 +199,7 @@ impl Network {
                 netlink,
                 control_links,
                 prober: Prober::new(probers, lanes.all().to_vec()).map_err(NetworkError::Probe)?,
-                grudge: Grudge::none(),
+                partition: Partition::default(),
                 _interfaces: interfaces,
             }),
             observer: Mutex::new(Observer::new(observers).map_err(NetworkError::Probe)?),
@@ -260,34 +264,34 @@ impl Network {
     ///
     /// When the grudge names a node that is not there (nothing has changed
     /// then), or the kernel refuses a neighbour entry (heal, or try again).
-    pub fn impose(&self, grudge: &Grudge) -> Result<(), NetworkError> {
-        self.impose_on(&mut self.wiring(), grudge)
+    pub fn set_partition(&self, partition: &Partition) -> Result<(), NetworkError> {
+        self.apply_partition(&mut self.wiring(), partition)
     }
 
     /// Cuts one more link.
     ///
     /// # Errors
     ///
-    /// As [`Network::impose`].
+    /// As [`Network::set_partition`].
     pub fn block(&self, source: Endpoint, destination: Endpoint) -> Result<(), NetworkError> {
         let mut wiring = self.wiring();
-        let mut grudge = wiring.grudge.clone();
-        grudge.cut(source, destination);
-        self.impose_on(&mut wiring, &grudge)
+        let mut partition = wiring.partition.clone();
+        partition.cut(source, destination);
+        self.apply_partition(&mut wiring, &partition)
     }
 
     /// Opens all links. May be called again and again.
     ///
     /// # Errors
     ///
-    /// As [`Network::impose`].
+    /// As [`Network::set_partition`].
     pub fn heal(&self) -> Result<(), NetworkError> {
-        self.impose(&Grudge::none())
+        self.set_partition(&Partition::default())
     }
 
     /// The grudge in force.
-    pub fn grudge(&self) -> Grudge {
-        self.wiring().grudge.clone()
+    pub fn partition(&self) -> Partition {
+        self.wiring().partition.clone()
     }
 
     /// What the link from node `source` to node `destination` has carried.
@@ -348,9 +352,9 @@ impl Network {
     /// than the links delay, and a second more if something does not show. Grudges
     /// do not wait meanwhile; links that are cut are passed over.
     pub fn observe(&self, links: &BTreeMap<(usize, usize), Conditions>) -> ConditionEvidence {
-        let grudge = self.grudge();
+        let partition = self.partition();
         let mut observer = self.observer.lock().unwrap_or_else(PoisonError::into_inner);
-        observer.observe(links, &grudge, &self.fabric)
+        observer.observe(links, &partition, &self.fabric)
     }
 
     /// Sends one probe and says what became of it.
@@ -361,7 +365,7 @@ impl Network {
     pub fn probe(&self, source: Endpoint, destination: Endpoint) -> Result<Finding, NetworkError> {
         self.check([source, destination])?;
         let mut wiring = self.wiring();
-        let expected = wiring.grudge.state(source, destination);
+        let expected = wiring.partition.state(source, destination);
         let mut found = wiring.examine(&[(source, destination, expected)], &self.fabric);
         Ok(found.remove(0).found)
     }
@@ -371,7 +375,8 @@ impl Network {
     ///
     /// Takes a few milliseconds when everything is as expected, and up to half a
     /// second for links that are silent and should not be. Grudges wait meanwhile.
-    pub fn verify(&self, expected: &Grudge) -> Evidence {
+    pub fn verify_partition(&self, expected: &Partition) -> Evidence {
+        let expected: Partition = expected.links().collect();
         let nodes = || (0..self.len()).map(Endpoint::Node);
         let ends = || nodes().chain(self.lanes.all().iter().map(|lane| lane.users));
         let wanted: Vec<_> = ends()
@@ -387,11 +392,15 @@ impl Network {
         Evidence { links, took_us: started.elapsed().as_micros() as u64 }
     }
 
-    fn impose_on(&self, wiring: &mut Wiring, grudge: &Grudge) -> Result<(), NetworkError> {
-        self.check(grudge.links().flat_map(|(source, destination)| [source, destination]))?;
-        self.fabric.cut(grudge)?;
-        wiring.grudge = grudge.clone();
-        clients::set(&mut wiring.control_links, grudge, &mut wiring.netlink)?;
+    fn apply_partition(&self, wiring: &mut Wiring, partition: &Partition) -> Result<(), NetworkError> {
+        for (from, to) in partition.blocked() {
+            self.check([Endpoint::from_name(from)?, Endpoint::from_name(to)?])?;
+        }
+        // Normalize names such as `n01`.
+        let partition: &Partition = &partition.links().collect();
+        self.fabric.cut(partition)?;
+        wiring.partition = partition.clone();
+        clients::set(&mut wiring.control_links, partition, &mut wiring.netlink)?;
         Ok(())
     }
 

@@ -16,8 +16,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::{LinkCheck, LinkConditions, LinkError, Links};
 use crate::agent::sounder::{Dropped, PORT, Sounder, Sounding};
-use crate::nemesis::grudge::{CLIENTS, Grudge, client_number};
-use crate::net::{Endpoint, Evidence, Finding, LinkEvidence, LinkState};
+use crate::net::{CLIENTS, Endpoint, Evidence, Finding, LinkEvidence, LinkState, Partition, client_number};
 use crate::nodes::cluster::futures_all;
 use crate::nodes::{Answer, Incoming, Node, Task};
 
@@ -75,7 +74,7 @@ struct ClientLink {
 /// The desired state of the links, and the rules that each host has confirmed.
 #[derive(Default)]
 struct AppliedState {
-    grudge: Grudge,
+    partition: Partition,
     link_conditions: LinkConditions,
     /// An entry is `None` if the last update had an unknown outcome and must be sent again.
     rules: Vec<Option<Rules>>,
@@ -105,7 +104,7 @@ impl AgentLinks {
         let mut mesh =
             Mesh { hosts, prober, clients, controller_host: None, secondary_links: BTreeSet::new() };
         mesh.discover_addresses().await?;
-        let evidence = mesh.verify(&Grudge::default()).await?;
+        let evidence = mesh.verify(&Partition::default()).await?;
         if let Some(unreachable) = evidence.mismatches().next() {
             return Err(LinkError::Failed(format!(
                 "{} receives no probes from {}; allow UDP port {PORT} between the peer addresses of all \
@@ -120,14 +119,15 @@ impl AgentLinks {
     /// cancelled, so that no host has rules that were not recorded.
     async fn change(
         &self,
-        change: impl FnOnce(&mut Grudge, &mut LinkConditions),
+        change: impl FnOnce(&mut Partition, &mut LinkConditions),
     ) -> Result<OwnedMutexGuard<AppliedState>, LinkError> {
         let mut applied = Arc::clone(&self.applied).lock_owned().await;
-        let (mut grudge, mut link_conditions) = (applied.grudge.clone(), applied.link_conditions.clone());
-        change(&mut grudge, &mut link_conditions);
+        let (mut partition, mut link_conditions) =
+            (applied.partition.clone(), applied.link_conditions.clone());
+        change(&mut partition, &mut link_conditions);
         let mesh = Arc::clone(&self.mesh);
         let changing = tokio::spawn(async move {
-            let changed = mesh.change(&mut applied, grudge, link_conditions).await;
+            let changed = mesh.change(&mut applied, partition, link_conditions).await;
             changed.map(|()| applied)
         });
         changing.await.map_err(|error| LinkError::Failed(error.to_string()))?
@@ -228,9 +228,13 @@ impl Mesh {
     }
 
     /// Computes each host's rules for the given partition and link conditions.
-    fn rules(&self, grudge: &Grudge, link_conditions: &LinkConditions) -> Result<Vec<Rules>, LinkError> {
+    fn rules(
+        &self,
+        partition: &Partition,
+        link_conditions: &LinkConditions,
+    ) -> Result<Vec<Rules>, LinkError> {
         let mut rules = vec![Rules::new(); self.hosts.len()];
-        for (from, to) in grudge.blocked() {
+        for (from, to) in partition.blocked() {
             if to == CLIENTS {
                 // Clients have no agent, so the node drops its own packets to them.
                 let from = self.position(from)?;
@@ -261,7 +265,7 @@ impl Mesh {
                 |(from, to): (&str, &str)| [from, to].iter().any(|end| [name, CLIENTS].contains(end));
             let bad = link_conditions.iter().filter(|(_, conditions)| !conditions.is_calm());
             let mut affected =
-                grudge.blocked().chain(bad.map(|((from, to), _)| (from.as_str(), to.as_str())));
+                partition.blocked().chain(bad.map(|((from, to), _)| (from.as_str(), to.as_str())));
             if affected.any(is_shared) {
                 return Err(LinkError::Cannot(self.shared_host_error(controller_host)));
             }
@@ -286,18 +290,18 @@ impl Mesh {
     async fn change(
         &self,
         applied: &mut AppliedState,
-        grudge: Grudge,
+        partition: Partition,
         link_conditions: LinkConditions,
     ) -> Result<(), LinkError> {
-        let wanted = self.rules(&grudge, &link_conditions)?;
+        let wanted = self.rules(&partition, &link_conditions)?;
         let done = self.send_rules(&mut applied.rules, &wanted).await;
         if let Err(LinkError::Cannot(_)) = done {
-            let before = self.rules(&applied.grudge, &applied.link_conditions)?;
+            let before = self.rules(&applied.partition, &applied.link_conditions)?;
             let undone = self.send_rules(&mut applied.rules, &before).await;
             undone.map_err(|error| LinkError::Failed(error.reason().to_owned()))?;
             return done;
         }
-        (applied.grudge, applied.link_conditions) = (grudge, link_conditions);
+        (applied.partition, applied.link_conditions) = (partition, link_conditions);
         done
     }
 
@@ -323,7 +327,7 @@ impl Mesh {
     }
 
     /// Probes all links until they match the partition, for at most [`MAX_ROUNDS`] rounds.
-    async fn verify(&self, grudge: &Grudge) -> Result<Evidence, LinkError> {
+    async fn verify(&self, partition: &Partition) -> Result<Evidence, LinkError> {
         let began = Instant::now();
         let before = self.counts().await?;
         let mut round = 1;
@@ -333,8 +337,8 @@ impl Mesh {
             let (asked, clients) = tokio::join!(asked, self.prober.sound(&addresses));
             let after = self.counts().await?;
             let round_trips = Counts { hosts: asked?, clients };
-            let links = self.link_evidence(grudge, &before, &round_trips, &after)?;
-            let evidence = Evidence { links, took_us: began.elapsed().as_micros() as u64 };
+            let links = self.link_evidence(partition, &before, &round_trips, &after)?;
+            let evidence = Evidence::new(links, began.elapsed().as_micros() as u64);
             if evidence.holds() || round == MAX_ROUNDS {
                 return Ok(evidence);
             }
@@ -353,12 +357,12 @@ impl Mesh {
 
     fn link_evidence(
         &self,
-        grudge: &Grudge,
+        partition: &Partition,
         before: &Counts,
         asked: &Counts,
         after: &Counts,
     ) -> Result<Vec<LinkEvidence>, LinkError> {
-        let cut: BTreeSet<(&str, &str)> = grudge.blocked().collect();
+        let cut: BTreeSet<(&str, &str)> = partition.blocked().collect();
         let expected = |from: &str, to: &str| match cut.contains(&(from, to)) {
             true => LinkState::Cut,
             false => LinkState::Open,
@@ -381,7 +385,7 @@ impl Mesh {
                     }
                 };
                 let (source, destination) = (Endpoint::Node(from), Endpoint::Node(to));
-                links.push(LinkEvidence { source, destination, expected, found });
+                links.push(LinkEvidence::new(source, destination, expected, found));
             }
 
             let ClientLink { known_as: Some(clients), probes_controller } = self.clients[to] else {
@@ -403,15 +407,10 @@ impl Mesh {
             // If probes to the node are cut, it sends no replies. The return link is then observable
             // only through the node's own probes.
             let is_observable = probes_controller || expected_there == LinkState::Open;
-            links.push(LinkEvidence {
-                source: Endpoint::Clients,
-                destination: node,
-                expected: expected_there,
-                found: there,
-            });
+            links.push(LinkEvidence::new(Endpoint::Clients, node, expected_there, there));
             if is_observable {
                 let (expected, found) = (expected_back, back);
-                links.push(LinkEvidence { source: node, destination: Endpoint::Clients, expected, found });
+                links.push(LinkEvidence::new(node, Endpoint::Clients, expected, found));
             }
         }
         Ok(links)
@@ -469,9 +468,9 @@ fn drops(
 
 #[async_trait]
 impl Links for AgentLinks {
-    async fn impose(&self, grudge: &Grudge) -> Result<LinkCheck, LinkError> {
-        let _guard = self.change(|now, _| now.clone_from(grudge)).await?;
-        let found = self.mesh.verify(grudge).await?;
+    async fn impose(&self, partition: &Partition) -> Result<LinkCheck, LinkError> {
+        let _guard = self.change(|now, _| now.clone_from(partition)).await?;
+        let found = self.mesh.verify(partition).await?;
         let mut evidence = json!(found.summary());
         evidence["frames_dropped_so_far"] = json!(self.mesh.dropped_so_far().await?);
         Ok(LinkCheck { holds: found.holds(), evidence })
@@ -479,6 +478,6 @@ impl Links for AgentLinks {
 
     async fn change_weather(&self, link_conditions: &LinkConditions) -> Result<LinkCheck, LinkError> {
         let applied = self.change(|_, now| now.clone_from(link_conditions)).await?;
-        self.mesh.verify_conditions(link_conditions, &applied.grudge).await
+        self.mesh.verify_conditions(link_conditions, &applied.partition).await
     }
 }

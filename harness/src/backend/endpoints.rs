@@ -9,7 +9,7 @@ use serde_json::json;
 use targets::NodeAddress;
 
 use super::{Environment, LinkCheck, LinkConditions, LinkError, Links, Teardown};
-use crate::nemesis::grudge::Grudge;
+use crate::net::Partition;
 use crate::nodes::cluster::NodeHandle;
 use crate::nodes::{Answer, Node, NodeError, ServerState, Task};
 
@@ -66,8 +66,8 @@ struct NoLinks;
 
 #[async_trait]
 impl Links for NoLinks {
-    async fn impose(&self, grudge: &Grudge) -> Result<LinkCheck, LinkError> {
-        accept_only_empty(grudge.blocked().next().is_none())
+    async fn impose(&self, partition: &Partition) -> Result<LinkCheck, LinkError> {
+        accept_only_empty(partition.blocked().next().is_none())
     }
 
     async fn change_weather(&self, link_conditions: &LinkConditions) -> Result<LinkCheck, LinkError> {

@@ -6,8 +6,7 @@ use async_trait::async_trait;
 use serde_json::Value as Json;
 use targets::NodeAddress;
 
-use crate::nemesis::grudge::Grudge;
-use crate::net::Conditions;
+use crate::net::{Conditions, Partition};
 
 #[doc(hidden)]
 pub use crate::compat::faults::links::*;
@@ -22,7 +21,7 @@ pub trait Links: Send + Sync {
     ///
     /// # Errors
     /// Fails if the backend does not support the partition or cannot apply it.
-    async fn impose(&self, grudge: &Grudge) -> Result<LinkCheck, LinkError>;
+    async fn impose(&self, partition: &Partition) -> Result<LinkCheck, LinkError>;
 
     /// Replaces the current link conditions and verifies their effect. Partitions are not changed.
     ///

@@ -14,8 +14,7 @@ use targets::NodeAddress;
 use self::counters::{CONDITION_COUNTERS, LinkCounters, PARTITION_COUNTERS};
 use super::{Environment, LinkCheck, LinkConditions, LinkError, Links, Teardown};
 use crate::disk::NameRule;
-use crate::nemesis::grudge::{CLIENTS, Grudge, client_number};
-use crate::net::{Conditions, Endpoint, Network, NetworkError, NetworkOptions};
+use crate::net::{Conditions, Endpoint, Network, NetworkError, NetworkOptions, Partition};
 use crate::nodes::cluster::NodeHandle;
 use crate::nodes::local::{DATA, LOG};
 use crate::nodes::{DiskOptions, LocalNode, LocalNodeConfig, OnCrash};
@@ -102,11 +101,8 @@ struct Counted {
 
 impl SwitchLinks {
     fn endpoint(&self, name: &str) -> Result<Endpoint, LinkError> {
-        if name == CLIENTS {
-            return Ok(Endpoint::Clients);
-        }
-        if let Some(client) = client_number(name) {
-            return Ok(Endpoint::Client(client));
+        if let Some(client) = Endpoint::client(name) {
+            return Ok(client);
         }
         let number = self.names.iter().position(|node| node == name);
         number.map(Endpoint::Node).ok_or_else(|| LinkError::Cannot(format!("unknown node `{name}`")))
@@ -129,9 +125,9 @@ impl SwitchLinks {
 
 #[async_trait]
 impl Links for SwitchLinks {
-    async fn impose(&self, grudge: &Grudge) -> Result<LinkCheck, LinkError> {
-        let mut cuts = crate::net::Grudge::none();
-        for (from, to) in grudge.blocked() {
+    async fn impose(&self, partition: &Partition) -> Result<LinkCheck, LinkError> {
+        let mut cuts = Partition::default();
+        for (from, to) in partition.blocked() {
             cuts.cut(self.endpoint(from)?, self.endpoint(to)?);
         }
         let between_nodes = cuts.links().filter_map(|link| match link {
@@ -139,7 +135,7 @@ impl Links for SwitchLinks {
             _ => None,
         });
         let between_nodes: BTreeSet<_> = between_nodes.collect();
-        self.network.impose(&cuts).map_err(|error| match error {
+        self.network.set_partition(&cuts).map_err(|error| match error {
             // The links are unchanged.
             NetworkError::NoLane { .. } => LinkError::Cannot(error.to_string()),
             _ => LinkError::Failed(error.to_string()),
@@ -149,7 +145,7 @@ impl Links for SwitchLinks {
             counted.cut.begin(&between_nodes, &self.network);
             counted.cut.end(&between_nodes, PARTITION_COUNTERS, &self.network)
         };
-        let found = self.inspect(move |network| network.verify(&cuts)).await?;
+        let found = self.inspect(move |network| network.verify_partition(&cuts)).await?;
         let dropped = between_nodes.iter().map(|&(from, to)| self.network.counts(from, to).dropped_frames);
         let mut evidence = json!(found.summary());
         evidence["frames_dropped_so_far"] = json!(dropped.sum::<u64>());

@@ -3,14 +3,13 @@
 use serde::{Deserialize, Serialize};
 
 use super::class::FaultClass;
-use super::grudge::Grudge;
 use super::kinds::disk::{DiskFault, LOSE_NAMES};
 use super::kinds::membership::Change;
 use super::selector::NodeSelector;
 use super::shape::PartitionKind;
 use crate::clock::{self, ClockFault};
 use crate::disk::{Damage, DiskConditions, NameRule};
-use crate::net::Conditions;
+use crate::net::{Conditions, Partition};
 use crate::nodes::Limits;
 
 /// A fault with its target and parameters, ready to be injected.
@@ -28,7 +27,7 @@ pub enum Fault {
         /// The links to cut. `None` for shapes that depend on the primaries, which are resolved at
         /// injection.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        grudge: Option<Grudge>,
+        grudge: Option<Partition>,
     },
     /// Kills servers with SIGKILL and restarts them.
     Kill {
@@ -206,8 +205,8 @@ impl Fault {
     /// Returns whether the fault depends on which nodes are primary at injection.
     pub fn depends_on_primaries(&self) -> bool {
         match self {
-            Fault::Partition { kind, grudge } => {
-                grudge.is_none()
+            Fault::Partition { kind, grudge: partition } => {
+                partition.is_none()
                     && PartitionKind::named(kind).is_some_and(PartitionKind::depends_on_primaries)
             }
             _ => self.selector().is_some_and(NodeSelector::depends_on_primaries),

@@ -6,14 +6,13 @@
 //! | [`class`], [`kinds`] | fault classes and their varieties |
 //! | [`fault`] | a fault with its target and parameters |
 //! | [`selector`] | which nodes a fault affects |
-//! | [`grudge`], [`shape`] | partitions and their shapes |
+//! | [`shape`] | the shapes of partitions |
 //! | [`schedule`] | when each fault starts and how long it lasts, drawn from the seed |
 //! | [`profile`] | predefined sets of faults |
 //! | [`runner`] | executes a schedule and records evidence |
 
 pub mod class;
 pub mod fault;
-pub mod grudge;
 pub mod kinds;
 pub mod profile;
 pub mod runner;
@@ -24,12 +23,13 @@ pub mod spec;
 
 pub use class::FaultClass;
 pub use fault::Fault;
-pub use grudge::Grudge;
 pub use runner::FaultRunner;
 pub use schedule::{Schedule, ScheduleOptions, Trigger};
 pub use selector::NodeSelector;
 pub use shape::PartitionKind;
 pub use spec::{FaultSpec, NodeFaultSpec, Pattern};
 
+#[doc(hidden)]
+pub use crate::compat::agent::nemesis::*;
 #[doc(hidden)]
 pub use crate::compat::faults::nemesis::*;

@@ -45,12 +45,12 @@ use tokio::time::Instant;
 
 use super::class::FaultClass;
 use super::fault::Fault;
-use super::grudge::Grudge;
 use super::kinds::disk::DiskFault;
 use super::schedule::{Schedule, Step};
 use super::shape::{PartitionKind, moves};
 use crate::backend::{LinkCheck, LinkError, Links};
 use crate::disk::{Damage, DiskConditions};
+use crate::net::Partition;
 use crate::nodes::cluster::{StartError, futures_all};
 use crate::nodes::{Answer, Cluster, Limits, Task};
 use crate::recorder::Recorder;
@@ -361,22 +361,22 @@ impl FaultRunner {
 
     /// Returns the successive states of a partition. They depend only on the step, so a replay repeats
     /// them.
-    fn moves(step: &Step, kind: &str, whole: &Grudge) -> Vec<(Duration, Grudge)> {
+    fn moves(step: &Step, kind: &str, whole: &Partition) -> Vec<(Duration, Partition)> {
         // The step's times depend on the run's seed. Its id alone would be the same in all runs.
         let mut rng = ChaCha8Rng::seed_from_u64(step.id ^ (step.at_ms << 20) ^ (step.for_ms << 42));
         moves(kind, whole, Duration::from_millis(step.for_ms), &mut rng)
     }
 
-    async fn follow_moves(&self, step: &Step, kind: &str, whole: &Grudge) {
+    async fn follow_moves(&self, step: &Step, kind: &str, whole: &Partition) {
         let began = Instant::now();
-        for (at, grudge) in Self::moves(step, kind, whole).into_iter().skip(1) {
+        for (at, partition) in Self::moves(step, kind, whole).into_iter().skip(1) {
             tokio::time::sleep_until(began + at).await;
-            self.shift(step.id, kind, grudge).await;
+            self.shift(step.id, kind, partition).await;
         }
     }
 
     /// Moves the partition to each new primary until the future is dropped.
-    async fn roll(&self, step: &Step, kind: &str, first: &Grudge) {
+    async fn roll(&self, step: &Step, kind: &str, first: &Partition) {
         let mut cut_off = first.smaller_side();
         for turn in 1.. {
             let before = selection::claims(&self.cluster).await;
@@ -386,16 +386,16 @@ impl FaultRunner {
             // returns with the entries that it wrote meanwhile and can win the next election.
             let names = self.cluster.names();
             let turn = step.id.wrapping_mul(1000).wrapping_add(turn);
-            let grudge = selection::grudge_around(&[new], names, kind, turn, &cut_off);
-            cut_off = grudge.smaller_side();
-            self.shift(step.id, kind, grudge).await;
+            let partition = selection::partition_around(&[new], names, kind, turn, &cut_off);
+            cut_off = partition.smaller_side();
+            self.shift(step.id, kind, partition).await;
         }
     }
 
-    async fn shift(&self, id: u64, kind: &str, grudge: Grudge) {
-        let value = json!({"id": id, "action": "move", "kind": kind, "grudge": grudge});
+    async fn shift(&self, id: u64, kind: &str, partition: Partition) {
+        let value = json!({"id": id, "action": "move", "kind": kind, "grudge": partition});
         let (outcome, evidence) =
-            match self.partitions.shift(id, self.partitions.with_clients(kind, &grudge)).await {
+            match self.partitions.shift(id, self.partitions.with_clients(kind, &partition)).await {
                 Ok(check) if check.holds => ("installed", check.evidence),
                 Ok(check) => ("indeterminate", check.evidence),
                 Err(LinkError::Cannot(reason) | LinkError::Failed(reason)) => {
@@ -413,10 +413,10 @@ impl FaultRunner {
         stop: &watch::Receiver<bool>,
     ) -> Injection {
         let id = step.id;
-        if let Fault::Partition { kind, grudge } = fault {
-            let whole = grudge.clone().unwrap_or_default();
-            let first = Self::moves(step, kind, &whole).into_iter().next().map(|(_, grudge)| grudge);
-            return match first.filter(|grudge| !grudge.is_empty()) {
+        if let Fault::Partition { kind, grudge: partition } = fault {
+            let whole = partition.clone().unwrap_or_default();
+            let first = Self::moves(step, kind, &whole).into_iter().next().map(|(_, partition)| partition);
+            return match first.filter(|partition| !partition.is_empty()) {
                 Some(first) => self.partitions.begin(id, self.partitions.with_clients(kind, &first)).await,
                 None => Injection::Skipped("no node reports being primary".to_owned()),
             };
@@ -569,7 +569,7 @@ fn all_open(found: Result<LinkCheck, LinkError>, how: &str, unhealed: &mut Unhea
 fn describe(id: u64, action: &str, fault: &Fault) -> Json {
     let mut value = json!({"id": id, "action": action, "kind": fault.kind()});
     match fault {
-        Fault::Partition { grudge, .. } => value["grudge"] = json!(grudge),
+        Fault::Partition { grudge: partition, .. } => value["grudge"] = json!(partition),
         _ => value["nodes"] = json!(fault.nodes()),
     }
     match fault {

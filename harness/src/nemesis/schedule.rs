@@ -15,11 +15,11 @@ use thiserror::Error;
 
 use super::class::FaultClass;
 use super::fault::Fault;
-use super::grudge::GrudgeError;
 use super::kinds::membership::Change;
 use super::selector::NodeSelector;
 use super::shape::PartitionKind;
 use super::spec::{FaultSpec, Pattern};
+use crate::net::PartitionError;
 
 /// The version of `schedule.json` that this program writes.
 pub const FORMAT: u32 = 1;
@@ -146,7 +146,7 @@ pub enum ScheduleError {
         /// The id of the invalid step.
         id: u64,
         /// Why the partition is invalid.
-        source: GrudgeError,
+        source: PartitionError,
     },
     /// A step is invalid for another reason.
     #[error("{path}: step {id}: {reason}")]
@@ -295,7 +295,7 @@ impl Schedule {
     /// clients.
     pub fn lone_clients(&self) -> Option<BTreeSet<u32>> {
         let cut_off = self.steps.iter().filter_map(|step| match &step.fault {
-            Fault::Partition { grudge: Some(grudge), .. } => grudge.lone_clients(),
+            Fault::Partition { grudge: Some(partition), .. } => partition.lone_clients(),
             _ => None,
         });
         cut_off.reduce(|all, more| &all | &more)
@@ -327,7 +327,7 @@ impl Schedule {
                 return bad("duplicate id; give each step a unique id".to_owned());
             }
             match &step.fault {
-                Fault::Partition { grudge: Some(grudge), .. } => grudge
+                Fault::Partition { grudge: Some(partition), .. } => partition
                     .validate(nodes)
                     .map_err(|source| ScheduleError::Grudge { path: path(), id, source })?,
                 Fault::Partition { grudge: None, kind }
@@ -378,8 +378,8 @@ fn validate_nodes(fault: &Fault, nodes: &[String]) -> Result<(), String> {
 fn pattern_kill(pattern: Pattern, cut: &Fault) -> Option<Fault> {
     match (pattern, cut) {
         (Pattern::Coup, _) => Some(Fault::Kill { aim: NodeSelector::Followers, nodes: None }),
-        (Pattern::HalfOpen, Fault::Partition { grudge: Some(grudge), .. }) => {
-            Some(Fault::Kill { aim: NodeSelector::One, nodes: Some(grudge.smaller_side()) })
+        (Pattern::HalfOpen, Fault::Partition { grudge: Some(partition), .. }) => {
+            Some(Fault::Kill { aim: NodeSelector::One, nodes: Some(partition.smaller_side()) })
         }
         (Pattern::HalfOpen, _) => None,
     }
@@ -549,8 +549,8 @@ mod tests {
     fn half_open_kills_the_partitioned_node() {
         let schedule = Schedule::draw(&options(&["half-open"]), &nodes(5), 1);
         let [cut, kill] = &schedule.steps[..2] else { panic!("two steps: {schedule:?}") };
-        let Fault::Partition { grudge: Some(grudge), .. } = &cut.fault else { panic!("{cut:?}") };
-        assert_eq!(kill.fault.nodes(), Some(&grudge.smaller_side()[..]));
+        let Fault::Partition { grudge: Some(partition), .. } = &cut.fault else { panic!("{cut:?}") };
+        assert_eq!(kill.fault.nodes(), Some(&partition.smaller_side()[..]));
         assert!(kill.at_ms + kill.for_ms < cut.at_ms + cut.for_ms);
     }
 

@@ -8,7 +8,7 @@ use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-use super::grudge::{CLIENTS, Grudge, client_name};
+use crate::net::{CLIENTS, Partition, client_name};
 
 /// The range of times between two changes of a flapping partition.
 const FLAP_MS: std::ops::RangeInclusive<u64> = 50..=600;
@@ -124,11 +124,11 @@ impl PartitionKind {
 
     /// Draws a partition of this shape for the given nodes and number of clients. Returns `None` for
     /// shapes that depend on the primaries.
-    pub fn draw(self, nodes: &[String], clients: u32, rng: &mut ChaCha8Rng) -> Option<Grudge> {
+    pub fn draw(self, nodes: &[String], clients: u32, rng: &mut ChaCha8Rng) -> Option<Partition> {
         let mut order: Vec<&str> = nodes.iter().map(String::as_str).collect();
         order.shuffle(rng);
         let n = order.len();
-        let sides = |at: usize| Grudge::between(&order[..at], &order[at..]);
+        let sides = |at: usize| Partition::between(&order[..at], &order[at..]);
         Some(match self {
             PartitionKind::One => sides(1),
             PartitionKind::Halves => sides(n / 2),
@@ -138,23 +138,23 @@ impl PartitionKind {
             PartitionKind::MajoritiesRing => majorities_ring(&order),
             PartitionKind::Bridge => {
                 let middle = n / 2;
-                Grudge::between(&order[..middle], &order[middle + 1..])
+                Partition::between(&order[..middle], &order[middle + 1..])
             }
             PartitionKind::OneWay => {
                 let (one, others) = order.split_at(1);
-                if rng.random() { Grudge::deaf(one, others) } else { Grudge::deaf(others, one) }
+                if rng.random() { Partition::one_way(one, others) } else { Partition::one_way(others, one) }
             }
             PartitionKind::Flapping => sides(rng.random_range(1..=((n - 1) / 2).max(1))),
             PartitionKind::Swizzle => {
                 let some: Vec<String> =
                     order[..rng.random_range(2..n)].iter().map(|node| (*node).to_owned()).collect();
-                Grudge::isolate(&some, nodes)
+                Partition::isolate(&some, nodes)
             }
-            PartitionKind::Unreachable => Grudge::between(&order[..1], &[CLIENTS]),
-            PartitionKind::NoClients => Grudge::between(&order, &[CLIENTS]),
+            PartitionKind::Unreachable => Partition::between(&order[..1], &[CLIENTS]),
+            PartitionKind::NoClients => Partition::between(&order, &[CLIENTS]),
             PartitionKind::OneClient => {
                 let client = client_name(rng.random_range(0..clients.max(1)));
-                Grudge::between(&order, &[&client])
+                Partition::between(&order, &[&client])
             }
             PartitionKind::Primaries | PartitionKind::PrimaryMinority | PartitionKind::Rolling => {
                 return None;
@@ -164,23 +164,28 @@ impl PartitionKind {
 }
 
 /// Connects each node to just enough of its nearest neighbours on a ring to form a majority.
-fn majorities_ring(order: &[&str]) -> Grudge {
+fn majorities_ring(order: &[&str]) -> Partition {
     let n = order.len();
     let majority = n / 2 + 1;
-    let mut grudge = Grudge::default();
+    let mut partition = Partition::default();
     for (i, node) in order.iter().enumerate() {
         // Keep equally many neighbours on each side, or one more on the right if the majority is even.
         let start = i + n - (majority - 1) / 2;
         let kept: BTreeSet<&str> = (0..majority).map(|k| order[(start + k) % n]).collect();
         let refused = order.iter().filter(|other| !kept.contains(*other)).map(|o| (*o).to_owned());
-        grudge.0.insert((*node).to_owned(), refused.collect());
+        partition.0.insert((*node).to_owned(), refused.collect());
     }
-    grudge
+    partition
 }
 
 /// Returns the successive states of a partition, each with its time since injection. Most shapes have
 /// only the initial state.
-pub fn moves(kind: &str, whole: &Grudge, lasts: Duration, rng: &mut ChaCha8Rng) -> Vec<(Duration, Grudge)> {
+pub fn moves(
+    kind: &str,
+    whole: &Partition,
+    lasts: Duration,
+    rng: &mut ChaCha8Rng,
+) -> Vec<(Duration, Partition)> {
     match PartitionKind::named(kind) {
         Some(PartitionKind::Flapping) => {
             let mut moves = vec![(Duration::ZERO, whole.clone())];
@@ -191,7 +196,7 @@ pub fn moves(kind: &str, whole: &Grudge, lasts: Duration, rng: &mut ChaCha8Rng) 
                     break;
                 }
                 let cut = moves.len() % 2 == 0;
-                moves.push((at, if cut { whole.clone() } else { Grudge::default() }));
+                moves.push((at, if cut { whole.clone() } else { Partition::default() }));
             }
             moves
         }
@@ -202,7 +207,7 @@ pub fn moves(kind: &str, whole: &Grudge, lasts: Duration, rng: &mut ChaCha8Rng) 
 
 /// Isolates nodes one by one and reconnects them in another order, like FoundationDB's
 /// "swizzle-clogging".
-fn swizzle(whole: &Grudge, lasts: Duration, rng: &mut ChaCha8Rng) -> Vec<(Duration, Grudge)> {
+fn swizzle(whole: &Partition, lasts: Duration, rng: &mut ChaCha8Rng) -> Vec<(Duration, Partition)> {
     let nodes: Vec<String> = whole.0.keys().cloned().collect();
     let mut cut = whole.smaller_side();
     let steps = u32::try_from(cut.len()).unwrap_or(1).max(1);
@@ -211,11 +216,11 @@ fn swizzle(whole: &Grudge, lasts: Duration, rng: &mut ChaCha8Rng) -> Vec<(Durati
     let mut moves = Vec::new();
     cut.shuffle(rng);
     for count in 1..=steps {
-        moves.push((step * (count - 1), Grudge::isolate(&cut[..count as usize], &nodes)));
+        moves.push((step * (count - 1), Partition::isolate(&cut[..count as usize], &nodes)));
     }
     cut.shuffle(rng);
     for count in 1..steps {
-        moves.push((step * (steps + count - 1), Grudge::isolate(&cut[count as usize..], &nodes)));
+        moves.push((step * (steps + count - 1), Partition::isolate(&cut[count as usize..], &nodes)));
     }
     moves
 }
@@ -225,7 +230,16 @@ mod tests {
     use rand::SeedableRng;
 
     use super::*;
-    use crate::nemesis::grudge::circles;
+
+    /// Counts, for each node, the nodes that it reaches in both directions, including itself.
+    fn reachable_counts(partition: &Partition, nodes: &[String]) -> Vec<usize> {
+        let blocked: BTreeSet<(&str, &str)> = partition.blocked().collect();
+        let receives = |a: &String, b: &String| !blocked.contains(&(b.as_str(), a.as_str()));
+        nodes
+            .iter()
+            .map(|a| nodes.iter().filter(|b| a == *b || (receives(a, b) && receives(b, a))).count())
+            .collect()
+    }
 
     fn nodes(n: usize) -> Vec<String> {
         (1..=n).map(|i| format!("n{i}")).collect()
@@ -238,7 +252,7 @@ mod tests {
             for n in 2..9 {
                 let nodes = nodes(n);
                 let mut sorted = |kind: PartitionKind| {
-                    let mut sizes = circles(&kind.draw(&nodes, 4, &mut rng).unwrap(), &nodes);
+                    let mut sizes = reachable_counts(&kind.draw(&nodes, 4, &mut rng).unwrap(), &nodes);
                     sizes.sort_unstable();
                     sizes
                 };
@@ -263,7 +277,7 @@ mod tests {
     fn odd_ring_is_symmetric_and_gives_each_node_a_majority() {
         let nodes = nodes(5);
         let order: Vec<&str> = nodes.iter().map(String::as_str).collect();
-        assert_eq!(circles(&majorities_ring(&order), &nodes), [3, 3, 3, 3, 3]);
+        assert_eq!(reachable_counts(&majorities_ring(&order), &nodes), [3, 3, 3, 3, 3]);
         assert_eq!(majorities_ring(&order).to_string(), "n1:n3,n4;n2:n4,n5;n3:n1,n5;n4:n1,n2;n5:n2,n3");
     }
 
@@ -272,8 +286,8 @@ mod tests {
         let nodes = nodes(5);
         for seed in 0..20 {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
-            let grudge = PartitionKind::OneWay.draw(&nodes, 4, &mut rng).unwrap();
-            let blocked: BTreeSet<_> = grudge.blocked().collect();
+            let partition = PartitionKind::OneWay.draw(&nodes, 4, &mut rng).unwrap();
+            let blocked: BTreeSet<_> = partition.blocked().collect();
             assert_eq!(blocked.len(), 4);
             assert!(blocked.iter().all(|(a, b)| !blocked.contains(&(b, a))));
         }
@@ -285,9 +299,9 @@ mod tests {
         let mut seen = BTreeSet::new();
         for seed in 0..50 {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
-            let grudge = PartitionKind::OneClient.draw(&nodes, 4, &mut rng).unwrap();
-            assert_eq!(grudge.blocked().count(), 6);
-            let lone = grudge.lone_clients().unwrap();
+            let partition = PartitionKind::OneClient.draw(&nodes, 4, &mut rng).unwrap();
+            assert_eq!(partition.blocked().count(), 6);
+            let lone = partition.lone_clients().unwrap();
             assert_eq!(lone.len(), 1);
             seen.extend(lone);
         }
@@ -301,7 +315,7 @@ mod tests {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
             let whole = PartitionKind::Swizzle.draw(&nodes, 4, &mut rng).unwrap();
             let moves = moves("swizzle", &whole, Duration::from_secs(4), &mut rng);
-            let cut: Vec<usize> = moves.iter().map(|(_, grudge)| grudge.smaller_side().len()).collect();
+            let cut: Vec<usize> = moves.iter().map(|(_, partition)| partition.smaller_side().len()).collect();
             let max = *cut.iter().max().unwrap();
             assert_eq!(cut[0], 1);
             assert_eq!(cut.len(), 2 * max - 1, "{cut:?}");
@@ -314,12 +328,12 @@ mod tests {
 
     #[test]
     fn flapping_alternates_between_cut_and_open() {
-        let whole: Grudge = "n1:n2;n2:n1".parse().unwrap();
+        let whole: Partition = "n1:n2;n2:n1".parse().unwrap();
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let moves = moves("flapping", &whole, Duration::from_secs(5), &mut rng);
         assert!(moves.len() > 5);
-        for (at, (_, grudge)) in moves.iter().enumerate() {
-            assert_eq!(grudge.is_empty(), at % 2 == 1);
+        for (at, (_, partition)) in moves.iter().enumerate() {
+            assert_eq!(partition.is_empty(), at % 2 == 1);
         }
     }
 }

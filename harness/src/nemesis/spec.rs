@@ -9,13 +9,13 @@ use thiserror::Error;
 
 use super::class::{FaultClass, Variety};
 use super::fault::Fault;
-use super::grudge::Grudge;
 use super::kinds::disk::DiskFault;
 use super::kinds::membership::Change;
 use super::kinds::{clock, disk, limit, membership, network};
 use super::selector::NodeSelector;
 use super::shape::PartitionKind;
 use crate::cli::nearest::did_you_mean;
+use crate::net::Partition;
 
 #[doc(hidden)]
 pub use crate::compat::faults::spec::*;
@@ -28,7 +28,7 @@ pub enum FaultSpec {
     /// Partitions of this shape.
     Partition(PartitionKind),
     /// Exactly this partition.
-    Custom(Grudge),
+    Custom(Partition),
     /// A fault that affects selected nodes.
     Strike(NodeFaultSpec),
     /// A partition combined with a kill.
@@ -390,8 +390,8 @@ impl FaultSpec {
             FaultSpec::Partition(kind) => {
                 Fault::Partition { kind: kind.name().to_owned(), grudge: kind.draw(nodes, clients, rng) }
             }
-            FaultSpec::Custom(grudge) => {
-                Fault::Partition { kind: CUSTOM.to_owned(), grudge: Some(grudge.clone()) }
+            FaultSpec::Custom(partition) => {
+                Fault::Partition { kind: CUSTOM.to_owned(), grudge: Some(partition.clone()) }
             }
             FaultSpec::Strike(spec) if spec.class == FaultClass::Failpoint => {
                 spec.draw(nodes, failpoints, rng)

@@ -1,6 +1,6 @@
 //! Tests faults in containers and their evidence.
 
-use harness::nemesis::Grudge;
+use harness::net::Partition;
 use harness::nodes::{Answer, Cluster, Task};
 use serde_json::Value as Json;
 
@@ -44,9 +44,9 @@ pub fn run(deployment: Deployment) {
 
         let cuts = ["n1:n2,n3;n2:n1;n3:n1", "n1:clients;clients:n1", "n3:n2"];
         let cuts = cuts.map(|cut| cut.parse().expect("a partition"));
-        for grudge in cuts.into_iter().chain([Grudge::default()]) {
-            let found = links.impose(&grudge).await.expect("links that can be cut");
-            assert!(found.holds, "{grudge:?}: {}", found.evidence);
+        for partition in cuts.into_iter().chain([Partition::default()]) {
+            let found = links.impose(&partition).await.expect("links that can be cut");
+            assert!(found.holds, "{partition:?}: {}", found.evidence);
         }
         cluster.teardown().await;
         teardown.close().await.expect("nothing is left");

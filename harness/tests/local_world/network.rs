@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use harness::net::Endpoint::{Client, Clients, Node};
 use harness::net::{
-    Endpoint, Evidence, Finding, Grudge, NetNamespace, Network, NetworkError, NetworkOptions, PortBackend,
+    Endpoint, Evidence, Finding, NetNamespace, Network, NetworkError, NetworkOptions, Partition, PortBackend,
     bench,
 };
 use harness::sandbox::Sandbox;
@@ -87,7 +87,7 @@ pub fn play_lone_clients() -> Result<(), Skip> {
     }
     network.heal().expect("a healed network");
     // 3 × 2 between nodes, and each way with 3 nodes: clients 1 and 2, and all others.
-    assert_eq!(imposed(&network, &Grudge::none()).summary().reached, 6 + 2 * 3 * 3);
+    assert_eq!(imposed(&network, &Partition::default()).summary().reached, 6 + 2 * 3 * 3);
 
     let listener = |node: usize| {
         let node = network.node(node);
@@ -106,9 +106,9 @@ pub fn play_lone_clients() -> Result<(), Skip> {
         (near, listeners[0].accept().expect("a connection").0)
     };
 
-    let nodes = [Node(0), Node(1), Node(2)];
+    let nodes = ["n1", "n2", "n3"];
     for node in 0..3 {
-        let alone = Grudge::between(&[&[Client(1)], &nodes]);
+        let alone = Partition::between(&["client-1"], &nodes);
         let (from, to) = connected(1, node);
         let (mut other, mut there) = connected(2, node);
         let (mut third, mut there_too) = connected(7, node);
@@ -124,7 +124,7 @@ pub fn play_lone_clients() -> Result<(), Skip> {
     resumes_while(&network, &answers_lost, to, from, || {});
 
     // All clients are cut off, and the nodes can still be asked how they are.
-    let all = Grudge::between(&[&[Clients], &nodes]);
+    let all = Partition::between(&["clients"], &nodes);
     let (from, to) = connected(1, 0);
     let (from, to) = resumes_while(&network, &all, from, to, || {
         let (mut ours, mut theirs) = control();
@@ -211,7 +211,7 @@ pub fn made(nodes: usize, options: &NetworkOptions) -> Result<Network, Skip> {
 fn all_links_open(network: &Network) {
     network.heal().expect("a healed network");
     network.heal().expect("healing twice");
-    let evidence = network.verify(&Grudge::none());
+    let evidence = network.verify_partition(&Partition::default());
     assert!(evidence.holds(), "{:?}", evidence.summary());
     // 5 × 4 between nodes, 5 each from and to clients.
     assert_eq!(evidence.summary().reached, 30);
@@ -219,8 +219,8 @@ fn all_links_open(network: &Network) {
 
 fn halves(network: &Network) {
     let before = network.counts(0, 4);
-    let grudge = Grudge::between(&[&[Node(0), Node(1)], &[Node(2), Node(3), Node(4)]]);
-    let evidence = imposed(network, &grudge);
+    let partition = Partition::between(&["n1", "n2"], &["n3", "n4", "n5"]);
+    let evidence = imposed(network, &partition);
     assert_eq!(evidence.summary().not_arrived, 12);
     assert_eq!(evidence.summary().reached, 18);
     assert!(network.counts(0, 4).dropped_frames > before.dropped_frames);
@@ -229,18 +229,18 @@ fn halves(network: &Network) {
 }
 
 fn one_way(network: &Network) {
-    let grudge = [(Node(1), Node(3))].into_iter().collect();
-    let evidence = imposed(network, &grudge);
+    let partition = [(Node(1), Node(3))].into_iter().collect();
+    let evidence = imposed(network, &partition);
     assert_eq!(evidence.summary().not_arrived, 1);
     all_links_open(network);
 }
 
 fn clients(network: &Network) {
-    let unheard: Grudge = [(Clients, Node(0)), (Node(1), Clients)].into_iter().collect();
+    let unheard: Partition = [(Clients, Node(0)), (Node(1), Clients)].into_iter().collect();
     let evidence = imposed(network, &unheard);
     assert_eq!(evidence.summary().not_arrived, 2);
     // From one grudge to the next without healing, overlapping with node links.
-    let mut more = Grudge::between(&[&[Clients, Node(2)], &[Node(3)]]);
+    let mut more = Partition::between(&["clients", "n3"], &["n4"]);
     more.cut(Clients, Node(0));
     let evidence = imposed(network, &more);
     assert_eq!(evidence.summary().not_arrived, 5);
@@ -249,12 +249,12 @@ fn clients(network: &Network) {
 }
 
 fn a_wrong_expectation_is_noticed(network: &Network) {
-    let cut: Grudge = [(Node(0), Node(1)), (Clients, Node(2))].into_iter().collect();
-    network.impose(&cut).expect("a grudge");
-    let evidence = network.verify(&Grudge::none());
+    let cut: Partition = [(Node(0), Node(1)), (Clients, Node(2))].into_iter().collect();
+    network.set_partition(&cut).expect("a grudge");
+    let evidence = network.verify_partition(&Partition::default());
     assert_eq!(mismatches(&evidence), [(Node(0), Node(1)), (Clients, Node(2))]);
     network.heal().expect("a healed network");
-    let evidence = network.verify(&cut);
+    let evidence = network.verify_partition(&cut);
     assert_eq!(mismatches(&evidence), [(Node(0), Node(1)), (Clients, Node(2))]);
 }
 
@@ -265,7 +265,7 @@ fn mismatches(evidence: &Evidence) -> Vec<(Endpoint, Endpoint)> {
 fn single_probes(network: &Network) {
     network.block(Node(0), Node(1)).expect("a cut");
     network.block(Node(2), Clients).expect("a second cut");
-    assert_eq!(network.grudge().links().count(), 2);
+    assert_eq!(network.partition().links().count(), 2);
     let probe = |source, destination| network.probe(source, destination).expect("a probe");
     let vanished = Finding::NotArrived { seen_dropped: Some(true) };
     assert_eq!(probe(Node(0), Node(1)), vanished);
@@ -274,9 +274,9 @@ fn single_probes(network: &Network) {
     assert!(matches!(probe(Clients, Node(2)), Finding::Reached { .. }));
 }
 
-fn imposed(network: &Network, grudge: &Grudge) -> Evidence {
-    network.impose(grudge).expect("a grudge");
-    let evidence = network.verify(grudge);
+fn imposed(network: &Network, partition: &Partition) -> Evidence {
+    network.set_partition(partition).expect("a grudge");
+    let evidence = network.verify_partition(partition);
     assert!(evidence.holds(), "{:?}", evidence.summary());
     evidence
 }
@@ -288,8 +288,8 @@ fn a_cut_connection_resumes(network: &Network) {
         network.node(1).namespace(),
         network.node(1).peer_addr(),
     );
-    let grudge = Grudge::between(&[&[Node(0)], &[Node(1)]]);
-    resumes(network, &grudge, from, to);
+    let partition = Partition::between(&["n1"], &["n2"]);
+    resumes(network, &partition, from, to);
 }
 
 fn a_cut_client_connection_resumes(network: &Network) {
@@ -301,14 +301,19 @@ fn a_cut_client_connection_resumes(network: &Network) {
 }
 
 /// What is written during a cut does not arrive before it heals, and then does.
-fn resumes(network: &Network, grudge: &Grudge, from: TcpStream, to: TcpStream) -> (TcpStream, TcpStream) {
-    resumes_while(network, grudge, from, to, || {})
+fn resumes(
+    network: &Network,
+    partition: &Partition,
+    from: TcpStream,
+    to: TcpStream,
+) -> (TcpStream, TcpStream) {
+    resumes_while(network, partition, from, to, || {})
 }
 
 /// The same, with something else that happens during the cut.
 fn resumes_while(
     network: &Network,
-    grudge: &Grudge,
+    partition: &Partition,
     mut from: TcpStream,
     mut to: TcpStream,
     meanwhile: impl FnOnce(),
@@ -317,7 +322,7 @@ fn resumes_while(
     from.write_all(b"first").expect("an open connection");
     to.set_read_timeout(Some(PATIENCE)).expect("a timeout");
     to.read_exact(&mut word).expect("the first word");
-    imposed(network, grudge);
+    imposed(network, partition);
     from.write_all(b"later").expect("room in the buffer");
     to.set_read_timeout(Some(SILENCE)).expect("a timeout");
     let silence = to.read(&mut word).expect_err("nothing arrives");
@@ -359,10 +364,12 @@ fn round_trips(network: &Network) {
 }
 
 fn strangers_are_refused(network: &Network) {
+    let error = network.set_partition(&Partition::between(&["n1"], &["db1"])).expect_err("an invalid name");
+    assert!(matches!(error, NetworkError::Endpoint(_)), "{error}");
     let error = network.block(Node(0), Node(5)).expect_err("no such node");
     let text = error.to_string();
     assert_eq!(text, "there is no n6 in a network of 5 nodes; name n1 to n5, or clients");
-    assert!(network.grudge().is_none(), "nothing has changed");
+    assert!(network.partition().is_empty(), "nothing has changed");
 }
 
 fn other_sizes(options: &NetworkOptions) {
@@ -371,7 +378,7 @@ fn other_sizes(options: &NetworkOptions) {
     }
     for nodes in [1, 2, 64] {
         let network = Network::create(nodes, options).expect("names are free again");
-        let evidence = network.verify(&Grudge::none());
+        let evidence = network.verify_partition(&Partition::default());
         assert!(evidence.holds(), "{:?}", evidence.summary());
         println!("  {nodes} nodes in {:?}, verified in {} us", network.set_up(), evidence.took_us);
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use harness::net::Endpoint::Node;
 use harness::net::{
-    Conditions, Delay, Distribution, Grudge, LinkCounts, Loss, Network, NetworkError, NetworkOptions,
+    Conditions, Delay, Distribution, LinkCounts, Loss, Network, NetworkError, NetworkOptions, Partition,
     PortBackend, Symptom,
 };
 
@@ -265,7 +265,7 @@ fn a_healed_link_lets_go_of_what_it_held(network: &Network) {
 fn a_cut_catches_what_is_in_flight(network: &Network) {
     let far = held(network);
     let before = network.counts(0, 1).dropped_frames;
-    network.impose(&Grudge::from_iter([(Node(0), Node(1))])).expect("a cut");
+    network.set_partition(&Partition::from_iter([(Node(0), Node(1))])).expect("a cut");
     network.set_conditions(&Links::new()).expect("calm");
     let is_dropped = || (network.counts(0, 1).dropped_frames > before).then_some(());
     wait_until(PATIENCE, is_dropped).expect("a dropped frame");
@@ -294,9 +294,9 @@ fn jitter_does_not_change_the_order(network: &Network) {
 fn cuts_are_seen_on_links_that_lose_everything(network: &Network) {
     let gone = Conditions { loss: Some(Loss { share: 1.0, burst: 0.0 }), ..Conditions::default() };
     network.set_conditions(&Links::from([((0, 1), gone), ((0, 2), gone)])).expect("conditions");
-    let grudge = Grudge::from_iter([(Node(0), Node(2))]);
-    network.impose(&grudge).expect("a cut");
-    let evidence = network.verify(&grudge);
+    let partition = Partition::from_iter([(Node(0), Node(2))]);
+    network.set_partition(&partition).expect("a cut");
+    let evidence = network.verify_partition(&partition);
     assert!(evidence.holds(), "{:?}", evidence.summary());
     // What is cut cannot be looked at; the other can.
     let summary = observed(network, &Links::from([((0, 1), gone), ((0, 2), gone)]));
@@ -323,7 +323,7 @@ fn only_the_nodes_own_frames_are_counted(network: &Network) {
         near.send(&datagram(number)).expect("a datagram");
         far.recv(&mut [0; 2000]).expect("the datagram");
     }
-    assert!(network.verify(&Grudge::none()).holds());
+    assert!(network.verify_partition(&Partition::default()).holds());
     observed(network, &Links::new());
     let carried = || {
         let after = network.totals();

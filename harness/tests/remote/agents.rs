@@ -7,8 +7,7 @@ use std::sync::Arc;
 use harness::agent::AgentNode;
 use harness::backend::agents::{AgentHandle, Agents};
 use harness::backend::{AgentHost, AgentLinks, LinkError, Links, Teardown};
-use harness::nemesis::Grudge;
-use harness::net::{Conditions, Delay, Distribution, Loss};
+use harness::net::{Conditions, Delay, Distribution, Loss, Partition};
 use harness::nodes::cluster::NodeHandle;
 use harness::nodes::{Answer, Cluster, Limits, Node, Task};
 use targets::{NodeAddress, ProcessSpec, Program, TargetOptions};
@@ -70,20 +69,20 @@ pub fn cluster() -> Result<(), Skip> {
 
 async fn partitions(links: &AgentLinks) {
     // Each partition, with the number of the 12 directed links that it cuts.
-    for (grudge, cut) in [
+    for (partition, cut) in [
         ("n1:n2,n3;n2:n1;n3:n1", 4),
         ("n1:n2", 1),
         ("n1:clients", 1),
         ("clients:n2", 1),
         ("n3:clients,n1;clients:n3", 3),
     ] {
-        let check = links.impose(&grudge.parse::<Grudge>().unwrap()).await.expect(grudge);
-        assert!(check.holds, "{grudge}: {}", check.evidence);
-        assert_eq!(check.evidence["not_arrived"], cut, "{grudge}: {}", check.evidence);
-        assert_eq!(check.evidence["reached"], 12 - cut, "{grudge}: {}", check.evidence);
+        let check = links.impose(&partition.parse::<Partition>().unwrap()).await.expect(partition);
+        assert!(check.holds, "{partition}: {}", check.evidence);
+        assert_eq!(check.evidence["not_arrived"], cut, "{partition}: {}", check.evidence);
+        assert_eq!(check.evidence["reached"], 12 - cut, "{partition}: {}", check.evidence);
         assert!(check.evidence["frames_dropped_so_far"].as_u64() > Some(0), "{}", check.evidence);
     }
-    let healed = links.impose(&Grudge::default()).await.expect("a healed network");
+    let healed = links.impose(&Partition::default()).await.expect("a healed network");
     assert!(healed.holds && healed.evidence["reached"] == 12, "{}", healed.evidence);
     let unknown = links.impose(&"n1:n9".parse().unwrap()).await;
     assert!(matches!(unknown, Err(LinkError::Cannot(reason)) if reason.contains("n9")));
@@ -111,7 +110,7 @@ async fn link_conditions(links: &AgentLinks) {
     assert!(round_trip >= Some(19_000), "{}", check.evidence);
     let cut = links.impose(&"n2:n1".parse().unwrap()).await.expect("a cut of a degraded link");
     assert!(cut.holds, "{}", cut.evidence);
-    assert!(links.impose(&Grudge::default()).await.expect("no cut").holds);
+    assert!(links.impose(&Partition::default()).await.expect("no cut").holds);
 
     let twice = Conditions { duplicate: 0.5, ..Conditions::default() };
     let refused = links.change_weather(&[link("n1", "n2", twice)].into()).await;

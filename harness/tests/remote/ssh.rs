@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use harness::backend::ssh::{SshError, SshHost, SshNode, SshOptions, create};
 use harness::backend::{Environment, LinkError};
-use harness::nemesis::Grudge;
+use harness::net::Partition;
 use harness::nodes::{Answer, Cluster, Task};
 use nix::mount::{MsFlags, mount, umount};
 use nix::sys::signal::{Signal, kill};
@@ -62,11 +62,12 @@ pub fn cluster() -> Result<(), Skip> {
         let cluster = Cluster::new(target, TargetOptions::default(), environment.seats);
         cluster.deploy().await.expect("a cluster that serves");
         // The second partition cuts off the controller, whose SSH connection must survive.
-        for grudge in ["n1:n2,n3;n2:n1;n3:n1", "n2:clients;clients:n2"] {
-            let check = environment.links.impose(&grudge.parse::<Grudge>().unwrap()).await.expect(grudge);
-            assert!(check.holds, "{grudge}: {}", check.evidence);
+        for partition in ["n1:n2,n3;n2:n1;n3:n1", "n2:clients;clients:n2"] {
+            let check =
+                environment.links.impose(&partition.parse::<Partition>().unwrap()).await.expect(partition);
+            assert!(check.holds, "{partition}: {}", check.evidence);
         }
-        assert!(environment.links.impose(&Grudge::default()).await.expect("a healed network").holds);
+        assert!(environment.links.impose(&Partition::default()).await.expect("a healed network").holds);
         for task in [Task::Pause, Task::Resume, Task::Kill] {
             let answer = cluster.perform("n3", task.clone()).await.expect("a node that answers");
             assert!(matches!(answer, Answer::Done(_)), "{task:?}: {answer:?}");
@@ -268,12 +269,7 @@ pub fn killed_controller() -> Result<(), Skip> {
         );
         if cut {
             // The agent cannot see the connection close and must rely on its lease.
-            network
-                .impose(&harness::net::Grudge::between(&[
-                    &[harness::net::Endpoint::Clients],
-                    &[harness::net::Endpoint::Node(0)],
-                ]))
-                .expect("a cut");
+            network.set_partition(&Partition::between(&["clients"], &["n1"])).expect("a cut");
         }
         controller.kill().expect("a controller");
         controller.wait().expect("a child process");

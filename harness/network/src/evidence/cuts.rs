@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 
-use crate::grudge::Endpoint;
-use crate::switch::links::LinkState;
+use crate::endpoint::Endpoint;
+use crate::partition::LinkState;
 
 /// How many mismatches a summary shows.
 const EXAMPLES: usize = 8;
@@ -34,6 +34,7 @@ pub enum Finding {
 
 /// One directed link, as it should be and as it was found.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
 pub struct LinkEvidence {
     /// Who sent.
     pub source: Endpoint,
@@ -46,6 +47,11 @@ pub struct LinkEvidence {
 }
 
 impl LinkEvidence {
+    /// Records the outcome of a probe from `source` to `destination`.
+    pub fn new(source: Endpoint, destination: Endpoint, expected: LinkState, found: Finding) -> Self {
+        Self { source, destination, expected, found }
+    }
+
     /// Whether the link was found as it should be.
     ///
     /// A cut needs positive evidence: silence alone may also be a lost datagram
@@ -61,6 +67,7 @@ impl LinkEvidence {
 
 /// What a round of probes found of every directed link.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
 pub struct Evidence {
     /// The links, by source and destination.
     pub links: Vec<LinkEvidence>,
@@ -87,6 +94,11 @@ pub struct EvidenceSummary {
 }
 
 impl Evidence {
+    /// Collects the results of one round of probes.
+    pub fn new(links: Vec<LinkEvidence>, took_us: u64) -> Self {
+        Self { links, took_us }
+    }
+
     /// Whether every link was found as it should be.
     pub fn holds(&self) -> bool {
         self.links.iter().all(LinkEvidence::holds)

@@ -15,8 +15,9 @@ use super::symptoms::{ConditionEvidence, Symptom};
 use super::watch::{Watch, longest_delay};
 use crate::address;
 use crate::conditions::Conditions;
+use crate::endpoint::Endpoint;
 use crate::fabric::Fabric;
-use crate::grudge::{Endpoint, Grudge};
+use crate::partition::Partition;
 use crate::switch::links::Vanished;
 
 /// How long a look may take beside what the links themselves delay.
@@ -73,13 +74,13 @@ impl Observer {
     pub(crate) fn observe(
         &mut self,
         expected: &BTreeMap<(usize, usize), Conditions>,
-        grudge: &Grudge,
+        partition: &Partition,
         fabric: &Fabric,
     ) -> ConditionEvidence {
         let started = Instant::now();
         let limit = TIME_LIMIT + expected.values().map(longest_delay).max().unwrap_or_default();
         let rules_agree = fabric.has_conditions(expected);
-        let watches = self.choose(expected, grudge, fabric);
+        let watches = self.choose(expected, partition, fabric);
         let mut look =
             Look { fabric, watches, first: self.number, samples: Vec::new(), vanished: HashSet::new() };
         while started.elapsed() < limit {
@@ -113,7 +114,7 @@ impl Observer {
     fn choose(
         &self,
         expected: &BTreeMap<(usize, usize), Conditions>,
-        grudge: &Grudge,
+        partition: &Partition,
         fabric: &Fabric,
     ) -> Vec<Watch> {
         let nodes = self.posts.len();
@@ -122,7 +123,7 @@ impl Observer {
         let mut calm = 0;
         let mut watches = Vec::new();
         for link @ (source, destination) in around {
-            if grudge.cuts(Endpoint::Node(source), Endpoint::Node(destination)) {
+            if partition.cuts(Endpoint::Node(source), Endpoint::Node(destination)) {
                 continue;
             }
             let expected = expected.get(&link).copied().unwrap_or_default();

@@ -12,9 +12,9 @@ use super::cuts::{Finding, LinkEvidence};
 use super::post::{self, Post};
 use crate::address;
 use crate::clients::Lane;
+use crate::endpoint::Endpoint;
 use crate::fabric::Fabric;
-use crate::grudge::Endpoint;
-use crate::switch::links::LinkState;
+use crate::partition::LinkState;
 
 /// How long nothing may be found out before the rest is given up: how long a
 /// probe may take, and a cut to show. On a busy machine a big round takes longer

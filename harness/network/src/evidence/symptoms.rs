@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::conditions::Conditions;
-use crate::grudge::Endpoint;
+use crate::endpoint::Endpoint;
 
 /// How many links a summary shows that were other than they should be.
 const EXAMPLES: usize = 4;

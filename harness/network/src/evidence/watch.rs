@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use super::post::SAMPLE_FRAME_BYTES;
 use super::symptoms::{LinkSymptoms, Symptom, median};
 use crate::conditions::Conditions;
+use crate::endpoint::Endpoint;
 use crate::fabric::Fabric;
-use crate::grudge::Endpoint;
 use crate::switch::fate::{BUCKET_BYTES, carrying_time};
 use crate::switch::links::LinkCounts;
 

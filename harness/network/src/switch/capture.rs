@@ -15,7 +15,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::pcapng::{self, Direction};
 use crate::address::PEER_INTERFACE;
-use crate::grudge::Endpoint;
+use crate::endpoint::Endpoint;
 
 /// The most that waits to be written, over all nodes.
 const MOST_BYTES: usize = 32 << 20;

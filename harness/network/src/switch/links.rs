@@ -8,19 +8,9 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 use serde::Serialize;
 
 use crate::conditions::Conditions;
+use crate::endpoint::Endpoint;
 use crate::evidence::post;
-use crate::grudge::{Endpoint, Grudge};
-
-/// What a link does to the frames on it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum LinkState {
-    /// Frames pass.
-    #[default]
-    Open,
-    /// Frames vanish.
-    Cut,
-}
+use crate::partition::{LinkState, Partition};
 
 /// What is to become of one frame on one link.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -173,16 +163,16 @@ impl Links {
         self.nodes
     }
 
-    /// Cuts exactly the links between nodes that `grudge` cuts, all at once.
+    /// Cuts exactly the links between nodes that `partition` cuts, all at once.
     ///
     /// The switch holds [`Decisions`] while it handles a batch of frames, so
     /// once this has returned no frame is judged by the former states.
-    pub(crate) fn set(&self, grudge: &Grudge) {
+    pub(crate) fn set(&self, partition: &Partition) {
         let mut rules = self.rules.write().unwrap_or_else(PoisonError::into_inner);
         for rule in &mut rules.links {
             rule.state = LinkState::Open;
         }
-        for link in grudge.links() {
+        for link in partition.links() {
             if let (Endpoint::Node(source), Endpoint::Node(destination)) = link {
                 rules.links[self.link(source, destination).at].state = LinkState::Cut;
             }
@@ -343,7 +333,7 @@ mod tests {
     #[test]
     fn setting_a_grudge_replaces_the_one_before() {
         let links = Links::new(3);
-        let cut = |source, destination| -> Grudge {
+        let cut = |source, destination| -> Partition {
             [(Endpoint::Node(source), Endpoint::Node(destination))].into_iter().collect()
         };
         links.set(&cut(0, 1));

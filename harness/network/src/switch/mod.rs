@@ -41,7 +41,7 @@ use outlets::Outlets;
 use promptness::wait_awake;
 use weather::Weather;
 
-pub use self::links::{LinkCounts, LinkState, Traffic};
+pub use self::links::{LinkCounts, Traffic};
 pub use self::port::{PortBackend, PortError};
 
 /// Frames read from one port before the others have their turn.

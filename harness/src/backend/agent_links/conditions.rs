@@ -7,8 +7,7 @@ use serde_json::json;
 
 use super::{Counts, Mesh};
 use crate::backend::{LinkCheck, LinkConditions, LinkError};
-use crate::nemesis::grudge::{CLIENTS, Grudge};
-use crate::net::{Conditions, Suffered};
+use crate::net::{CLIENTS, Conditions, Partition, Suffered};
 
 /// The number of probes per link and round.
 const SAMPLE: usize = 32;
@@ -28,9 +27,9 @@ impl Mesh {
     pub(super) async fn verify_conditions(
         &self,
         link_conditions: &LinkConditions,
-        grudge: &Grudge,
+        partition: &Partition,
     ) -> Result<LinkCheck, LinkError> {
-        let cut: BTreeSet<(&str, &str)> = grudge.blocked().collect();
+        let cut: BTreeSet<(&str, &str)> = partition.blocked().collect();
         let mut links = Vec::new();
         for ((from, to), conditions) in link_conditions {
             if !conditions.is_calm() && !cut.contains(&(from, to)) {
@@ -44,7 +43,7 @@ impl Mesh {
             }
         }
         if links.is_empty() {
-            let found = self.verify(grudge).await?;
+            let found = self.verify(partition).await?;
             return Ok(LinkCheck { holds: found.holds(), evidence: json!(found.summary()) });
         }
         let before = self.counts().await?;

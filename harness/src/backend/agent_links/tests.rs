@@ -57,12 +57,12 @@ fn address(network: u8, at: usize) -> IpAddr {
     IpAddr::from([network, 0, 0, at as u8 + 1])
 }
 
-fn grudge(text: &str) -> Grudge {
+fn partition(text: &str) -> Partition {
     text.parse().expect(text)
 }
 
 /// Applies a partition without probing, since there are no real links.
-async fn impose(links: &AgentLinks, wanted: &Grudge) -> Result<(), LinkError> {
+async fn impose(links: &AgentLinks, wanted: &Partition) -> Result<(), LinkError> {
     links.change(|now, _| now.clone_from(wanted)).await.map(drop)
 }
 
@@ -73,7 +73,7 @@ fn last(node: &RecordingNode) -> Option<Rules> {
 #[tokio::test]
 async fn cut_covers_every_address_of_a_node() {
     let (links, nodes) = links().await;
-    impose(&links, &grudge("n2:n1")).await.expect("a cut");
+    impose(&links, &partition("n2:n1")).await.expect("a cut");
     let cut: Vec<IpAddr> = last(&nodes[1]).expect("rules").into_keys().collect();
     assert_eq!(cut, [address(10, 0), address(192, 0)]);
     assert_eq!(last(&nodes[2]), None, "n3 is unaffected");
@@ -82,11 +82,11 @@ async fn cut_covers_every_address_of_a_node() {
 #[tokio::test]
 async fn resends_rules_after_failed_healing() {
     let (links, nodes) = links().await;
-    impose(&links, &grudge("n2:n1;n3:n1")).await.expect("a cut");
+    impose(&links, &partition("n2:n1;n3:n1")).await.expect("a cut");
     nodes[1].fails_once.store(true, SeqCst);
-    assert!(matches!(impose(&links, &Grudge::default()).await, Err(LinkError::Failed(_))));
+    assert!(matches!(impose(&links, &Partition::default()).await, Err(LinkError::Failed(_))));
     assert_ne!(last(&nodes[1]), Some(Rules::new()));
-    impose(&links, &Grudge::default()).await.expect("a healed network");
+    impose(&links, &Partition::default()).await.expect("a healed network");
     assert_eq!(last(&nodes[1]), Some(Rules::new()));
     assert_eq!(nodes[2].rules.lock().unwrap().len(), 2, "n3 was already up to date");
 }
@@ -96,7 +96,7 @@ async fn heals_a_cut_whose_caller_was_cancelled() {
     let (links, nodes) = links().await;
     nodes[1].waits.store(true, SeqCst);
     {
-        let cut = grudge("n2:n1");
+        let cut = partition("n2:n1");
         let abandoned = impose(&links, &cut);
         tokio::pin!(abandoned);
         // Cancel the call as soon as the node has its rules.
@@ -109,7 +109,7 @@ async fn heals_a_cut_whose_caller_was_cancelled() {
         }
     }
     nodes[1].go_on.notify_one();
-    impose(&links, &Grudge::default()).await.expect("a healed network");
+    impose(&links, &Partition::default()).await.expect("a healed network");
     assert_eq!(last(&nodes[1]), Some(Rules::new()));
 }
 
@@ -118,10 +118,10 @@ async fn rejects_cut_of_node_that_shares_the_clients_address() {
     let (mut links, nodes) = links().await;
     Arc::get_mut(&mut links.mesh).expect("no other reference").controller_host = Some(0);
     for refused in ["n2:n1", "n1:n3", "n2:clients"] {
-        let refused = impose(&links, &grudge(refused)).await;
+        let refused = impose(&links, &partition(refused)).await;
         assert!(matches!(refused, Err(LinkError::Cannot(reason)) if reason.contains("machine of n1")));
     }
-    impose(&links, &grudge("n2:n3")).await.expect("a cut between others");
+    impose(&links, &partition("n2:n3")).await.expect("a cut between others");
     assert_eq!(last(&nodes[1]).expect("rules").len(), 2);
 }
 
@@ -133,7 +133,7 @@ async fn link_to_clients_is_checked_only_if_observable() {
     mesh.clients = vec![ClientLink { known_as: Some(address(192, 8)), probes_controller: false }];
     let counts = || Counts { hosts: vec![Sounding::default()], clients: Sounding::default() };
     let checked =
-        |text| mesh.link_evidence(&grudge(text), &counts(), &counts(), &counts()).expect(text).len();
+        |text| mesh.link_evidence(&partition(text), &counts(), &counts(), &counts()).expect(text).len();
     assert_eq!(checked("n1:clients;clients:n1"), 1, "a node that receives no probes sends no replies");
     assert_eq!(checked("clients:n1"), 2);
 }

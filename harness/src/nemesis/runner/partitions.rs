@@ -10,8 +10,8 @@ use tokio::sync::Mutex;
 
 use super::{Healing, Injection};
 use crate::backend::{LinkCheck, LinkError, Links};
-use crate::nemesis::grudge::{CLIENTS, Grudge, client_name, client_number};
 use crate::nemesis::spec::CUSTOM;
+use crate::net::{CLIENTS, Partition, client_name, client_number};
 
 const PROBE_MISMATCH: &str = "the probe results do not match the partition";
 /// The reason why an installed partition counts as skipped.
@@ -23,7 +23,7 @@ const NEVER_ANY_TRAFFIC: &str = "the servers never talk to each other, so it cut
 /// The active partitions by step id.
 pub(super) struct Partitions {
     links: Arc<dyn Links>,
-    grudges: Mutex<BTreeMap<u64, Grudge>>,
+    active: Mutex<BTreeMap<u64, Partition>>,
     /// Whether each step dropped any server traffic. There is no entry if the backend does not count
     /// frames.
     cut_traffic: Mutex<BTreeMap<u64, bool>>,
@@ -33,7 +33,7 @@ pub(super) struct Partitions {
 
 impl Partitions {
     pub(super) fn new(links: Arc<dyn Links>) -> Self {
-        Partitions { links, grudges: Mutex::default(), cut_traffic: Mutex::default(), clients: Vec::new() }
+        Partitions { links, active: Mutex::default(), cut_traffic: Mutex::default(), clients: Vec::new() }
     }
 
     pub(super) fn include_clients(&mut self, clients: u32, nodes: &[String]) {
@@ -42,17 +42,17 @@ impl Partitions {
 
     /// Cuts each included client off from the nodes that its home node is cut off from. User-defined
     /// partitions are not changed.
-    pub(super) fn with_clients(&self, kind: &str, grudge: &Grudge) -> Grudge {
-        let mut whole = grudge.clone();
-        if kind == CUSTOM || grudge.lone_clients().is_some() {
+    pub(super) fn with_clients(&self, kind: &str, partition: &Partition) -> Partition {
+        let mut whole = partition.clone();
+        if kind == CUSTOM || partition.lone_clients().is_some() {
             return whole;
         }
         for (client, home) in &self.clients {
-            for (from, to) in grudge.blocked() {
+            for (from, to) in partition.blocked() {
                 if from == home {
-                    whole.merge(&Grudge::deaf(&[to], &[client]));
+                    whole.merge(&Partition::one_way(&[to], &[client]));
                 } else if to == home {
-                    whole.merge(&Grudge::deaf(&[client], &[from]));
+                    whole.merge(&Partition::one_way(&[client], &[from]));
                 }
             }
         }
@@ -61,23 +61,23 @@ impl Partitions {
 
     /// Injects a step's partition. It is skipped if it cuts no new link, because its effect could not be
     /// observed.
-    pub(super) async fn begin(&self, id: u64, grudge: Grudge) -> Injection {
-        let mut grudges = self.grudges.lock().await;
-        let cut: BTreeSet<(String, String)> = links_of(grudges.values());
-        let new = links_of([&grudge]).iter().filter(|link| !covers(&cut, link)).count();
+    pub(super) async fn begin(&self, id: u64, partition: Partition) -> Injection {
+        let mut active = self.active.lock().await;
+        let cut: BTreeSet<(String, String)> = links_of(active.values());
+        let new = links_of([&partition]).iter().filter(|link| !covers(&cut, link)).count();
         if new == 0 {
             return Injection::Skipped("all of its links are already cut".to_owned());
         }
-        if grudge.lone_clients().is_some() {
+        if partition.lone_clients().is_some() {
             // Client links have no frame counters, but they carry the load.
             self.cut_traffic.lock().await.insert(id, true);
         }
-        grudges.insert(id, grudge);
-        match self.impose(&grudges).await {
+        active.insert(id, partition);
+        match self.impose(&active).await {
             Ok(check) if check.holds => Injection::Installed(with(check.evidence, "links_newly_cut", new)),
             Ok(check) => Injection::Indeterminate(PROBE_MISMATCH.to_owned(), check.evidence),
             Err(LinkError::Cannot(reason)) => {
-                grudges.remove(&id);
+                active.remove(&id);
                 Injection::Skipped(reason)
             }
             Err(LinkError::Failed(reason)) => Injection::Indeterminate(reason, Json::Null),
@@ -85,10 +85,10 @@ impl Partitions {
     }
 
     /// Replaces a step's partition without healing in between.
-    pub(super) async fn shift(&self, id: u64, grudge: Grudge) -> Result<LinkCheck, LinkError> {
-        let mut grudges = self.grudges.lock().await;
-        grudges.insert(id, grudge);
-        let check = self.impose(&grudges).await?;
+    pub(super) async fn shift(&self, id: u64, partition: Partition) -> Result<LinkCheck, LinkError> {
+        let mut active = self.active.lock().await;
+        active.insert(id, partition);
+        let check = self.impose(&active).await?;
         self.count_traffic(id, &check).await;
         Ok(check)
     }
@@ -105,11 +105,11 @@ impl Partitions {
 
     /// Heals a step's partition. Links that other steps cut stay cut, and the evidence has their number.
     pub(super) async fn end(&self, id: u64) -> Healing {
-        let mut grudges = self.grudges.lock().await;
-        let Some(ended) = grudges.remove(&id) else { return Healing::done(json!({"nothing_to_heal": true})) };
-        let others = links_of(grudges.values());
+        let mut active = self.active.lock().await;
+        let Some(ended) = active.remove(&id) else { return Healing::done(json!({"nothing_to_heal": true})) };
+        let others = links_of(active.values());
         let still_cut = links_of([&ended]).iter().filter(|link| covers(&others, link)).count();
-        match self.impose(&grudges).await {
+        match self.impose(&active).await {
             Ok(check) if check.holds => Healing::done(match still_cut {
                 0 if self.count_traffic(id, &check).await == Some(false) => {
                     let is_silent = self.links.traffic().is_some_and(|traffic| traffic["frames"] == 0);
@@ -127,24 +127,24 @@ impl Partitions {
 
     /// Opens every link.
     pub(super) async fn end_all(&self) -> Result<LinkCheck, LinkError> {
-        let mut grudges = self.grudges.lock().await;
-        grudges.clear();
-        self.impose(&grudges).await
+        let mut active = self.active.lock().await;
+        active.clear();
+        self.impose(&active).await
     }
 
     /// Applies the union of all partitions. The caller holds the lock so that concurrent steps cannot
     /// undo each other.
-    async fn impose(&self, grudges: &BTreeMap<u64, Grudge>) -> Result<LinkCheck, LinkError> {
-        let mut all = Grudge::default();
-        for grudge in grudges.values() {
-            all.merge(grudge);
+    async fn impose(&self, active: &BTreeMap<u64, Partition>) -> Result<LinkCheck, LinkError> {
+        let mut all = Partition::default();
+        for partition in active.values() {
+            all.merge(partition);
         }
         self.links.impose(&all).await
     }
 }
 
-fn links_of<'a>(grudges: impl IntoIterator<Item = &'a Grudge>) -> BTreeSet<(String, String)> {
-    let links = grudges.into_iter().flat_map(Grudge::blocked);
+fn links_of<'a>(active: impl IntoIterator<Item = &'a Partition>) -> BTreeSet<(String, String)> {
+    let links = active.into_iter().flat_map(Partition::blocked);
     links.map(|(from, to)| (from.to_owned(), to.to_owned())).collect()
 }
 

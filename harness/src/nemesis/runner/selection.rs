@@ -8,9 +8,9 @@ use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
 use crate::nemesis::fault::Fault;
-use crate::nemesis::grudge::Grudge;
 use crate::nemesis::selector::NodeSelector;
 use crate::nemesis::shape::PartitionKind;
+use crate::net::Partition;
 use crate::nodes::Cluster;
 
 /// How often the cluster is polled for a new primary.
@@ -53,8 +53,8 @@ pub(super) async fn resolve(cluster: &Cluster, id: u64, fault: Fault) -> Fault {
         || async { claims(cluster).await.into_iter().map(|claim| claim.name).collect::<Vec<_>>() };
     match fault {
         Fault::Partition { kind, grudge: None } => {
-            let grudge = grudge_around(&primaries().await, cluster.names(), &kind, id, &[]);
-            Fault::Partition { kind, grudge: Some(grudge) }
+            let partition = partition_around(&primaries().await, cluster.names(), &kind, id, &[]);
+            Fault::Partition { kind, grudge: Some(partition) }
         }
         fault => match (fault.selector(), fault.nodes()) {
             (Some(NodeSelector::Recovering), None) => fault.on(cluster.just_started(RECOVERY_WINDOW)),
@@ -75,13 +75,13 @@ fn selected(selector: NodeSelector, primaries: Vec<String>, names: &[String]) ->
 
 /// Builds a partition around the primaries. `turn` seeds the choice of the other nodes in the minority,
 /// and nodes in `spared` are chosen last.
-pub(super) fn grudge_around(
+pub(super) fn partition_around(
     primaries: &[String],
     names: &[String],
     kind: &str,
     turn: u64,
     spared: &[String],
-) -> Grudge {
+) -> Partition {
     match PartitionKind::named(kind) {
         Some(PartitionKind::PrimaryMinority | PartitionKind::Rolling) => {
             let mut order = names.to_vec();
@@ -89,9 +89,9 @@ pub(super) fn grudge_around(
             order.shuffle(&mut ChaCha8Rng::seed_from_u64(turn));
             order.sort_by_key(|name| spared.contains(name));
             // Only the latest primary counts. Primaries of older terms are treated as ordinary nodes.
-            Grudge::minority_around(primaries.get(..1).unwrap_or_default(), &order)
+            Partition::minority_around(primaries.get(..1).unwrap_or_default(), &order)
         }
-        _ => Grudge::isolate(primaries, names),
+        _ => Partition::isolate(primaries, names),
     }
 }
 
@@ -115,8 +115,9 @@ mod tests {
     fn minority_has_latest_primary_and_avoids_spared_nodes() {
         let all = names(&["n1", "n2", "n3", "n4", "n5"]);
         for turn in 0..20 {
-            let grudge = grudge_around(&names(&["n3", "n1"]), &all, "rolling", turn, &names(&["n1", "n2"]));
-            let side = grudge.smaller_side();
+            let partition =
+                partition_around(&names(&["n3", "n1"]), &all, "rolling", turn, &names(&["n1", "n2"]));
+            let side = partition.smaller_side();
             assert_eq!(side.len(), 2);
             assert!(side.contains(&"n3".to_owned()), "{side:?}");
             assert!(!side.contains(&"n1".to_owned()) && !side.contains(&"n2".to_owned()), "{side:?}");

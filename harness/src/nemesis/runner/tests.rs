@@ -13,7 +13,7 @@ use crate::nodes::{LocalNode, Node, NodeError};
 /// Links that record every change.
 #[derive(Default)]
 struct FakeLinks {
-    imposed: Mutex<Vec<Grudge>>,
+    imposed: Mutex<Vec<Partition>>,
     link_conditions: Mutex<Vec<LinkConditions>>,
     /// Whether probes contradict the requested state.
     fails_probes: AtomicBool,
@@ -21,14 +21,14 @@ struct FakeLinks {
 
 impl FakeLinks {
     fn imposed(&self) -> Vec<String> {
-        self.imposed.lock().unwrap().iter().map(Grudge::to_string).collect()
+        self.imposed.lock().unwrap().iter().map(Partition::to_string).collect()
     }
 }
 
 #[async_trait]
 impl Links for FakeLinks {
-    async fn impose(&self, grudge: &Grudge) -> Result<LinkCheck, LinkError> {
-        self.imposed.lock().unwrap().push(grudge.clone());
+    async fn impose(&self, partition: &Partition) -> Result<LinkCheck, LinkError> {
+        self.imposed.lock().unwrap().push(partition.clone());
         Ok(LinkCheck { holds: !self.fails_probes.load(SeqCst), evidence: json!({"links": 6}) })
     }
 
@@ -112,8 +112,8 @@ impl Fixture {
     }
 }
 
-fn cut(grudge: &str) -> Fault {
-    Fault::Partition { kind: "custom".to_owned(), grudge: Some(grudge.parse().unwrap()) }
+fn cut(partition: &str) -> Fault {
+    Fault::Partition { kind: "custom".to_owned(), grudge: Some(partition.parse().unwrap()) }
 }
 
 fn on_n1(fault: fn(NodeSelector, Option<Vec<String>>) -> Fault) -> Fault {
@@ -193,7 +193,7 @@ async fn no_step_begins_after_stop() {
 async fn overlapping_partitions_combine_and_heal_separately() {
     let fixture = Fixture::new().await;
     let partitions = &fixture.runner.partitions;
-    let begin = |id, grudge: &str| partitions.begin(id, grudge.parse().unwrap());
+    let begin = |id, partition: &str| partitions.begin(id, partition.parse().unwrap());
     assert!(matches!(begin(1, "n1:n2").await, Injection::Installed(_)));
     assert!(matches!(begin(2, "n1:n2,n3;n2:n1").await, Injection::Installed(_)));
     assert!(matches!(begin(3, "n1:n3").await, Injection::Skipped(_)), "that link is cut already");
