@@ -24,7 +24,7 @@ impl Reading {
 
     /// Whether a clock that nobody has touched would have been read differently. One that drifts is right
     /// at first, and one that flips every other time.
-    pub fn tells_from_right(&self) -> bool {
+    pub fn proves_fault(&self) -> bool {
         let [least, most] = self.expected();
         least > self.uncertainty_ns || most < -self.uncertainty_ns
     }
@@ -46,18 +46,18 @@ mod tests {
     #[test]
     fn a_right_clock_is_never_taken_for_a_wrong_one() {
         // What was expected of a drift or a standstill: right after it began, and later.
-        for (expected, tells) in [([-40, -240], false), ([-150, -350], false), ([-900, -1100], true)] {
-            let (wrong, right) = (reading(expected[0] - 50, expected), reading(0, expected));
-            assert!(wrong.is_as_expected());
-            assert_eq!(wrong.tells_from_right(), tells, "{expected:?}");
-            assert!(!(right.is_as_expected() && right.tells_from_right()), "{expected:?}");
+        for (expected, proves) in [([-40, -240], false), ([-150, -350], false), ([-900, -1100], true)] {
+            let (faulty, healthy) = (reading(expected[0] - 50, expected), reading(0, expected));
+            assert!(faulty.is_as_expected());
+            assert_eq!(faulty.proves_fault(), proves, "{expected:?}");
+            assert!(!(healthy.is_as_expected() && healthy.proves_fault()), "{expected:?}");
         }
         // A millisecond is plenty.
-        assert!(reading(1_000_050, [1_000_000; 2]).tells_from_right());
+        assert!(reading(1_000_050, [1_000_000; 2]).proves_fault());
         assert!(!reading(0, [1_000_000; 2]).is_as_expected());
         // A clock that flips while it is read may be here or there.
         let flips = reading(1_000_000, [1_000_000, 0]);
-        assert!(flips.is_as_expected() && !flips.tells_from_right());
+        assert!(flips.is_as_expected() && !flips.proves_fault());
         let harmed = Reading { monotonic_offset_ns: 101, ..reading(0, [0; 2]) };
         assert!(!harmed.is_as_expected());
     }

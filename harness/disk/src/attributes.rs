@@ -6,13 +6,13 @@ use std::os::unix::ffi::OsStrExt;
 
 use nix::errno::Errno;
 
-use super::below::Below;
+use super::backing_file::BackingFile;
 
 /// No value and no list of names is longer, says the kernel.
-const LONGEST: usize = 64 << 10;
+const MAX_BYTES: usize = 64 << 10;
 
 /// The value of one attribute.
-pub(super) fn get(file: &Below, name: &OsStr) -> io::Result<Vec<u8>> {
+pub(super) fn get(file: &BackingFile, name: &OsStr) -> io::Result<Vec<u8>> {
     let (path, name) = (file.path(), CString::new(name.as_bytes())?);
     // SAFETY: both strings are terminated, and the buffer is as long as is said.
     read(|buffer| unsafe {
@@ -21,13 +21,13 @@ pub(super) fn get(file: &Below, name: &OsStr) -> io::Result<Vec<u8>> {
 }
 
 /// The names of all attributes, each with a zero after it.
-pub(super) fn list(file: &Below) -> io::Result<Vec<u8>> {
+pub(super) fn list(file: &BackingFile) -> io::Result<Vec<u8>> {
     let path = file.path();
     // SAFETY: the path is terminated, and the buffer is as long as is said.
     read(|buffer| unsafe { libc::listxattr(path.as_ptr(), buffer.as_mut_ptr().cast(), buffer.len()) })
 }
 
-pub(super) fn set(file: &Below, name: &OsStr, value: &[u8], flags: i32) -> io::Result<()> {
+pub(super) fn set(file: &BackingFile, name: &OsStr, value: &[u8], flags: i32) -> io::Result<()> {
     let (path, name) = (file.path(), CString::new(name.as_bytes())?);
     // SAFETY: both strings are terminated, and the value is as long as is said.
     let answer =
@@ -36,7 +36,7 @@ pub(super) fn set(file: &Below, name: &OsStr, value: &[u8], flags: i32) -> io::R
     Ok(())
 }
 
-pub(super) fn remove(file: &Below, name: &OsStr) -> io::Result<()> {
+pub(super) fn remove(file: &BackingFile, name: &OsStr) -> io::Result<()> {
     let (path, name) = (file.path(), CString::new(name.as_bytes())?);
     // SAFETY: both strings are terminated.
     Errno::result(unsafe { libc::removexattr(path.as_ptr(), name.as_ptr()) })?;
@@ -44,7 +44,7 @@ pub(super) fn remove(file: &Below, name: &OsStr) -> io::Result<()> {
 }
 
 /// Gives a file what another one has, as far as programs may set it.
-pub(super) fn copy(from: &Below, to: &Below) -> io::Result<()> {
+pub(super) fn copy(from: &BackingFile, to: &BackingFile) -> io::Result<()> {
     let names = match list(from) {
         Err(error) if error.raw_os_error() == Some(libc::EOPNOTSUPP) => return Ok(()),
         names => names?,
@@ -61,7 +61,7 @@ pub(super) fn copy(from: &Below, to: &Below) -> io::Result<()> {
 }
 
 fn read(call: impl Fn(&mut [u8]) -> isize) -> io::Result<Vec<u8>> {
-    let mut buffer = vec![0; LONGEST];
+    let mut buffer = vec![0; MAX_BYTES];
     let length = Errno::result(call(&mut buffer))?;
     buffer.truncate(length.unsigned_abs());
     Ok(buffer)

@@ -37,21 +37,21 @@ pub fn compare(directory: &Path) -> Result<(Speed, Speed), DiskError> {
 
 fn measure(directory: &Path) -> io::Result<Speed> {
     let path = directory.join("speed");
-    let per_second = |piece: &[u8], synced: bool| -> io::Result<f64> {
+    let per_second = |chunk: &[u8], synced: bool| -> io::Result<f64> {
         let mut file = File::create(&path)?;
-        let pieces_in_a_file = (LARGEST_FILE / piece.len()) as u32;
-        let (started, mut pieces) = (Instant::now(), 0_u32);
+        let chunks_per_file = (LARGEST_FILE / chunk.len()) as u32;
+        let (started, mut chunks) = (Instant::now(), 0_u32);
         while started.elapsed() < LENGTH {
-            file.write_all(piece)?;
+            file.write_all(chunk)?;
             if synced {
                 file.sync_data()?;
             }
-            pieces += 1;
-            if pieces.is_multiple_of(pieces_in_a_file) {
+            chunks += 1;
+            if chunks.is_multiple_of(chunks_per_file) {
                 file = File::create(&path)?;
             }
         }
-        Ok(f64::from(pieces) / started.elapsed().as_secs_f64())
+        Ok(f64::from(chunks) / started.elapsed().as_secs_f64())
     };
     let speed = Speed {
         sequential_mib: per_second(&[7; 128 << 10], false)? / 8.0,

@@ -25,14 +25,14 @@ const MEMORY_BYTES: u64 = 128 << 20;
 /// What a change costs beside what it overwrote.
 const CHANGE_BYTES: u64 = size_of::<Change>() as u64;
 /// Zeros are written in pieces of this size where a hole cannot be made.
-const PIECE: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 /// The unit in which the kernel tells how much room a file has.
 const BLOCK: u64 = 512;
 
 /// What all files of a disk share: the order of their changes, and the memory for them.
 #[derive(Debug, Default)]
-pub(super) struct Ledger {
-    moments: AtomicU64,
+pub(super) struct Journal {
+    sequences: AtomicU64,
     /// The journal, which has names and sizes, was committed last at this moment.
     committed: AtomicU64,
     held_bytes: AtomicU64,
@@ -40,15 +40,15 @@ pub(super) struct Ledger {
     pub written_back: AtomicU64,
 }
 
-impl Ledger {
+impl Journal {
     /// The moment of a new change.
     pub(super) fn next(&self) -> u64 {
-        self.moments.fetch_add(1, Relaxed) + 1
+        self.sequences.fetch_add(1, Relaxed) + 1
     }
 
     /// The moment of the last change.
     fn now(&self) -> u64 {
-        self.moments.load(Relaxed)
+        self.sequences.load(Relaxed)
     }
 
     /// Makes whatever happened to names and sizes until now durable.
@@ -70,7 +70,7 @@ impl Ledger {
 /// The content of a file, and what of it is not yet durable.
 #[derive(Debug)]
 pub(super) struct Content {
-    ledger: Arc<Ledger>,
+    journal: Arc<Journal>,
     /// Known once it was asked for: nobody else changes the file.
     size: Option<u64>,
     /// When its size or the places of its blocks last changed.
@@ -84,15 +84,15 @@ pub(super) struct Content {
 #[derive(Debug)]
 struct Change {
     /// When it was made, and if several were joined, when the last of them was.
-    moments: (u64, u64),
-    what: What,
+    sequences: (u64, u64),
+    kind: ChangeKind,
     size_before: u64,
     /// What stood there, as far as the file reached.
     overwritten: Box<[u8]>,
 }
 
 #[derive(Debug)]
-enum What {
+enum ChangeKind {
     /// These bytes were written.
     Write(Range<u64>),
     /// The file was cut or extended to this size.
@@ -102,9 +102,9 @@ enum What {
 impl Change {
     /// Where `overwritten` stood.
     fn start(&self) -> u64 {
-        match &self.what {
-            What::Write(range) => range.start,
-            What::Resize(size) => *size,
+        match &self.kind {
+            ChangeKind::Write(range) => range.start,
+            ChangeKind::Resize(size) => *size,
         }
     }
 }
@@ -119,11 +119,11 @@ pub(super) struct LostContent {
 }
 
 impl Content {
-    pub(super) fn new(ledger: &Arc<Ledger>) -> Self {
+    pub(super) fn new(journal: &Arc<Journal>) -> Self {
         Content {
             // A file that the kernel has just met is for its journal one that has changed.
-            mapped: ledger.next(),
-            ledger: Arc::clone(ledger),
+            mapped: journal.next(),
+            journal: Arc::clone(journal),
             size: None,
             allocated: Ranges::default(),
             changes: Vec::new(),
@@ -146,11 +146,11 @@ impl Content {
 
     /// Whether there is something in the journal without which its data could not be found again.
     pub(super) fn needs_journal(&self) -> bool {
-        self.mapped > self.ledger.committed()
+        self.mapped > self.journal.committed()
     }
 
     /// Whether this part of the file has its place on the disk already.
-    pub(super) fn has_room(&mut self, file: &File, range: &Range<u64>) -> io::Result<bool> {
+    pub(super) fn is_allocated(&mut self, file: &File, range: &Range<u64>) -> io::Result<bool> {
         let size = self.size(file)?;
         let rest = self.allocated.missing_from(range.clone());
         let is_inside = rest.iter().all(|rest| rest.end <= size);
@@ -159,14 +159,14 @@ impl Content {
     }
 
     /// When the changes were made that are not durable.
-    pub(super) fn moments(&self) -> impl Iterator<Item = u64> {
-        self.changes.iter().map(|change| change.moments.0)
+    pub(super) fn sequences(&self) -> impl Iterator<Item = u64> {
+        self.changes.iter().map(|change| change.sequences.0)
     }
 
     pub(super) fn write(&mut self, file: &File, at: u64, data: &[u8]) -> io::Result<()> {
         let range = at..at + data.len() as u64;
         let is_mapped = self.needs_journal() || (range.end <= self.size(file)? && is_written(file, &range));
-        self.remember(file, What::Write(range.clone()))?;
+        self.record(file, ChangeKind::Write(range.clone()))?;
         if let Err(error) = file.write_all_at(data, at) {
             // A part may be written; it is remembered as if all were.
             self.size = None;
@@ -174,17 +174,17 @@ impl Content {
         }
         self.size = self.size.map(|size| size.max(range.end));
         if !is_mapped {
-            self.mapped = self.ledger.now();
+            self.mapped = self.journal.now();
         }
         Ok(())
     }
 
     /// Cuts the file off, or lets it end in a hole.
     pub(super) fn resize(&mut self, file: &File, to: u64) -> io::Result<()> {
-        self.remember(file, What::Resize(to))?;
+        self.record(file, ChangeKind::Resize(to))?;
         file.set_len(to)?;
         self.size = Some(to);
-        self.mapped = self.ledger.now();
+        self.mapped = self.journal.now();
         self.allocated.remove(to..u64::MAX);
         Ok(())
     }
@@ -198,14 +198,14 @@ impl Content {
             how.intersects(FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_ZERO_RANGE);
         let cleared = range.start..range.end.min(size_after);
         if clears && !cleared.is_empty() {
-            self.remember(file, What::Write(cleared))?;
+            self.record(file, ChangeKind::Write(cleared))?;
         } else if size_after > size {
-            self.remember(file, What::Resize(size_after))?;
+            self.record(file, ChangeKind::Resize(size_after))?;
         }
         let length = range.end - range.start;
         let done = fallocate(file, how, range.start as libc::off_t, length as libc::off_t);
         self.size = None;
-        self.mapped = self.ledger.now();
+        self.mapped = self.journal.now();
         done?;
         if how.contains(FallocateFlags::FALLOC_FL_PUNCH_HOLE) {
             self.allocated.remove(range);
@@ -218,7 +218,7 @@ impl Content {
     /// Makes everything durable.
     pub(super) fn sync(&mut self) {
         self.changes = Vec::new();
-        self.ledger.held_bytes.fetch_sub(std::mem::take(&mut self.held_bytes), Relaxed);
+        self.journal.held_bytes.fetch_sub(std::mem::take(&mut self.held_bytes), Relaxed);
     }
 
     /// Takes away what does not survive; the rest is durable.
@@ -227,27 +227,29 @@ impl Content {
         let mut size = self.changes.first().map_or(0, |change| change.size_before);
         let mut lost = LostContent::default();
         // Pages that belong behind a cut which did not happen have no place on the disk.
-        let mut journal_broke_off = false;
+        let mut journal_ended = false;
         let mut kept = Vec::with_capacity(self.changes.len());
         for change in &self.changes {
-            let moment = change.moments.0;
-            let parts = match &change.what {
-                What::Write(_) if journal_broke_off => Vec::new(),
-                What::Write(range) if survivors.keep_growth(moment) => survivors.keep_parts(moment, range),
-                What::Write(range) => {
-                    survivors.keep_parts(moment, &(range.start.min(size)..range.end.min(size)))
+            let sequence = change.sequences.0;
+            let parts = match &change.kind {
+                ChangeKind::Write(_) if journal_ended => Vec::new(),
+                ChangeKind::Write(range) if survivors.keep_growth(sequence) => {
+                    survivors.keep_parts(sequence, range)
                 }
-                What::Resize(to) if !journal_broke_off && survivors.keep_entry(moment) => {
+                ChangeKind::Write(range) => {
+                    survivors.keep_parts(sequence, &(range.start.min(size)..range.end.min(size)))
+                }
+                ChangeKind::Resize(to) if !journal_ended && survivors.keep_entry(sequence) => {
                     size = *to;
                     vec![*to..u64::MAX]
                 }
-                What::Resize(_) => {
-                    journal_broke_off = true;
+                ChangeKind::Resize(_) => {
+                    journal_ended = true;
                     lost.resizes += 1;
                     Vec::new()
                 }
             };
-            if let What::Write(range) = &change.what {
+            if let ChangeKind::Write(range) = &change.kind {
                 size = parts.iter().fold(size, |size, part| size.max(part.end));
                 let left: u64 = parts.iter().map(|part| part.end - part.start).sum();
                 lost.bytes += range.end - range.start - left;
@@ -263,9 +265,9 @@ impl Content {
     /// it is after an fsync that failed, once the kernel has dropped the pages.
     pub(super) fn drop_pages(&mut self, file: &File) -> io::Result<()> {
         let size = self.size(file)?;
-        let kept = self.changes.iter().map(|change| match &change.what {
-            What::Write(_) => Vec::new(),
-            What::Resize(to) => vec![*to..u64::MAX],
+        let kept = self.changes.iter().map(|change| match &change.kind {
+            ChangeKind::Write(_) => Vec::new(),
+            ChangeKind::Resize(to) => vec![*to..u64::MAX],
         });
         self.undo(file, kept.collect(), size)?;
         self.sync();
@@ -282,15 +284,15 @@ impl Content {
             FallocateFlags::FALLOC_FL_PUNCH_HOLE
         };
         for (change, parts) in self.changes.iter().zip(kept).rev() {
-            let end = match &change.what {
-                What::Write(range) => range.end,
-                What::Resize(to) => change.size_before.max(*to),
+            let end = match &change.kind {
+                ChangeKind::Write(range) => range.end,
+                ChangeKind::Resize(to) => change.size_before.max(*to),
             };
             for part in parts {
                 settled.insert(part);
             }
             for range in settled.missing_from(change.start()..end.min(size).max(change.start())) {
-                put_back(file, change, range, clearing)?;
+                restore_saved(file, change, range, clearing)?;
             }
         }
         file.set_len(size)?;
@@ -298,41 +300,41 @@ impl Content {
         Ok(())
     }
 
-    fn remember(&mut self, file: &File, what: What) -> io::Result<()> {
+    fn record(&mut self, file: &File, kind: ChangeKind) -> io::Result<()> {
         let size = self.size(file)?;
-        let moment = self.ledger.next();
-        let reach = match &what {
-            What::Write(range) => range.start.min(size)..range.end.min(size),
-            What::Resize(to) => (*to).min(size)..size,
+        let sequence = self.journal.next();
+        let affected = match &kind {
+            ChangeKind::Write(range) => range.start.min(size)..range.end.min(size),
+            ChangeKind::Resize(to) => (*to).min(size)..size,
         };
-        if reach.is_empty() && self.join(moment, &what) {
+        if affected.is_empty() && self.merge_append(sequence, &kind) {
             return Ok(());
         }
-        if reach.end - reach.start > MEMORY_BYTES {
+        if affected.end - affected.start > MEMORY_BYTES {
             // Too much to remember: it is durable at once, and what came before it as well.
             self.sync();
-            self.ledger.written_back.fetch_add(1, Relaxed);
+            self.journal.written_back.fetch_add(1, Relaxed);
             return Ok(());
         }
-        let mut overwritten = vec![0; (reach.end - reach.start) as usize];
-        file.read_exact_at(&mut overwritten, reach.start)?;
+        let mut overwritten = vec![0; (affected.end - affected.start) as usize];
+        file.read_exact_at(&mut overwritten, affected.start)?;
         let cost = CHANGE_BYTES + overwritten.len() as u64;
         self.held_bytes += cost;
-        self.ledger.held_bytes.fetch_add(cost, Relaxed);
+        self.journal.held_bytes.fetch_add(cost, Relaxed);
         let overwritten = overwritten.into_boxed_slice();
-        self.changes.push(Change { moments: (moment, moment), what, size_before: size, overwritten });
+        self.changes.push(Change { sequences: (sequence, sequence), kind, size_before: size, overwritten });
         Ok(())
     }
 
     /// Appends that follow each other, with nothing else between them on the whole disk, are one.
-    fn join(&mut self, moment: u64, what: &What) -> bool {
-        let (Some(last), What::Write(range)) = (self.changes.last_mut(), what) else { return false };
-        let What::Write(before) = &mut last.what else { return false };
+    fn merge_append(&mut self, sequence: u64, kind: &ChangeKind) -> bool {
+        let (Some(last), ChangeKind::Write(range)) = (self.changes.last_mut(), kind) else { return false };
+        let ChangeKind::Write(before) = &mut last.kind else { return false };
         let follows =
-            last.moments.1 + 1 == moment && before.end == range.start && last.overwritten.is_empty();
+            last.sequences.1 + 1 == sequence && before.end == range.start && last.overwritten.is_empty();
         if follows {
             before.end = range.end;
-            last.moments.1 = moment;
+            last.sequences.1 = sequence;
         }
         follows
     }
@@ -341,7 +343,7 @@ impl Content {
     pub(super) fn write_back(&mut self) {
         if !self.is_synced() {
             self.sync();
-            self.ledger.written_back.fetch_add(1, Relaxed);
+            self.journal.written_back.fetch_add(1, Relaxed);
         }
     }
 }
@@ -353,7 +355,12 @@ impl Drop for Content {
 }
 
 /// Puts back what stood in `range` before `change`: bytes as far as the file reached, zeros beyond.
-fn put_back(file: &File, change: &Change, range: Range<u64>, clearing: FallocateFlags) -> io::Result<()> {
+fn restore_saved(
+    file: &File,
+    change: &Change,
+    range: Range<u64>,
+    clearing: FallocateFlags,
+) -> io::Result<()> {
     let known_end = change.start() + change.overwritten.len() as u64;
     let known = range.start..range.end.min(known_end);
     if !known.is_empty() {
@@ -386,10 +393,10 @@ fn clear(file: &File, range: Range<u64>, how: FallocateFlags) -> io::Result<()> 
         Err(Errno::EOPNOTSUPP | Errno::ENOSYS) => {}
         done => return Ok(done?),
     }
-    let zeros = [0; PIECE];
+    let zeros = [0; CHUNK_BYTES];
     let mut at = range.start;
     while at < range.end {
-        let length = (range.end - at).min(PIECE as u64);
+        let length = (range.end - at).min(CHUNK_BYTES as u64);
         file.write_all_at(&zeros[..length as usize], at)?;
         at += length;
     }
@@ -404,10 +411,10 @@ mod tests {
     use super::*;
     use crate::PowerFailure;
 
-    fn new() -> (File, Arc<Ledger>, Content) {
-        let ledger = Arc::new(Ledger::default());
-        let content = Content::new(&ledger);
-        (tempfile::tempfile().unwrap(), ledger, content)
+    fn new() -> (File, Arc<Journal>, Content) {
+        let journal = Arc::new(Journal::default());
+        let content = Content::new(&journal);
+        (tempfile::tempfile().unwrap(), journal, content)
     }
 
     fn text(file: &File) -> String {
@@ -418,20 +425,20 @@ mod tests {
 
     #[test]
     fn what_was_not_fsynced_is_lost_and_nothing_else() {
-        let (file, ledger, mut content) = new();
+        let (file, journal, mut content) = new();
         content.write(&file, 0, b"durable").unwrap();
         content.sync();
         content.write(&file, 3, b"ATION").unwrap();
         content.resize(&file, 2).unwrap();
         content.write(&file, 4, b"!").unwrap();
         assert_eq!(text(&file), "du\0\0!");
-        let mut chance = ChaCha8Rng::seed_from_u64(1);
-        let moments = content.moments().collect();
-        let mut survivors = Survivors::draw(PowerFailure::LoseUnsynced, moments, 0, &mut chance);
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        let sequences = content.sequences().collect();
+        let mut survivors = Survivors::draw(PowerFailure::LoseUnsynced, sequences, 0, &mut rng);
         let lost = content.lose(&file, &mut survivors).unwrap();
         assert_eq!(lost, LostContent { bytes: 6, resizes: 1 });
         assert_eq!(text(&file), "durable");
-        assert_eq!(ledger.held_bytes.load(Relaxed), 0);
+        assert_eq!(journal.held_bytes.load(Relaxed), 0);
     }
 
     #[test]
@@ -440,22 +447,22 @@ mod tests {
         for at in 0..1000 {
             content.write(&file, at, b".").unwrap();
         }
-        assert_eq!(content.moments().count(), 1);
+        assert_eq!(content.sequences().count(), 1);
     }
 
     #[test]
     fn memory_is_bounded_whatever_is_overwritten() {
-        let (file, ledger, mut content) = new();
+        let (file, journal, mut content) = new();
         file.set_len(4 * MEMORY_BYTES).unwrap();
         content.resize(&file, 0).unwrap();
         assert!(content.is_synced(), "too much at once is written back at once");
-        let piece = vec![1; 8 << 20];
-        while !ledger.is_full() {
-            content.write(&file, 0, &piece).unwrap();
+        let chunk = vec![1; 8 << 20];
+        while !journal.is_full() {
+            content.write(&file, 0, &chunk).unwrap();
         }
         content.write_back();
-        assert_eq!((ledger.is_full(), ledger.written_back.load(Relaxed)), (false, 2));
+        assert_eq!((journal.is_full(), journal.written_back.load(Relaxed)), (false, 2));
         drop(content);
-        assert_eq!(ledger.held_bytes.load(Relaxed), 0);
+        assert_eq!(journal.held_bytes.load(Relaxed), 0);
     }
 }

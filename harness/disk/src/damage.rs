@@ -11,11 +11,11 @@ use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
-use super::below::Below;
-use super::copy::DirectoryCopy;
+use super::backing_file::BackingFile;
 use super::disk::{Disk, DiskError};
 use super::fault::Damage;
 use super::mount::Mounted;
+use super::snapshot::Snapshot;
 use super::walk;
 
 /// What was done to files at rest.
@@ -38,7 +38,7 @@ impl Disk {
     /// When the glob is none, there is no copy to put back, or files could not be changed.
     pub fn damage(&self, damage: &Damage) -> Result<Damaged, DiskError> {
         let damage = damage.clone();
-        self.order_without_power(move |mounted| mounted.damage(&damage))
+        self.execute_unmounted(move |mounted| mounted.damage(&damage))
     }
 
     /// Whether there is a file that this damage would change. The node may run; its writes wait meanwhile.
@@ -47,7 +47,7 @@ impl Disk {
     /// When the glob is none, there is no copy to put back, or the files cannot be looked at.
     pub fn has_files_for(&self, damage: &Damage) -> Result<bool, DiskError> {
         let damage = damage.clone();
-        self.order(move |mounted| mounted.has_files_for(&damage))?
+        self.execute(move |mounted| mounted.has_files_for(&damage))?
     }
 
     /// Keeps a copy of the data directory as it is at this moment, instead of an older one. The node may run;
@@ -56,7 +56,7 @@ impl Disk {
     /// # Errors
     /// When the files cannot be read, or there is no room for the copy.
     pub fn keep_copy(&self) -> Result<(), DiskError> {
-        self.order(Mounted::keep_copy)?
+        self.execute(Mounted::keep_copy)?
     }
 
     /// Empties the data directory, for good. The server must be down.
@@ -64,7 +64,7 @@ impl Disk {
     /// # Errors
     /// When something could not be removed.
     pub fn wipe(&self) -> Result<(), DiskError> {
-        self.order_without_power(Mounted::wipe)
+        self.execute_unmounted(Mounted::wipe)
     }
 }
 
@@ -73,10 +73,10 @@ impl Mounted {
         let pattern = pattern_of(damage)?;
         if matches!(damage, Damage::Restore { .. }) {
             // There may be none now, and one again afterwards.
-            return if self.copy.is_some() { Ok(true) } else { Err(DiskError::NoCopy) };
+            return if self.snapshot.is_some() { Ok(true) } else { Err(DiskError::NoCopy) };
         }
-        let _nobody_writes = self.layer.still.write().unwrap_or_else(PoisonError::into_inner);
-        let files = walk::everything(self.root());
+        let _exclusive = self.layer.mutation_lock.write().unwrap_or_else(PoisonError::into_inner);
+        let files = walk::entries(self.root());
         let files =
             files.map_err(|source| DiskError::Files { action: "look for files to damage", source })?;
         Ok(files
@@ -86,37 +86,37 @@ impl Mounted {
 
     fn damage(&mut self, damage: &Damage) -> Result<Damaged, DiskError> {
         let pattern = pattern_of(damage)?;
-        let copy = self.copy.take();
-        if copy.is_none() && matches!(damage, Damage::Restore { .. }) {
+        let snapshot = self.snapshot.take();
+        if snapshot.is_none() && matches!(damage, Damage::Restore { .. }) {
             return Err(DiskError::NoCopy);
         }
-        let damaged = self.without_power(|layer, root| {
-            let damaged = match (damage, &copy) {
-                (Damage::Restore { .. }, Some(copy)) => {
-                    copy.restore(root, &pattern).map(|files| Damaged { files, ..Damaged::default() })
+        let damaged = self.while_unmounted(|layer, root| {
+            let damaged = match (damage, &snapshot) {
+                (Damage::Restore { .. }, Some(snapshot)) => {
+                    snapshot.restore(root, &pattern).map(|files| Damaged { files, ..Damaged::default() })
                 }
-                _ => layer.device.weather.with_chance(|chance| spoil(root, &pattern, damage, chance)),
+                _ => layer.device.state.with_rng(|rng| corrupt_files(root, &pattern, damage, rng)),
             };
             damaged
                 .map_err(|source| DiskError::Files { action: "damage files in the data directory", source })
         });
-        self.copy = copy;
+        self.snapshot = snapshot;
         damaged
     }
 
     fn keep_copy(&mut self) -> Result<(), DiskError> {
-        let _nobody_writes = self.layer.still.write().unwrap_or_else(PoisonError::into_inner);
-        let copy = DirectoryCopy::of(self.root());
+        let _exclusive = self.layer.mutation_lock.write().unwrap_or_else(PoisonError::into_inner);
+        let snapshot = Snapshot::of(self.root());
         let action = "copy the data directory";
-        self.copy = Some(copy.map_err(|source| DiskError::Files { action, source })?);
+        self.snapshot = Some(snapshot.map_err(|source| DiskError::Files { action, source })?);
         Ok(())
     }
 
     fn wipe(&mut self) -> Result<(), DiskError> {
-        self.without_power(|_, root| {
+        self.while_unmounted(|_, root| {
             let empty = || -> io::Result<()> {
                 // What is in a directory comes after it, so from the end each is empty in its turn.
-                for found in walk::everything(root)?.iter().rev() {
+                for found in walk::entries(root)?.iter().rev() {
                     let (directory, name) = walk::parent(root, &found.path)?;
                     if found.is_directory() {
                         directory.remove_directory(name)?;
@@ -138,18 +138,23 @@ fn pattern_of(damage: &Damage) -> Result<Pattern, DiskError> {
 }
 
 /// Flips bits in the files that fit `pattern`, or cuts their ends off.
-fn spoil(root: &Below, pattern: &Pattern, damage: &Damage, chance: &mut ChaCha8Rng) -> io::Result<Damaged> {
+fn corrupt_files(
+    root: &BackingFile,
+    pattern: &Pattern,
+    damage: &Damage,
+    rng: &mut ChaCha8Rng,
+) -> io::Result<Damaged> {
     let mut damaged = Damaged::default();
-    let files = walk::everything(root)?;
+    let files = walk::entries(root)?;
     for found in files.iter().filter(|found| found.is_file() && matches(pattern, &found.path)) {
         let size = found.stat.st_size.unsigned_abs();
         match damage {
             Damage::Flip { bits, .. } if size > 0 => {
-                damaged.flipped_bits += flip(&found.below(root)?.open(true)?, size, *bits, chance)?;
+                damaged.flipped_bits += flip(&found.backing(root)?.open(true)?, size, *bits, rng)?;
             }
             Damage::Truncate { bytes, .. } if size > 0 && *bytes > 0 => {
-                let cut = chance.random_range(1..=size.min(*bytes));
-                found.below(root)?.open(true)?.set_len(size - cut)?;
+                let cut = rng.random_range(1..=size.min(*bytes));
+                found.backing(root)?.open(true)?.set_len(size - cut)?;
                 damaged.cut_bytes += cut;
             }
             _ => continue,
@@ -160,9 +165,9 @@ fn spoil(root: &Below, pattern: &Pattern, damage: &Damage, chance: &mut ChaCha8R
 }
 
 /// Flips so many bits of a file, if it has as many, and returns how many.
-fn flip(file: &File, size: u64, bits: u32, chance: &mut ChaCha8Rng) -> io::Result<u64> {
-    let there_are = size as usize * 8;
-    let chosen = rand::seq::index::sample(chance, there_are, there_are.min(bits as usize));
+fn flip(file: &File, size: u64, bits: u32, rng: &mut ChaCha8Rng) -> io::Result<u64> {
+    let total_bits = size as usize * 8;
+    let chosen = rand::seq::index::sample(rng, total_bits, total_bits.min(bits as usize));
     for bit in chosen.iter() {
         let mut byte = [0];
         file.read_exact_at(&mut byte, bit as u64 / 8)?;

@@ -10,11 +10,11 @@ use std::thread::JoinHandle;
 
 use thiserror::Error;
 
+use super::conditions::DiskCounts;
 use super::fault::{DiskConditions, NameRule, PowerFailure};
 use super::layer::Device;
 use super::mount::{self, Mounted};
 use super::power::Lost;
-use super::weather::DiskCounts;
 
 /// Why a disk cannot be had, or cannot be made to fail.
 #[derive(Debug, Error)]
@@ -65,7 +65,7 @@ pub enum DiskError {
 }
 
 /// Something to be done on the thread where the descriptors of the disk are.
-type Order = Box<dyn FnOnce(&mut Mounted) + Send>;
+type Job = Box<dyn FnOnce(&mut Mounted) + Send>;
 
 /// The disk under one node's data directory.
 ///
@@ -76,7 +76,7 @@ type Order = Box<dyn FnOnce(&mut Mounted) + Send>;
 pub struct Disk {
     directory: PathBuf,
     device: Arc<Device>,
-    orders: Mutex<Option<Sender<Order>>>,
+    jobs: Mutex<Option<Sender<Job>>>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -89,21 +89,21 @@ impl Disk {
     /// # Errors
     /// When the kernel does not let us, with what would help.
     pub fn mount(directory: &Path, seed: u64) -> Result<Disk, DiskError> {
-        mount::allow_many_files().map_err(DiskError::Thread)?;
-        let (orders, received) = channel::<Order>();
+        mount::raise_file_limit().map_err(DiskError::Thread)?;
+        let (jobs, received) = channel::<Job>();
         let (report, started) = channel();
         let path = directory.to_owned();
         let device = Arc::new(Device::new(seed).map_err(DiskError::Thread)?);
         let shared = Arc::clone(&device);
         let serve = move || {
-            let alone = mount::leave_shared_descriptors().map_err(DiskError::Thread);
+            let alone = mount::unshare_descriptors().map_err(DiskError::Thread);
             let (mounted, outcome) = match alone.and_then(|()| Mounted::new(&path, shared)) {
                 Ok(mounted) => (Some(mounted), Ok(())),
                 Err(error) => (None, Err(error)),
             };
             let _ = report.send(outcome);
             if let Some(mounted) = mounted {
-                obey(mounted, &received);
+                run_jobs(mounted, &received);
             }
         };
         let thread = std::thread::Builder::new().name("disk".to_owned()).spawn(serve);
@@ -112,7 +112,7 @@ impl Disk {
         let disk = Disk {
             directory: directory.to_owned(),
             device,
-            orders: Mutex::new(Some(orders)),
+            jobs: Mutex::new(Some(jobs)),
             thread: Some(thread),
         };
         disk.open_scratch()?;
@@ -133,7 +133,7 @@ impl Disk {
     pub fn set(&self, conditions: &DiskConditions) {
         let conditions = *conditions;
         // A disk that does not answer fails whoever uses it, which is more than was asked for.
-        let _ = self.order(move |mounted| mounted.layer.change_weather(conditions));
+        let _ = self.execute(move |mounted| mounted.layer.set_conditions(conditions));
     }
 
     /// Says what an fsync does for names. A new disk does what Linux does.
@@ -147,8 +147,8 @@ impl Disk {
     /// # Errors
     /// When files below could not be changed as they should, or the disk does not come back.
     pub fn power_failure(&self, failure: PowerFailure) -> Result<Lost, DiskError> {
-        self.order_without_power(move |mounted| {
-            mounted.without_power(|layer, _| {
+        self.execute_unmounted(move |mounted| {
+            mounted.while_unmounted(|layer, _| {
                 let action = "take from the files what a power failure takes";
                 layer.lose(failure).map_err(|source| DiskError::Files { action, source })
             })
@@ -157,8 +157,8 @@ impl Disk {
 
     /// How often the disk was used, and how often it failed.
     pub fn counts(&self) -> DiskCounts {
-        let written_back = self.device.ledger.written_back.load(Relaxed);
-        DiskCounts { written_back, ..self.device.weather.counts() }
+        let written_back = self.device.journal.written_back.load(Relaxed);
+        DiskCounts { written_back, ..self.device.state.counts() }
     }
 
     /// A directory in which a program of ours finds a new file under any name. No node sees any of them.
@@ -184,29 +184,29 @@ impl Disk {
     }
 
     /// Has something done for which the power is taken away and given back.
-    pub(super) fn order_without_power<T: Send + 'static>(
+    pub(super) fn execute_unmounted<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut Mounted) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
         self.close_scratch();
-        let done = self.order(work)?;
+        let done = self.execute(work)?;
         self.open_scratch()?;
         done
     }
 
     /// Has something done on the thread of the disk. Nothing that holds a descriptor may come back from
     /// there: its number means another file here.
-    pub(super) fn order<T: Send + 'static>(
+    pub(super) fn execute<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut Mounted) -> T + Send + 'static,
     ) -> Result<T, DiskError> {
         let (answer, answered) = channel();
-        let order: Order = Box::new(move |mounted| {
+        let job: Job = Box::new(move |mounted| {
             let _ = answer.send(work(mounted));
         });
-        let orders = self.orders.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let jobs = self.jobs.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let gone = || DiskError::Gone(self.directory.clone());
-        orders.ok_or_else(gone)?.send(order).map_err(|_| gone())?;
+        jobs.ok_or_else(gone)?.send(job).map_err(|_| gone())?;
         answered.recv().map_err(|_| gone())
     }
 }
@@ -214,7 +214,7 @@ impl Disk {
 impl Drop for Disk {
     fn drop(&mut self) {
         self.close_scratch();
-        self.orders.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.jobs.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(thread) = self.thread.take() {
             // One that panicked has nothing mounted either.
             let _ = thread.join();
@@ -222,8 +222,8 @@ impl Drop for Disk {
     }
 }
 
-fn obey(mut mounted: Mounted, orders: &Receiver<Order>) {
-    while let Ok(order) = orders.recv() {
-        order(&mut mounted);
+fn run_jobs(mut mounted: Mounted, jobs: &Receiver<Job>) {
+    while let Ok(job) = jobs.recv() {
+        job(&mut mounted);
     }
 }

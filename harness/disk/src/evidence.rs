@@ -16,13 +16,13 @@ use super::fault::{DiskConditions, FsyncError};
 use super::scratch::FILLED_BYTES;
 
 /// So often something is tried that should never fail.
-const SOUND_TRIES: u32 = 8;
+const HEALTHY_ATTEMPTS: u32 = 8;
 /// So often at the most is tried what should fail now and then. One in a thousand is seen almost surely.
-const MOST_TRIES: u32 = 16_384;
+const MAX_ATTEMPTS: u32 = 16_384;
 /// So often a write that may fail is tried, to see whether there is room.
-const MOST_WRITES: u32 = 256;
+const MAX_WRITES: u32 = 256;
 /// An fsync that takes longer is left alone; it returns when its time has come or the fault ends.
-const PATIENCE: Duration = Duration::from_millis(250);
+const MAX_AWAITED_DELAY: Duration = Duration::from_millis(250);
 /// No disk in good order takes longer.
 const LIMIT: Duration = Duration::from_secs(10);
 
@@ -33,11 +33,11 @@ pub struct DiskEvidence {
     /// How it should have been.
     pub expected: DiskConditions,
     /// Reads, and those that failed with EIO.
-    pub reads: Struck,
+    pub reads: Attempts,
     /// Reads, and those that returned something else than was written.
-    pub flips: Struck,
+    pub flips: Attempts,
     /// Writes, and those that failed with EIO.
-    pub writes: Struck,
+    pub writes: Attempts,
     /// Whether there was no room for more; nobody knows if each write fails anyway.
     pub full: Option<bool>,
     /// What became of one fsync after the other, of one file.
@@ -46,7 +46,7 @@ pub struct DiskEvidence {
 
 /// Tries, until the first that the fault struck.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Struck {
+pub struct Attempts {
     /// How often it was tried.
     pub tried: u32,
     /// How often the fault struck.
@@ -76,9 +76,9 @@ impl DiskEvidence {
     /// times there may be no proof.
     pub fn holds(&self) -> bool {
         let expected = &self.expected;
-        self.reads.fits(expected.read_error)
-            && self.flips.fits(expected.flip_on_read)
-            && self.writes.fits(expected.write_error)
+        self.reads.matches(expected.read_error)
+            && self.flips.matches(expected.flip_on_read)
+            && self.writes.matches(expected.write_error)
             && self.full.is_none_or(|full| full == expected.full)
             && self.fsyncs_hold()
     }
@@ -99,15 +99,15 @@ impl DiskEvidence {
     }
 }
 
-impl Struck {
-    fn fits(self, share: f64) -> bool {
+impl Attempts {
+    fn matches(self, share: f64) -> bool {
         (self.struck > 0) == (share > 0.0)
     }
 }
 
 /// Whether an fsync takes too long to be waited for.
 fn waits(conditions: &DiskConditions) -> bool {
-    conditions.fsync_hangs || Duration::from_millis(conditions.fsync_delay_ms) > PATIENCE
+    conditions.fsync_hangs || Duration::from_millis(conditions.fsync_delay_ms) > MAX_AWAITED_DELAY
 }
 
 impl Disk {
@@ -118,18 +118,18 @@ impl Disk {
     /// When something failed that no fault explains.
     pub fn observe(&self, conditions: &DiskConditions) -> Result<DiskEvidence, DiskError> {
         let scratch = self.scratch()?;
-        let look = || -> io::Result<DiskEvidence> {
+        let observe = || -> io::Result<DiskEvidence> {
             let file = open(&scratch)?;
             Ok(DiskEvidence {
                 expected: *conditions,
-                reads: strike(conditions.read_error, || read(&file).map(|_| false))?,
-                flips: strike_in_reads(&file, conditions.flip_on_read)?,
-                writes: strike(conditions.write_error, || write(&file, 0).map(|()| false))?,
+                reads: repeat_until_affected(conditions.read_error, || read(&file).map(|_| false))?,
+                flips: find_bit_flips(&file, conditions.flip_on_read)?,
+                writes: repeat_until_affected(conditions.write_error, || write(&file, 0).map(|()| false))?,
                 full: is_full(&file)?,
                 fsyncs: self.fsyncs(conditions, Arc::clone(&scratch))?,
             })
         };
-        look()
+        observe()
             .map_err(|source| DiskError::Files { action: "look at the disk with a file of our own", source })
     }
 
@@ -185,9 +185,9 @@ fn write(file: &File, at: u64) -> io::Result<()> {
 }
 
 /// Tries until the fault strikes, if it should at all: `attempt` says so, or fails with EIO.
-fn strike(share: f64, mut attempt: impl FnMut() -> io::Result<bool>) -> io::Result<Struck> {
-    let mut seen = Struck::default();
-    let tries = if share > 0.0 { MOST_TRIES } else { SOUND_TRIES };
+fn repeat_until_affected(share: f64, mut attempt: impl FnMut() -> io::Result<bool>) -> io::Result<Attempts> {
+    let mut seen = Attempts::default();
+    let tries = if share > 0.0 { MAX_ATTEMPTS } else { HEALTHY_ATTEMPTS };
     while seen.tried < tries && seen.struck == 0 {
         seen.tried += 1;
         match attempt() {
@@ -199,8 +199,8 @@ fn strike(share: f64, mut attempt: impl FnMut() -> io::Result<bool>) -> io::Resu
     Ok(seen)
 }
 
-fn strike_in_reads(file: &File, share: f64) -> io::Result<Struck> {
-    strike(share, || match read(file) {
+fn find_bit_flips(file: &File, share: f64) -> io::Result<Attempts> {
+    repeat_until_affected(share, || match read(file) {
         Ok(bytes) => Ok(bytes.iter().any(|byte| *byte != 0)),
         // Another fault, which is looked at by itself.
         Err(error) if is_eio(&error) => Ok(false),
@@ -209,7 +209,7 @@ fn strike_in_reads(file: &File, share: f64) -> io::Result<Struck> {
 }
 
 fn is_full(file: &File) -> io::Result<Option<bool>> {
-    for _ in 0..MOST_WRITES {
+    for _ in 0..MAX_WRITES {
         match write(file, FILLED_BYTES as u64) {
             Ok(()) => return Ok(Some(false)),
             Err(error) if error.kind() == ErrorKind::StorageFull => return Ok(Some(true)),

@@ -26,7 +26,7 @@ pub struct DiskConditions {
 
 impl DiskConditions {
     /// Whether an fsync is not what it should be.
-    pub(super) fn fsync_suffers(&self) -> bool {
+    pub(super) fn affects_fsync(&self) -> bool {
         self.fsync_error != FsyncError::None || self.fsync_hangs || self.fsync_delay_ms > 0
     }
 }

@@ -16,29 +16,29 @@ use nix::sys::stat::Mode;
 use nix::unistd::{Whence, lseek};
 use rand::Rng;
 
-use super::below::{Below, Name, permissions};
-use super::content::Ledger;
+use super::backing_file::{BackingFile, DirEntry, permissions};
+use super::conditions::{Completion, DiskState, Event, FsyncOutcome};
+use super::content::Journal;
 use super::fault::DiskConditions;
+use super::helper_thread::HelperThread;
 use super::inode::{Inode, Inodes, ROOT};
 use super::mount;
 use super::names::Names;
-use super::outside::Outside;
-use super::waiting::{Release, WaitingRoom};
-use super::weather::{Ends, Event, FsyncFate, Weather};
+use super::pending::{PendingRequests, Release};
 
 /// What outlives a power failure: the disk itself, not what the kernel knew of it.
 #[derive(Debug)]
 pub(super) struct Device {
-    pub weather: Weather,
-    pub ledger: Arc<Ledger>,
+    pub state: DiskState,
+    pub journal: Arc<Journal>,
     /// Whether any fsync commits all names, as a journal does, or only those that POSIX promises.
     pub is_journaled: AtomicBool,
     /// The name in the root under which a program of ours gets a directory with files that no node sees.
     pub scratch: OsString,
-    /// That directory, as `outside` and programs of ours have it open. Only they may close it.
+    /// That directory, as `helper_thread` and programs of ours have it open. Only they may close it.
     pub scratch_directory: Mutex<Option<Arc<File>>>,
     /// Where the kernel may let us wait for ourselves.
-    pub outside: Outside,
+    pub helper_thread: HelperThread,
     /// How many fsyncs of such files wait.
     pub waiting_observers: AtomicUsize,
 }
@@ -46,16 +46,15 @@ pub(super) struct Device {
 impl Device {
     /// A disk in good order. The calling thread must not have the kernel's device.
     pub(super) fn new(seed: u64) -> io::Result<Self> {
-        let weather = Weather::new(seed);
-        let scratch =
-            weather.with_chance(|chance| format!(".stormglass-scratch-{:016x}", chance.random::<u64>()));
+        let state = DiskState::new(seed);
+        let scratch = state.with_rng(|rng| format!(".stormglass-scratch-{:016x}", rng.random::<u64>()));
         Ok(Device {
-            weather,
-            ledger: Arc::default(),
+            state,
+            journal: Arc::default(),
             is_journaled: AtomicBool::new(true),
             scratch: OsString::from(scratch),
             scratch_directory: Mutex::default(),
-            outside: Outside::start()?,
+            helper_thread: HelperThread::start()?,
             waiting_observers: AtomicUsize::new(0),
         })
     }
@@ -72,15 +71,15 @@ pub(super) struct Layer {
     pub device: Arc<Device>,
     inodes: Mutex<Inodes>,
     names: Mutex<Names>,
-    open: RwLock<HashMap<u64, Arc<Open>>>,
+    open: RwLock<HashMap<u64, Arc<OpenFile>>>,
     handles: AtomicU64,
     /// Without power every request fails.
     off: AtomicBool,
     /// Where slow requests wait.
-    room: Arc<WaitingRoom>,
+    pending: Arc<PendingRequests>,
     /// Held by whoever changes something, so that a copy can be made of one moment, and nothing is changed
     /// after the power has failed.
-    pub still: RwLock<()>,
+    pub mutation_lock: RwLock<()>,
 }
 
 /// What a program asked for.
@@ -93,11 +92,11 @@ pub(super) enum SyncCall {
 
 /// What a program has opened.
 #[derive(Debug)]
-pub(super) struct Open {
+pub(super) struct OpenFile {
     pub inode: Arc<Inode>,
     file: Option<File>,
     /// A directory as it was when it was read from the start.
-    pub listing: Mutex<Vec<Name>>,
+    pub listing: Mutex<Vec<DirEntry>>,
 }
 
 /// An error as programs know it.
@@ -107,23 +106,23 @@ pub(super) fn errno(code: i32) -> io::Error {
 
 impl Layer {
     /// Lays itself over `root`.
-    pub(super) fn new(device: Arc<Device>, root: Below) -> io::Result<Self> {
+    pub(super) fn new(device: Arc<Device>, root: BackingFile) -> io::Result<Self> {
         let stat = root.stat()?;
-        let root = Arc::new(Inode::new(ROOT, root, &stat, &device.ledger));
-        let room = WaitingRoom::open()?;
+        let root = Arc::new(Inode::new(ROOT, root, &stat, &device.journal));
+        let pending = PendingRequests::open()?;
         // The conditions outlive a power failure.
-        if device.weather.conditions().fsync_hangs {
-            room.begin_of_fault();
+        if device.state.conditions().fsync_hangs {
+            pending.block();
         }
         Ok(Layer {
-            inodes: Mutex::new(Inodes::new(root, Arc::clone(&device.ledger))),
-            names: Mutex::new(Names::new(&device.ledger)),
+            inodes: Mutex::new(Inodes::new(root, Arc::clone(&device.journal))),
+            names: Mutex::new(Names::new(&device.journal)),
             device,
             open: RwLock::default(),
             handles: AtomicU64::new(0),
             off: AtomicBool::new(false),
-            room,
-            still: RwLock::new(()),
+            pending,
+            mutation_lock: RwLock::new(()),
         })
     }
 
@@ -137,34 +136,34 @@ impl Layer {
     }
 
     pub(super) fn inode(&self, number: u64) -> io::Result<Arc<Inode>> {
-        self.need_power()?;
+        self.require_power()?;
         self.inodes().get(number)
     }
 
     /// From now on every request fails. Whatever was being changed is changed when this returns.
     pub(super) fn turn_off(&self) {
-        let nobody_changes = self.still.write().unwrap_or_else(PoisonError::into_inner);
+        let exclusive = self.mutation_lock.write().unwrap_or_else(PoisonError::into_inner);
         self.off.store(true, Relaxed);
-        drop(nobody_changes);
-        self.room.close();
+        drop(exclusive);
+        self.pending.close();
     }
 
-    fn need_power(&self) -> io::Result<()> {
+    fn require_power(&self) -> io::Result<()> {
         if self.off.load(Relaxed) { Err(errno(libc::EIO)) } else { Ok(()) }
     }
 
     /// Held while something is changed. Without power nothing may be: a program that is still dying would
     /// write to what the power failure has left.
-    pub(super) fn changing(&self) -> io::Result<RwLockReadGuard<'_, ()>> {
-        let changing = self.still.read().unwrap_or_else(PoisonError::into_inner);
-        self.need_power()?;
-        Ok(changing)
+    pub(super) fn begin_mutation(&self) -> io::Result<RwLockReadGuard<'_, ()>> {
+        let guard = self.mutation_lock.read().unwrap_or_else(PoisonError::into_inner);
+        self.require_power()?;
+        Ok(guard)
     }
 
     /// Fails if there is to be no room.
-    pub(super) fn need_room(&self, inode: &Inode) -> io::Result<()> {
-        if self.device.weather.conditions().full {
-            self.device.weather.count(inode, Event::NoRoom);
+    pub(super) fn require_space(&self, inode: &Inode) -> io::Result<()> {
+        if self.device.state.conditions().full {
+            self.device.state.count(inode, Event::NoSpace);
             return Err(errno(libc::ENOSPC));
         }
         Ok(())
@@ -172,13 +171,13 @@ impl Layer {
 
     pub(super) fn opened(&self, inode: Arc<Inode>, file: Option<File>) -> u64 {
         let handle = self.handles.fetch_add(1, Relaxed) + 1;
-        let open = Arc::new(Open { inode, file, listing: Mutex::default() });
+        let open = Arc::new(OpenFile { inode, file, listing: Mutex::default() });
         self.open.write().unwrap_or_else(PoisonError::into_inner).insert(handle, open);
         handle
     }
 
-    pub(super) fn handle(&self, handle: u64) -> io::Result<Arc<Open>> {
-        self.need_power()?;
+    pub(super) fn handle(&self, handle: u64) -> io::Result<Arc<OpenFile>> {
+        self.require_power()?;
         let open = self.open.read().unwrap_or_else(PoisonError::into_inner);
         open.get(&handle).cloned().ok_or_else(|| errno(libc::EBADF))
     }
@@ -190,19 +189,19 @@ impl Layer {
 
     pub(super) fn read(&self, handle: u64, at: u64, length: usize) -> io::Result<Vec<u8>> {
         let open = self.handle(handle)?;
-        let weather = &self.device.weather;
-        let conditions = weather.conditions();
-        weather.count(&open.inode, Event::Read);
-        if weather.strikes(conditions.read_error) {
-            weather.count(&open.inode, Event::ReadFailed);
+        let state = &self.device.state;
+        let conditions = state.conditions();
+        state.count(&open.inode, Event::Read);
+        if state.draw(conditions.read_error) {
+            state.count(&open.inode, Event::ReadFailed);
             return Err(errno(libc::EIO));
         }
         let mut data = vec![0; length];
         let length = read_fully(open.file()?, &mut data, at)?;
         data.truncate(length);
-        if !data.is_empty() && weather.strikes(conditions.flip_on_read) {
-            weather.count(&open.inode, Event::ReadFlipped);
-            let bit = weather.with_chance(|chance| chance.random_range(0..data.len() * 8));
+        if !data.is_empty() && state.draw(conditions.flip_on_read) {
+            state.count(&open.inode, Event::ReadFlipped);
+            let bit = state.with_rng(|rng| rng.random_range(0..data.len() * 8));
             data[bit / 8] ^= 1 << (bit % 8);
         }
         Ok(data)
@@ -217,66 +216,66 @@ impl Layer {
         synchronous: Option<SyncCall>,
     ) -> io::Result<()> {
         let open = self.handle(handle)?;
-        let _changing = self.changing()?;
-        let weather = &self.device.weather;
-        let conditions = weather.conditions();
-        weather.count(&open.inode, Event::Write);
-        if weather.strikes(conditions.write_error) {
-            weather.count(&open.inode, Event::WriteFailed);
+        let _guard = self.begin_mutation()?;
+        let state = &self.device.state;
+        let conditions = state.conditions();
+        state.count(&open.inode, Event::Write);
+        if state.draw(conditions.write_error) {
+            state.count(&open.inode, Event::WriteFailed);
             return Err(errno(libc::EIO));
         }
         let file = open.file()?;
         let mut content = open.inode.content();
-        if conditions.full && !content.has_room(file, &(at..at + data.len() as u64))? {
-            self.need_room(&open.inode)?;
+        if conditions.full && !content.is_allocated(file, &(at..at + data.len() as u64))? {
+            self.require_space(&open.inode)?;
         }
         content.write(file, at, data)?;
         drop(content);
-        self.relieve();
+        self.enforce_memory_limit();
         // A recent kernel asks for an fsync as well. That one may fail, and an older kernel has none.
-        if let Some(call) = synchronous.filter(|_| !conditions.fsync_suffers()) {
+        if let Some(call) = synchronous.filter(|_| !conditions.affects_fsync()) {
             self.make_durable(&open.inode, call);
         }
         Ok(())
     }
 
     pub(super) fn resize(&self, inode: &Inode, handle: Option<u64>, size: u64) -> io::Result<()> {
-        let _changing = self.changing()?;
+        let _guard = self.begin_mutation()?;
         // The program may have a right to write that the file's permissions no longer give.
         let resized = match handle {
             Some(handle) => inode.content().resize(self.handle(handle)?.file()?, size),
-            None => inode.content().resize(&inode.below.open(true)?, size),
+            None => inode.content().resize(&inode.backing.open(true)?, size),
         };
-        self.relieve();
+        self.enforce_memory_limit();
         resized
     }
 
     pub(super) fn allocate(&self, handle: u64, at: u64, length: u64, mode: i32) -> io::Result<()> {
         let open = self.handle(handle)?;
-        let _changing = self.changing()?;
+        let _guard = self.begin_mutation()?;
         let how = FallocateFlags::from_bits(mode).ok_or_else(|| errno(libc::EOPNOTSUPP))?;
         if !how.contains(FallocateFlags::FALLOC_FL_PUNCH_HOLE) {
-            self.need_room(&open.inode)?;
+            self.require_space(&open.inode)?;
         }
         let allocated = open.inode.content().allocate(open.file()?, at..at + length, how);
-        self.relieve();
+        self.enforce_memory_limit();
         allocated
     }
 
     /// Takes files for written back while too much is remembered of them, those first that have waited
     /// longest: a kernel that runs out of memory for pages does the same.
-    fn relieve(&self) {
-        let ledger = &self.device.ledger;
-        if !ledger.is_full() {
+    fn enforce_memory_limit(&self) {
+        let journal = &self.device.journal;
+        if !journal.is_full() {
             return;
         }
         let all: Vec<Arc<Inode>> = self.inodes().all().cloned().collect();
-        let waits_since = |inode: &Arc<Inode>| inode.content().moments().next();
+        let waits_since = |inode: &Arc<Inode>| inode.content().sequences().next();
         let mut waiting: Vec<_> = all.iter().filter_map(|inode| Some((waits_since(inode)?, inode))).collect();
         waiting.sort_unstable_by_key(|(since, _)| *since);
         for (_, inode) in waiting {
             inode.content().write_back();
-            if !ledger.is_full() {
+            if !journal.is_full() {
                 return;
             }
         }
@@ -293,8 +292,8 @@ impl Layer {
 
     /// Programs lose the right to act as the owner of a file that somebody else has changed.
     pub(super) fn drop_privileges(&self, inode: &Inode) -> io::Result<()> {
-        let mode = permissions(&inode.below.stat()?);
-        inode.below.set_permissions(mode - Mode::S_ISUID - Mode::S_ISGID)
+        let mode = permissions(&inode.backing.stat()?);
+        inode.backing.set_permissions(mode - Mode::S_ISUID - Mode::S_ISGID)
     }
 
     /// Makes durable what is in a file or directory, or fails to, and calls `answer` when it is time.
@@ -305,28 +304,28 @@ impl Layer {
         caller: u32,
         answer: impl FnOnce(io::Result<()>) + Send + 'static,
     ) {
-        let weather = &self.device.weather;
-        weather.count(&inode, Event::Fsync);
-        let fate = weather.fsync(&inode);
-        if fate == (FsyncFate { fails: false, ends: Ends::AtOnce }) {
-            return answer(self.changing().map(|_changing| self.make_durable(&inode, call)));
+        let state = &self.device.state;
+        state.count(&inode, Event::Fsync);
+        let outcome = state.fsync(&inode);
+        if outcome == (FsyncOutcome { fails: false, completion: Completion::Immediate }) {
+            return answer(self.begin_mutation().map(|_guard| self.make_durable(&inode, call)));
         }
-        let due = match fate.ends {
-            Ends::AtOnce => Some(std::time::Instant::now()),
-            Ends::At(due) => Some(due),
-            Ends::WithTheFault => None,
+        let due = match outcome.completion {
+            Completion::Immediate => Some(std::time::Instant::now()),
+            Completion::At(due) => Some(due),
+            Completion::OnHeal => None,
         };
-        if fate.ends != Ends::AtOnce {
-            weather.count(&inode, Event::FsyncDelayed);
+        if outcome.completion != Completion::Immediate {
+            state.count(&inode, Event::FsyncDelayed);
         }
         let layer = Arc::clone(self);
         let observers = usize::from(inode.is_scratch);
         self.device.waiting_observers.fetch_add(observers, Relaxed);
-        self.room.enter(due, caller, move |release| {
+        self.pending.push(due, caller, move |release| {
             layer.device.waiting_observers.fetch_sub(observers, Relaxed);
             answer(match release {
-                Release::Proceed if fate.fails => Err(layer.fail_fsync(&inode)),
-                Release::Proceed => layer.changing().map(|_changing| layer.make_durable(&inode, call)),
+                Release::Proceed if outcome.fails => Err(layer.fail_fsync(&inode)),
+                Release::Proceed => layer.begin_mutation().map(|_guard| layer.make_durable(&inode, call)),
                 Release::CallerKilled => Err(errno(libc::EINTR)),
                 Release::PowerLost => Err(errno(libc::EIO)),
             });
@@ -355,23 +354,23 @@ impl Layer {
     /// The pages that could not be written are gone, and the kernel thinks that they need not be: the next
     /// fsync will find nothing to do.
     fn fail_fsync(&self, inode: &Inode) -> io::Error {
-        self.device.weather.count(inode, Event::FsyncFailed);
+        self.device.state.count(inode, Event::FsyncFailed);
         if !inode.is_directory {
-            let dropped = self.changing().and_then(|_changing| {
-                let file = inode.below.open(true)?;
+            let dropped = self.begin_mutation().and_then(|_guard| {
+                let file = inode.backing.open(true)?;
                 inode.content().drop_pages(&file)
             });
             if let Err(error) = dropped {
                 return error;
             }
-            self.forget_pages(vec![inode.number]);
+            self.invalidate_pages(vec![inode.number]);
         }
         errno(libc::EIO)
     }
 
     /// Lets the next read of these files come to the disk: the kernel forgets the pages of a file when it is
     /// opened. It has a message for that as well, but whoever sends it waits with the device in his hand.
-    fn forget_pages(&self, files: Vec<u64>) {
+    fn invalidate_pages(&self, files: Vec<u64>) {
         let device = Arc::clone(&self.device);
         let open_each = move || {
             let Some(directory) = device.shared_scratch() else { return };
@@ -381,20 +380,20 @@ impl Layer {
                 let _ = openat(&*directory, file.to_string().as_str(), flags, Mode::empty());
             }
         };
-        self.device.outside.wait_for(open_each);
+        self.device.helper_thread.wait_for(open_each);
     }
 
     /// Makes the kernel forget the files that nobody uses, soon: it may wait for answers of ours meanwhile.
-    pub(super) fn forget_unused(&self) {
+    pub(super) fn evict_unused(&self) {
         let device = Arc::clone(&self.device);
-        self.device.outside.start_on(move || {
+        self.device.helper_thread.submit(move || {
             // If it refuses, more files are held open, and all goes on as long as they are not too many.
-            let _ = device.shared_scratch().map(|directory| mount::forget_unused(&directory));
+            let _ = device.shared_scratch().map(|directory| mount::evict_unused(&directory));
         });
     }
 
     /// Lets the next read of any file come to the disk.
-    pub(super) fn forget_all_pages(&self) {
+    pub(super) fn invalidate_all_pages(&self) {
         let files = |inodes: &Inodes| {
             inodes
                 .all()
@@ -403,22 +402,22 @@ impl Layer {
                 .collect()
         };
         let files = files(&self.inodes());
-        self.forget_pages(files);
+        self.invalidate_pages(files);
     }
 
     /// Puts conditions in force.
-    pub(super) fn change_weather(&self, conditions: DiskConditions) {
+    pub(super) fn set_conditions(&self, conditions: DiskConditions) {
         // Whoever comes to wait in between waits for an end that comes.
         if conditions.fsync_hangs {
-            self.room.begin_of_fault();
+            self.pending.block();
         }
-        let before = self.device.weather.change(conditions);
+        let before = self.device.state.change(conditions);
         if !conditions.fsync_hangs {
-            self.room.end_of_fault();
+            self.pending.release_all();
         }
         // What the kernel remembers of a good disk would hide a bad one, and the other way round.
         if [before, conditions].iter().any(|some| some.read_error > 0.0 || some.flip_on_read > 0.0) {
-            self.forget_all_pages();
+            self.invalidate_all_pages();
         }
     }
 }
@@ -426,11 +425,11 @@ impl Layer {
 impl Drop for Layer {
     fn drop(&mut self) {
         // One that was never mounted has not been turned off.
-        self.room.close();
+        self.pending.close();
     }
 }
 
-impl Open {
+impl OpenFile {
     pub(super) fn file(&self) -> io::Result<&File> {
         self.file.as_ref().ok_or_else(|| errno(libc::EISDIR))
     }
@@ -457,17 +456,18 @@ mod tests {
     use fuser::Owner;
 
     use super::*;
-    use crate::tree::Look;
+    use crate::tree::NewAttributes;
 
     fn layer_over(directory: &std::path::Path) -> (Arc<Device>, Layer) {
         let device = Arc::new(Device::new(1).unwrap());
-        let layer = Layer::new(Arc::clone(&device), Below::at(directory).unwrap()).unwrap();
+        let layer = Layer::new(Arc::clone(&device), BackingFile::at(directory).unwrap()).unwrap();
         (device, layer)
     }
 
     fn create(layer: &Layer, name: &str) -> (Arc<Inode>, u64) {
         let us = Owner { uid: nix::unistd::getuid().as_raw(), gid: nix::unistd::getgid().as_raw() };
-        let (found, handle) = layer.create(ROOT, name.as_ref(), Look { mode: 0o600, owner: us }).unwrap();
+        let (found, handle) =
+            layer.create(ROOT, name.as_ref(), NewAttributes { mode: 0o600, owner: us }).unwrap();
         (found.inode, handle)
     }
 
@@ -478,7 +478,7 @@ mod tests {
         let [(old, first), (new, second)] = ["old", "new"].map(|name| create(&layer, name));
         let overwrite = |handle| layer.write(handle, 0, &vec![1; 8 << 20], None).unwrap();
         (0..3).for_each(|_| overwrite(first));
-        while device.ledger.written_back.load(Relaxed) == 0 {
+        while device.journal.written_back.load(Relaxed) == 0 {
             overwrite(second);
         }
         assert!(old.content().is_synced() && !new.content().is_synced());
@@ -494,7 +494,7 @@ mod tests {
         std::thread::scope(|threads| {
             let content = inode.content();
             threads.spawn(|| layer.write(handle, 0, b"late", None).unwrap());
-            while device.weather.counts().writes == 0 {
+            while device.state.counts().writes == 0 {
                 std::thread::yield_now();
             }
             // The write is under way and waits for us when the power fails.
@@ -503,7 +503,7 @@ mod tests {
                 left.send(read()).unwrap();
             });
             let mut left_early = None;
-            while left_early.is_none() && layer.still.try_read().is_ok() {
+            while left_early.is_none() && layer.mutation_lock.try_read().is_ok() {
                 left_early = power_failed.try_recv().ok();
             }
             drop(content);

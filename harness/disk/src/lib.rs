@@ -53,45 +53,49 @@
 //! | module | what it owns |
 //! |---|---|
 //! | `disk`, `mount` | the handle; threads with descriptors of their own, on which everything else happens |
-//! | `outside` | a thread without the device, which may wait for it |
+//! | `helper_thread` | a thread without the device, which may wait for it |
 //! | `server`, `layer`, `tree` | the kernel's requests; files; names |
-//! | `inode`, `below`, `attributes` | what the kernel knows; what is underneath |
+//! | `inode`, `backing`, `attributes` | what the kernel knows; what is underneath |
 //! | `content`, `names` | what is not durable, and how it is undone |
-//! | `power`, `survivors`, `revive` | what a power failure takes |
-//! | `weather`, `waiting` | the conditions in force, and who waits for their end |
+//! | `power`, `survivors`, `undelete` | what a power failure takes |
+//! | `state`, `waiting` | the conditions in force, and who waits for their end |
 //! | `evidence`, `scratch`, `probe` | looking whether it is so |
 //! | `damage`, `copy`, `walk` | files at rest |
 
 mod attributes;
-mod below;
+mod backing_file;
 pub mod bench;
+mod compat;
+mod conditions;
 mod content;
-mod copy;
 mod damage;
 mod disk;
 mod evidence;
 mod fault;
+mod helper_thread;
 mod inode;
 mod layer;
 mod mount;
 mod names;
-mod outside;
+mod pending;
 mod power;
 mod probe;
 mod ranges;
-mod revive;
 mod scratch;
 mod server;
+mod snapshot;
 mod survivors;
 mod tree;
-mod waiting;
+mod undelete;
 mod walk;
-mod weather;
 
+pub use conditions::DiskCounts;
 pub use damage::Damaged;
 pub use disk::{Disk, DiskError};
-pub use evidence::{DiskEvidence, FsyncSeen, Struck};
+pub use evidence::{Attempts, DiskEvidence, FsyncSeen};
 pub use fault::{Damage, DiskConditions, FsyncError, NameRule, PowerFailure};
 pub use power::Lost;
 pub use probe::probe;
-pub use weather::DiskCounts;
+
+#[doc(hidden)]
+pub use compat::*;

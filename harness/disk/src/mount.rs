@@ -3,7 +3,7 @@
 //! All of it happens on threads that share no descriptors with the rest of the process. A mount lives as
 //! long as anybody has its device open, and a program that waits for an answer cannot even be killed while
 //! it does. So neither a child that was being started when the controller died may have the device, nor a
-//! thread of ours that itself uses the disk: what may wait is done [`outside`](super::outside).
+//! thread of ours that itself uses the disk: what may wait is done [`helper_thread`](super::helper_thread).
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -17,11 +17,11 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{getegid, geteuid};
 
-use super::below::Below;
-use super::copy::DirectoryCopy;
+use super::backing_file::BackingFile;
 use super::disk::DiskError;
 use super::layer::{Device, Layer};
 use super::server::Server;
+use super::snapshot::Snapshot;
 
 /// So that one request that reads from a slow disk below does not hold up the others.
 const THREADS: usize = 2;
@@ -32,12 +32,12 @@ const FLAGS: MsFlags = MsFlags::MS_NOSUID.union(MsFlags::MS_NODEV);
 pub(super) struct Mounted {
     directory: PathBuf,
     /// The directory itself, under the mount.
-    root: Below,
+    root: BackingFile,
     device: Arc<Device>,
     pub layer: Arc<Layer>,
     session: BackgroundSession,
     /// Kept to be put back one day.
-    pub copy: Option<DirectoryCopy>,
+    pub snapshot: Option<Snapshot>,
 }
 
 impl Mounted {
@@ -45,32 +45,32 @@ impl Mounted {
     pub(super) fn new(directory: &Path, device: Arc<Device>) -> Result<Self, DiskError> {
         let unusable = |source| DiskError::Directory { path: directory.to_owned(), source };
         let directory = directory.canonicalize().map_err(unusable)?;
-        let root = Below::at(&directory).map_err(unusable)?;
-        let (layer, session) = lay_over(&directory, &root, &device)?;
-        Ok(Mounted { directory, root, device, layer, session, copy: None })
+        let root = BackingFile::at(&directory).map_err(unusable)?;
+        let (layer, session) = mount_layer(&directory, &root, &device)?;
+        Ok(Mounted { directory, root, device, layer, session, snapshot: None })
     }
 
     /// The data directory, past the layer.
-    pub(super) fn root(&self) -> &Below {
+    pub(super) fn root(&self) -> &BackingFile {
         &self.root
     }
 
     /// Takes the power away, lets something be done to the files below, and gives the power back.
     ///
     /// The kernel then knows nothing of before: what is still open fails for ever.
-    pub(super) fn without_power<T>(
+    pub(super) fn while_unmounted<T>(
         &mut self,
-        work: impl FnOnce(&Layer, &Below) -> Result<T, DiskError>,
+        work: impl FnOnce(&Layer, &BackingFile) -> Result<T, DiskError>,
     ) -> Result<T, DiskError> {
         self.layer.turn_off();
-        self.take_off()?;
+        self.unmount()?;
         let done = work(&self.layer, &self.root);
-        (self.layer, self.session) = lay_over(&self.directory, &self.root, &self.device)?;
+        (self.layer, self.session) = mount_layer(&self.directory, &self.root, &self.device)?;
         done
     }
 
     /// Takes the layer off. Who still uses it may go on; it is gone when the last of them is.
-    fn take_off(&self) -> Result<(), DiskError> {
+    fn unmount(&self) -> Result<(), DiskError> {
         match detach(&self.directory, &self.device) {
             // It was taken off before and could not be laid over again.
             Err(Errno::EINVAL) => Ok(()),
@@ -83,25 +83,25 @@ impl Drop for Mounted {
     fn drop(&mut self) {
         self.layer.turn_off();
         // If somebody else has taken it off, so be it.
-        let _ = self.take_off();
+        let _ = self.unmount();
     }
 }
 
 /// The kernel may write back what programs have changed in memory, and wait for us meanwhile.
 fn detach(directory: &Path, device: &Device) -> nix::Result<()> {
     let directory = directory.to_owned();
-    let detached = device.outside.wait_for(move || umount2(&directory, MntFlags::MNT_DETACH));
+    let detached = device.helper_thread.wait_for(move || umount2(&directory, MntFlags::MNT_DETACH));
     detached.unwrap_or(Err(Errno::EIO))
 }
 
-fn lay_over(
+fn mount_layer(
     directory: &Path,
-    root: &Below,
+    root: &BackingFile,
     device: &Arc<Device>,
 ) -> Result<(Arc<Layer>, BackgroundSession), DiskError> {
-    let below = |source| DiskError::Directory { path: directory.to_owned(), source };
-    let root = root.child(".".as_ref()).map_err(below)?;
-    let layer = Arc::new(Layer::new(Arc::clone(device), root).map_err(below)?);
+    let backing = |source| DiskError::Directory { path: directory.to_owned(), source };
+    let root = root.child(".".as_ref()).map_err(backing)?;
+    let layer = Arc::new(Layer::new(Arc::clone(device), root).map_err(backing)?);
     let connection: OwnedFd =
         OpenOptions::new().read(true).write(true).open("/dev/fuse").map_err(DiskError::Device)?.into();
     let options = format!(
@@ -132,7 +132,7 @@ fn lay_over(
 /// Makes the kernel forget all files of a disk that nobody uses, as it does whenever a mount is changed, even
 /// if nothing is. `scratch` is open and in the root of the disk: by the path of the root, a disk that has just
 /// been taken off would be taken for what is under it.
-pub(super) fn forget_unused(scratch: &File) -> nix::Result<()> {
+pub(super) fn evict_unused(scratch: &File) -> nix::Result<()> {
     let root = format!("/proc/thread-self/fd/{}/..", scratch.as_raw_fd());
     let none = None::<&str>;
     mount(none, root.as_str(), none, FLAGS | MsFlags::MS_REMOUNT, none)
@@ -140,7 +140,7 @@ pub(super) fn forget_unused(scratch: &File) -> nix::Result<()> {
 
 /// Gives the calling thread, and those that it starts, descriptors of their own: at first none but the
 /// standard streams.
-pub(super) fn leave_shared_descriptors() -> io::Result<()> {
+pub(super) fn unshare_descriptors() -> io::Result<()> {
     unshare(CloneFlags::CLONE_FILES)?;
     let mut others = Vec::new();
     for entry in std::fs::read_dir("/proc/thread-self/fd")? {
@@ -159,7 +159,7 @@ pub(super) fn leave_shared_descriptors() -> io::Result<()> {
 
 /// Lets this process hold more files open than programs usually may: two for each that the server has open,
 /// and some thousands that nobody uses.
-pub(super) fn allow_many_files() -> io::Result<()> {
+pub(super) fn raise_file_limit() -> io::Result<()> {
     const ENOUGH: u64 = 65_536;
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: the structure is ours, and is filled or left as it is.

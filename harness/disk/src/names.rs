@@ -6,28 +6,28 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::below::{Below, Key};
-use super::content::Ledger;
+use super::backing_file::{BackingFile, FileId};
+use super::content::Journal;
 use super::inode::Inode;
-use super::revive::revive;
 use super::survivors::Survivors;
+use super::undelete::undelete;
 
 /// So many changes are remembered. Then all of them are taken for durable, as when a journal is full.
-const MOST_CHANGES: usize = 1024;
+const MAX_CHANGES: usize = 1024;
 
 /// A name in a directory.
 #[derive(Clone, Debug)]
-pub(super) struct Place {
+pub(super) struct EntryName {
     pub directory: Arc<Inode>,
     pub name: OsString,
 }
 
-impl Place {
+impl EntryName {
     pub(super) fn new(directory: &Arc<Inode>, name: &OsStr) -> Self {
-        Place { directory: Arc::clone(directory), name: name.to_owned() }
+        EntryName { directory: Arc::clone(directory), name: name.to_owned() }
     }
 
-    fn key(&self) -> (Key, &OsStr) {
+    fn key(&self) -> (FileId, &OsStr) {
         (self.directory.key, &self.name)
     }
 }
@@ -36,21 +36,21 @@ impl Place {
 #[derive(Debug)]
 pub(super) enum NameChange {
     /// A name appeared, of something new or, by a hard link, of something old.
-    Added { place: Place, inode: Key, is_directory: bool },
+    Added { entry: EntryName, inode: FileId, is_directory: bool },
     /// A name vanished. What it stood for is kept, in case the name comes back.
-    Removed { place: Place, inode: Arc<Inode> },
+    Removed { entry: EntryName, inode: Arc<Inode> },
     /// A name became another, perhaps in the place of something else.
-    Moved { from: Place, to: Place, inode: Key, is_directory: bool, replaced: Option<Arc<Inode>> },
+    Moved { from: EntryName, to: EntryName, inode: FileId, is_directory: bool, replaced: Option<Arc<Inode>> },
     /// Two names were exchanged.
-    Exchanged { first: (Place, Key), second: (Place, Key) },
+    Exchanged { first: (EntryName, FileId), second: (EntryName, FileId) },
 }
 
 impl NameChange {
     /// The places that it changed, with what had the name before and afterwards.
-    fn places(&self) -> impl Iterator<Item = (&Place, Option<Key>, Option<Key>)> {
+    fn entries(&self) -> impl Iterator<Item = (&EntryName, Option<FileId>, Option<FileId>)> {
         let (first, second) = match self {
-            NameChange::Added { place, inode, .. } => ((place, None, Some(*inode)), None),
-            NameChange::Removed { place, inode } => ((place, Some(inode.key), None), None),
+            NameChange::Added { entry, inode, .. } => ((entry, None, Some(*inode)), None),
+            NameChange::Removed { entry, inode } => ((entry, Some(inode.key), None), None),
             NameChange::Moved { from, to, inode, replaced, .. } => {
                 let replaced = replaced.as_ref().map(|inode| inode.key);
                 ((from, Some(*inode), None), Some((to, replaced, Some(*inode))))
@@ -84,30 +84,30 @@ impl NameChange {
 /// The changes that are not durable, the oldest first.
 #[derive(Debug)]
 pub(super) struct Names {
-    ledger: Arc<Ledger>,
+    journal: Arc<Journal>,
     changes: VecDeque<(u64, NameChange)>,
 }
 
 impl Names {
-    pub(super) fn new(ledger: &Arc<Ledger>) -> Self {
-        Names { ledger: Arc::clone(ledger), changes: VecDeque::new() }
+    pub(super) fn new(journal: &Arc<Journal>) -> Self {
+        Names { journal: Arc::clone(journal), changes: VecDeque::new() }
     }
 
-    pub(super) fn remember(&mut self, change: NameChange) {
-        if self.changes.len() == MOST_CHANGES {
+    pub(super) fn record(&mut self, change: NameChange) {
+        if self.changes.len() == MAX_CHANGES {
             self.commit();
         }
-        self.changes.push_back((self.ledger.next(), change));
+        self.changes.push_back((self.journal.next(), change));
     }
 
     /// Commits the journal: whatever happened to names and sizes until now is durable.
     pub(super) fn commit(&mut self) {
         self.changes.clear();
-        self.ledger.commit();
+        self.journal.commit();
     }
 
-    pub(super) fn moments(&self) -> impl Iterator<Item = u64> {
-        self.changes.iter().map(|(moment, _)| *moment)
+    pub(super) fn sequences(&self) -> impl Iterator<Item = u64> {
+        self.changes.iter().map(|(sequence, _)| *sequence)
     }
 
     /// Whatever had a name once that may come back.
@@ -117,17 +117,17 @@ impl Names {
 
     /// Makes all names in a directory durable, and the way to it, but nothing that happened elsewhere: all
     /// that POSIX promises.
-    pub(super) fn sync_directory(&mut self, directory: Key) {
-        let mut needed = Needed::default();
+    pub(super) fn sync_directory(&mut self, directory: FileId) {
+        let mut needed = Dependencies::default();
         needed.directories.insert(directory);
         needed.created.insert(directory);
         // A change needs older ones only, so one look from the last to the first finds all.
         let mut left = VecDeque::new();
-        while let Some((moment, change)) = self.changes.pop_back() {
+        while let Some((sequence, change)) = self.changes.pop_back() {
             if needed.contains(&change) {
-                needed.add_what_it_builds_on(&change);
+                needed.add_dependencies(&change);
             } else {
-                left.push_front((moment, change));
+                left.push_front((sequence, change));
             }
         }
         self.changes = left;
@@ -136,18 +136,18 @@ impl Names {
     /// Undoes whatever does not survive, the last change first; the rest is durable. Returns the names
     /// that do not stand any more for what they stood for.
     pub(super) fn lose(&mut self, survivors: &Survivors<'_>) -> io::Result<Vec<PathBuf>> {
-        let mut revived = Revived::default();
+        let mut undo = Undo::default();
         let mut touched = BTreeMap::new();
-        while let Some((moment, change)) = self.changes.pop_back() {
-            if survivors.keep_entry(moment) {
+        while let Some((sequence, change)) = self.changes.pop_back() {
+            if survivors.keep_entry(sequence) {
                 continue;
             }
-            for (place, before, after) in change.places() {
-                let (directory, name) = place.key();
+            for (entry, before, after) in change.entries() {
+                let (directory, name) = entry.key();
                 let touched = touched.entry((directory, name.to_owned()));
-                touched.or_insert_with(|| (revived.path(place), after, before)).2 = before;
+                touched.or_insert_with(|| (undo.path(entry), after, before)).2 = before;
             }
-            revived.undo(change)?;
+            undo.undo(change)?;
         }
         Ok(touched.into_values().filter(|(_, was, is)| was != is).map(|(path, ..)| path).collect())
     }
@@ -155,32 +155,32 @@ impl Names {
 
 /// What must be durable together with what was fsynced.
 #[derive(Debug, Default)]
-struct Needed {
+struct Dependencies {
     /// All changes in these directories.
-    directories: HashSet<Key>,
+    directories: HashSet<FileId>,
     /// All changes of these names.
-    names: HashSet<(Key, OsString)>,
+    names: HashSet<(FileId, OsString)>,
     /// The changes that created these directories.
-    created: HashSet<Key>,
+    created: HashSet<FileId>,
     /// All moves of directories: undone out of order, one could end up inside itself.
     moves: bool,
 }
 
-impl Needed {
+impl Dependencies {
     fn contains(&self, change: &NameChange) -> bool {
-        let in_place = |place: &Place| {
-            self.directories.contains(&place.directory.key)
-                || self.names.contains(&(place.directory.key, place.name.clone()))
+        let is_needed = |entry: &EntryName| {
+            self.directories.contains(&entry.directory.key)
+                || self.names.contains(&(entry.directory.key, entry.name.clone()))
         };
         let creates = |key| matches!(change, NameChange::Added { inode, .. } if *inode == key);
-        change.places().any(|(place, ..)| in_place(place))
+        change.entries().any(|(entry, ..)| is_needed(entry))
             || self.created.iter().any(|key| creates(*key))
             || (self.moves && change.may_move_directory())
     }
 
-    fn add_what_it_builds_on(&mut self, change: &NameChange) {
-        for (place, ..) in change.places() {
-            let (directory, name) = place.key();
+    fn add_dependencies(&mut self, change: &NameChange) {
+        for (entry, ..) in change.entries() {
+            let (directory, name) = entry.key();
             self.names.insert((directory, name.to_owned()));
             self.created.insert(directory);
         }
@@ -192,44 +192,44 @@ impl Needed {
 
 /// Undoes changes of names below the layer.
 #[derive(Debug, Default)]
-struct Revived {
+struct Undo {
     /// What had to be made anew, since nothing but our descriptor was left of it.
-    anew: HashMap<Key, Below>,
+    recreated: HashMap<FileId, BackingFile>,
 }
 
-impl Revived {
+impl Undo {
     fn undo(&mut self, change: NameChange) -> io::Result<()> {
         match change {
-            NameChange::Added { place, is_directory: false, .. } => {
-                self.now(&place.directory).remove(&place.name)
+            NameChange::Added { entry, is_directory: false, .. } => {
+                self.current(&entry.directory).remove(&entry.name)
             }
-            NameChange::Added { place, is_directory: true, .. } => {
-                self.now(&place.directory).remove_directory(&place.name)
+            NameChange::Added { entry, is_directory: true, .. } => {
+                self.current(&entry.directory).remove_directory(&entry.name)
             }
-            NameChange::Removed { place, inode } => self.bring_back(&place, &inode),
+            NameChange::Removed { entry, inode } => self.restore(&entry, &inode),
             NameChange::Moved { from, to, replaced, .. } => {
-                let (here, there) = (self.now(&to.directory), self.now(&from.directory));
+                let (here, there) = (self.current(&to.directory), self.current(&from.directory));
                 here.rename(&to.name, there, &from.name, libc::RENAME_NOREPLACE)?;
-                replaced.map_or(Ok(()), |inode| self.bring_back(&to, &inode))
+                replaced.map_or(Ok(()), |inode| self.restore(&to, &inode))
             }
             NameChange::Exchanged { first: (first, _), second: (second, _) } => {
-                let (here, there) = (self.now(&first.directory), self.now(&second.directory));
+                let (here, there) = (self.current(&first.directory), self.current(&second.directory));
                 here.rename(&first.name, there, &second.name, libc::RENAME_EXCHANGE)
             }
         }
     }
 
-    fn bring_back(&mut self, place: &Place, inode: &Arc<Inode>) -> io::Result<()> {
-        let anew = revive(self.now(inode), self.now(&place.directory), &place.name)?;
-        self.anew.extend(anew.map(|below| (inode.key, below)));
+    fn restore(&mut self, entry: &EntryName, inode: &Arc<Inode>) -> io::Result<()> {
+        let recreated = undelete(self.current(inode), self.current(&entry.directory), &entry.name)?;
+        self.recreated.extend(recreated.map(|backing| (inode.key, backing)));
         Ok(())
     }
 
-    fn now<'a>(&'a self, inode: &'a Inode) -> &'a Below {
-        self.anew.get(&inode.key).unwrap_or(&inode.below)
+    fn current<'a>(&'a self, inode: &'a Inode) -> &'a BackingFile {
+        self.recreated.get(&inode.key).unwrap_or(&inode.backing)
     }
 
-    fn path(&self, place: &Place) -> PathBuf {
-        self.now(&place.directory).location().join(&place.name)
+    fn path(&self, entry: &EntryName) -> PathBuf {
+        self.current(&entry.directory).location().join(&entry.name)
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::below::Key;
+use super::backing_file::FileId;
 use super::content::LostContent;
 use super::fault::PowerFailure;
 use super::inode::{Inode, ROOT};
@@ -34,17 +34,17 @@ pub struct Lost {
 impl Layer {
     /// Takes away what the failure takes. The layer must have been turned off.
     pub(super) fn lose(&self, failure: PowerFailure) -> io::Result<Lost> {
-        let root = self.inodes().get(ROOT)?.below.location();
+        let root = self.inodes().get(ROOT)?.backing.location();
         let mut names = self.names();
         let files = self.unsynced_files(&names.removed().cloned().collect::<Vec<_>>())?;
-        let moments = files.iter().flat_map(|file| file.content().moments().collect::<Vec<_>>());
-        let moments = moments.chain(names.moments()).collect();
-        let committed = self.device.ledger.committed();
-        self.device.weather.with_chance(|chance| {
-            let mut survivors = Survivors::draw(failure, moments, committed, chance);
+        let sequences = files.iter().flat_map(|file| file.content().sequences().collect::<Vec<_>>());
+        let sequences = sequences.chain(names.sequences()).collect();
+        let committed = self.device.journal.committed();
+        self.device.state.with_rng(|rng| {
+            let mut survivors = Survivors::draw(failure, sequences, committed, rng);
             let mut lost = Lost::default();
             for file in files {
-                let gone = file.content().lose(&file.below.open(true)?, &mut survivors)?;
+                let gone = file.content().lose(&file.backing.open(true)?, &mut survivors)?;
                 lost.files += usize::from(gone != LostContent::default());
                 lost.bytes += gone.bytes;
             }
@@ -59,17 +59,17 @@ impl Layer {
     /// The files that have something to lose, in the order in which it was written: so that the same seed
     /// draws the same for each.
     fn unsynced_files(&self, removed: &[Arc<Inode>]) -> io::Result<Vec<Arc<Inode>>> {
-        let mut files: HashMap<Key, Arc<Inode>> =
+        let mut files: HashMap<FileId, Arc<Inode>> =
             removed.iter().map(|inode| (inode.key, Arc::clone(inode))).collect();
         for inode in self.inodes().all() {
-            if !inode.is_scratch && inode.below.stat()?.st_nlink > 0 {
+            if !inode.is_scratch && inode.backing.stat()?.st_nlink > 0 {
                 files.insert(inode.key, Arc::clone(inode));
             }
         }
         let mut files: Vec<_> = files
             .into_values()
             .filter_map(|file| {
-                let first = file.content().moments().next()?;
+                let first = file.content().sequences().next()?;
                 Some((first, file))
             })
             .collect();

@@ -17,12 +17,12 @@ pub fn probe() -> Result<(), DiskError> {
     let path = std::env::temp_dir().join(format!("stormglass-disk-{:016x}", rand::random::<u64>()));
     let unusable = |source| DiskError::Directory { path: path.clone(), source };
     fs::create_dir(&path).map_err(unusable)?;
-    let tried = forgets(&path);
+    let tried = check_data_loss(&path);
     let removed = fs::remove_dir_all(&path).map_err(unusable);
     tried.and(removed)
 }
 
-fn forgets(path: &Path) -> Result<(), DiskError> {
+fn check_data_loss(path: &Path) -> Result<(), DiskError> {
     let disk = Disk::mount(path, 0)?;
     let file = path.join("file");
     let write = || -> io::Result<()> {

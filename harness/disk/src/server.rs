@@ -17,13 +17,13 @@ use nix::sys::stat::{FileStat, Mode, SFlag};
 use nix::sys::time::TimeSpec;
 
 use super::attributes;
-use super::below::{kind, permissions};
+use super::backing_file::{kind, permissions};
 use super::inode::Inode;
 use super::layer::{Layer, SyncCall, errno};
-use super::tree::{Found, Look};
+use super::tree::{Lookup, NewAttributes};
 
 /// How long the kernel may believe an answer. Nobody but us changes anything, and we come anew when we do.
-const VALID: Duration = Duration::from_secs(24 * 60 * 60);
+const TTL: Duration = Duration::from_secs(24 * 60 * 60);
 /// How much is written in one request.
 const LARGEST_WRITE: u32 = 1 << 20;
 
@@ -59,7 +59,7 @@ impl Filesystem for Server {
     }
 
     fn getattr(&self, _: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        answer!(reply, self.attributes(ino), attributes => reply.attr(&VALID, &attributes));
+        answer!(reply, self.attributes(ino), attributes => reply.attr(&TTL, &attributes));
     }
 
     fn setattr(
@@ -84,27 +84,27 @@ impl Filesystem for Server {
         let set = || {
             let inode = self.0.inode(ino.0)?;
             if uid.is_some() || gid.is_some() {
-                inode.below.set_owner(uid, gid)?;
+                inode.backing.set_owner(uid, gid)?;
             }
             if let Some(mode) = mode {
-                inode.below.set_permissions(Mode::from_bits_truncate(mode & 0o7777))?;
+                inode.backing.set_permissions(Mode::from_bits_truncate(mode & 0o7777))?;
             }
             if let Some(size) = size {
                 self.0.resize(&inode, fh.map(|handle| handle.0), size)?;
             }
             if atime.is_some() || mtime.is_some() {
-                inode.below.set_times(&time_spec(atime), &time_spec(mtime))?;
+                inode.backing.set_times(&time_spec(atime), &time_spec(mtime))?;
             }
             if kill_suid_gid {
                 self.0.drop_privileges(&inode)?;
             }
             self.attributes(ino)
         };
-        answer!(reply, set(), attributes => reply.attr(&VALID, &attributes));
+        answer!(reply, set(), attributes => reply.attr(&TTL, &attributes));
     }
 
     fn readlink(&self, _: &Request, ino: INodeNo, reply: ReplyData) {
-        let target = self.0.inode(ino.0).and_then(|inode| inode.below.target());
+        let target = self.0.inode(ino.0).and_then(|inode| inode.backing.target());
         answer!(reply, target, target => reply.data(target.as_bytes()));
     }
 
@@ -119,7 +119,7 @@ impl Filesystem for Server {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let made = self.0.create_node(parent.0, name, Look { mode, owner }, rdev);
+        let made = self.0.create_node(parent.0, name, NewAttributes { mode, owner }, rdev);
         answer!(reply, made, found => entry(reply, &found));
     }
 
@@ -133,7 +133,7 @@ impl Filesystem for Server {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let made = self.0.create_directory(parent.0, name, Look { mode, owner });
+        let made = self.0.create_directory(parent.0, name, NewAttributes { mode, owner });
         answer!(reply, made, found => entry(reply, &found));
     }
 
@@ -154,7 +154,7 @@ impl Filesystem for Server {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let made = self.0.create_link_to(parent.0, link_name, target.as_os_str(), owner);
+        let made = self.0.create_symlink(parent.0, link_name, target.as_os_str(), owner);
         answer!(reply, made, found => entry(reply, &found));
     }
 
@@ -194,7 +194,7 @@ impl Filesystem for Server {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        let made = self.0.create(parent.0, name, Look { mode, owner });
+        let made = self.0.create(parent.0, name, NewAttributes { mode, owner });
         answer!(reply, made, (found, handle) => created(reply, &found, handle));
     }
 
@@ -209,7 +209,7 @@ impl Filesystem for Server {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        let made = self.0.create_nameless(parent.0, Look { mode, owner });
+        let made = self.0.create_unnamed(parent.0, NewAttributes { mode, owner });
         answer!(reply, made, (found, handle) => created(reply, &found, handle));
     }
 
@@ -292,26 +292,26 @@ impl Filesystem for Server {
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
-        let below = self.0.inode(super::inode::ROOT).and_then(|root| {
+        let backing = self.0.inode(super::inode::ROOT).and_then(|root| {
             let directory = nix::fcntl::openat(
-                &root.below,
+                &root.backing,
                 ".",
                 nix::fcntl::OFlag::O_RDONLY | nix::fcntl::OFlag::O_CLOEXEC,
                 Mode::empty(),
             )?;
             Ok(nix::sys::statvfs::fstatvfs(&directory)?)
         });
-        let full = self.0.device.weather.conditions().full;
+        let full = self.0.device.state.conditions().full;
         let free = |blocks| if full { 0 } else { blocks };
-        answer!(reply, below, below => reply.statfs(
-            below.blocks(),
-            free(below.blocks_free()),
-            free(below.blocks_available()),
-            below.files(),
-            below.files_free(),
-            below.block_size() as u32,
-            below.name_max() as u32,
-            below.fragment_size() as u32,
+        answer!(reply, backing, backing => reply.statfs(
+            backing.blocks(),
+            free(backing.blocks_free()),
+            free(backing.blocks_available()),
+            backing.files(),
+            backing.files_free(),
+            backing.block_size() as u32,
+            backing.name_max() as u32,
+            backing.fragment_size() as u32,
         ));
     }
 
@@ -326,24 +326,24 @@ impl Filesystem for Server {
         reply: ReplyEmpty,
     ) {
         let set = self.0.inode(ino.0).and_then(|inode| {
-            self.0.need_room(&inode)?;
-            attributes::set(&inode.below, name, value, flags)
+            self.0.require_space(&inode)?;
+            attributes::set(&inode.backing, name, value, flags)
         });
         answer!(reply, set, () => reply.ok());
     }
 
     fn getxattr(&self, _: &Request, ino: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
-        let value = self.0.inode(ino.0).and_then(|inode| attributes::get(&inode.below, name));
+        let value = self.0.inode(ino.0).and_then(|inode| attributes::get(&inode.backing, name));
         sized(reply, value, size);
     }
 
     fn listxattr(&self, _: &Request, ino: INodeNo, size: u32, reply: ReplyXattr) {
-        let names = self.0.inode(ino.0).and_then(|inode| attributes::list(&inode.below));
+        let names = self.0.inode(ino.0).and_then(|inode| attributes::list(&inode.backing));
         sized(reply, names, size);
     }
 
     fn removexattr(&self, _: &Request, ino: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let removed = self.0.inode(ino.0).and_then(|inode| attributes::remove(&inode.below, name));
+        let removed = self.0.inode(ino.0).and_then(|inode| attributes::remove(&inode.backing, name));
         answer!(reply, removed, () => reply.ok());
     }
 
@@ -368,7 +368,7 @@ impl Filesystem for Server {
 impl Server {
     fn attributes(&self, ino: INodeNo) -> io::Result<FileAttr> {
         let inode = self.0.inode(ino.0)?;
-        Ok(describe(&inode, &inode.below.stat()?))
+        Ok(describe(&inode, &inode.backing.stat()?))
     }
 
     fn sync(&self, request: &Request, ino: INodeNo, call: SyncCall, reply: ReplyEmpty) {
@@ -384,7 +384,7 @@ impl Server {
         let open = self.0.handle(handle)?;
         let mut listing = open.listing.lock().unwrap_or_else(PoisonError::into_inner);
         if offset == 0 {
-            *listing = open.inode.below.names()?;
+            *listing = open.inode.backing.names()?;
         }
         for (line, next) in listing.iter().zip(1..).skip(offset as usize) {
             let number =
@@ -415,25 +415,25 @@ fn synchronous(flags: i32) -> Option<SyncCall> {
     }
 }
 
-fn entry(reply: ReplyEntry, found: &Found) {
+fn entry(reply: ReplyEntry, found: &Lookup) {
     let attributes = describe(&found.inode, &found.stat);
-    reply.entry_with_ttls(&VALID, &name_valid(found), &attributes, Generation(0));
+    reply.entry_with_ttls(&TTL, &entry_ttl(found), &attributes, Generation(0));
 }
 
-fn name_valid(found: &Found) -> Duration {
-    if found.remember { VALID } else { Duration::ZERO }
+fn entry_ttl(found: &Lookup) -> Duration {
+    if found.cacheable { TTL } else { Duration::ZERO }
 }
 
-fn created(reply: ReplyCreate, found: &Found, handle: u64) {
+fn created(reply: ReplyCreate, found: &Lookup, handle: u64) {
     let attributes = describe(&found.inode, &found.stat);
-    reply.created(&name_valid(found), &attributes, Generation(0), FileHandle(handle), FopenFlags::empty());
+    reply.created(&entry_ttl(found), &attributes, Generation(0), FileHandle(handle), FopenFlags::empty());
 }
 
 /// Whoever asks with no room wants to know how much it takes.
-fn sized(reply: ReplyXattr, value: io::Result<Vec<u8>>, room: u32) {
+fn sized(reply: ReplyXattr, value: io::Result<Vec<u8>>, buffer_size: u32) {
     match value {
-        Ok(value) if room == 0 => reply.size(value.len() as u32),
-        Ok(value) if value.len() > room as usize => reply.error(errno(libc::ERANGE).into()),
+        Ok(value) if buffer_size == 0 => reply.size(value.len() as u32),
+        Ok(value) if value.len() > buffer_size as usize => reply.error(errno(libc::ERANGE).into()),
         Ok(value) => reply.data(&value),
         Err(error) => reply.error(error.into()),
     }

@@ -21,10 +21,10 @@ pub(super) struct Survivors<'a> {
     journal_end: u64,
     writes: Writes,
     /// When there were changes, in order.
-    moments: Vec<u64>,
+    sequences: Vec<u64>,
     /// When the kernel wrote the pages of this file back.
     written_back: HashMap<u64, u64>,
-    chance: &'a mut ChaCha8Rng,
+    rng: &'a mut ChaCha8Rng,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,14 +41,14 @@ impl<'a> Survivors<'a> {
     /// Draws what is left of changes at these moments. The journal was `committed` until one of them.
     pub(super) fn draw(
         failure: PowerFailure,
-        mut moments: Vec<u64>,
+        mut sequences: Vec<u64>,
         committed: u64,
-        chance: &'a mut ChaCha8Rng,
+        rng: &'a mut ChaCha8Rng,
     ) -> Self {
-        moments.sort_unstable();
+        sequences.sort_unstable();
         let end = match failure {
             PowerFailure::LoseUnsynced => 0,
-            PowerFailure::Torn | PowerFailure::Reordered => any_moment(&moments, chance),
+            PowerFailure::Torn | PowerFailure::Reordered => random_sequence(&sequences, rng),
         };
         let writes = match failure {
             PowerFailure::LoseUnsynced => Writes::None,
@@ -56,7 +56,7 @@ impl<'a> Survivors<'a> {
             PowerFailure::Reordered => Writes::ByPage,
         };
         let journal_end = end.max(committed + 1);
-        Survivors { journal_end, writes, moments, written_back: HashMap::new(), chance }
+        Survivors { journal_end, writes, sequences, written_back: HashMap::new(), rng }
     }
 
     /// Begins with the pages of another file.
@@ -65,33 +65,33 @@ impl<'a> Survivors<'a> {
     }
 
     /// Whether a change of names or of a size is left.
-    pub(super) fn keep_entry(&self, moment: u64) -> bool {
-        moment < self.journal_end
+    pub(super) fn keep_entry(&self, sequence: u64) -> bool {
+        sequence < self.journal_end
     }
 
     /// Whether a write that reached beyond the end of the file may have moved it: the size is in the
     /// journal, and comes there after what was written.
-    pub(super) fn keep_growth(&self, moment: u64) -> bool {
-        moment < self.journal_end || self.writes == Writes::Until(moment)
+    pub(super) fn keep_growth(&self, sequence: u64) -> bool {
+        sequence < self.journal_end || self.writes == Writes::Until(sequence)
     }
 
     /// Which parts of a write are left.
-    pub(super) fn keep_parts(&mut self, moment: u64, written: &Range<u64>) -> Vec<Range<u64>> {
+    pub(super) fn keep_parts(&mut self, sequence: u64, written: &Range<u64>) -> Vec<Range<u64>> {
         match self.writes {
             Writes::None => Vec::new(),
-            Writes::Until(end) if moment < end => vec![written.clone()],
-            Writes::Until(end) if moment == end => self.tear(written),
+            Writes::Until(end) if sequence < end => vec![written.clone()],
+            Writes::Until(end) if sequence == end => self.tear(written),
             Writes::Until(_) => Vec::new(),
             Writes::ByPage => {
-                pages(written).filter(|part| moment < self.written_back(part.start / PAGE)).collect()
+                pages(written).filter(|part| sequence < self.written_back(part.start / PAGE)).collect()
             }
         }
     }
 
     /// When the kernel wrote this page back: it held all that was written to it before, and nothing later.
     fn written_back(&mut self, page: u64) -> u64 {
-        let (moments, chance) = (&self.moments, &mut *self.chance);
-        *self.written_back.entry(page).or_insert_with(|| any_moment(moments, chance))
+        let (sequences, rng) = (&self.sequences, &mut *self.rng);
+        *self.written_back.entry(page).or_insert_with(|| random_sequence(sequences, rng))
     }
 
     /// The sectors up to one of them.
@@ -101,14 +101,14 @@ impl<'a> Survivors<'a> {
         if first > last {
             return Vec::new();
         }
-        let torn_at = self.chance.random_range(first..=last) * SECTOR;
+        let torn_at = self.rng.random_range(first..=last) * SECTOR;
         vec![written.start..torn_at]
     }
 }
 
 /// One of these moments, or later than all of them.
-fn any_moment(moments: &[u64], chance: &mut ChaCha8Rng) -> u64 {
-    moments.get(chance.random_range(0..=moments.len())).copied().unwrap_or(u64::MAX)
+fn random_sequence(sequences: &[u64], rng: &mut ChaCha8Rng) -> u64 {
+    sequences.get(rng.random_range(0..=sequences.len())).copied().unwrap_or(u64::MAX)
 }
 
 /// A range cut where pages begin.
@@ -125,8 +125,8 @@ mod tests {
 
     #[test]
     fn a_torn_write_ends_where_a_sector_does() {
-        let mut chance = ChaCha8Rng::seed_from_u64(3);
-        let mut survivors = Survivors::draw(PowerFailure::Torn, vec![7], 0, &mut chance);
+        let mut rng = ChaCha8Rng::seed_from_u64(3);
+        let mut survivors = Survivors::draw(PowerFailure::Torn, vec![7], 0, &mut rng);
         survivors.writes = Writes::Until(7);
         for _ in 0..100 {
             let [left] = survivors.keep_parts(7, &(100..3000)).try_into().expect("one part");
@@ -142,13 +142,13 @@ mod tests {
 
     #[test]
     fn a_page_holds_no_write_without_those_before_it() {
-        let mut chance = ChaCha8Rng::seed_from_u64(3);
-        let mut survivors = Survivors::draw(PowerFailure::Reordered, (1..=9).collect(), 0, &mut chance);
+        let mut rng = ChaCha8Rng::seed_from_u64(3);
+        let mut survivors = Survivors::draw(PowerFailure::Reordered, (1..=9).collect(), 0, &mut rng);
         let mut left = [0; 10];
         for _ in 0..1000 {
             survivors.next_file();
             let kept: Vec<bool> =
-                (1..=9).map(|moment| !survivors.keep_parts(moment, &(0..100)).is_empty()).collect();
+                (1..=9).map(|sequence| !survivors.keep_parts(sequence, &(0..100)).is_empty()).collect();
             let first = kept.iter().take_while(|kept| **kept).count();
             assert!(kept[first..].iter().all(|kept| !kept), "{kept:?}");
             left[first] += 1;

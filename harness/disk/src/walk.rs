@@ -5,18 +5,18 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::stat::{FileStat, SFlag};
 
-use super::below::{Below, kind};
+use super::backing_file::{BackingFile, kind};
 
 /// Something in a directory or below it.
-pub(super) struct Found {
+pub(super) struct WalkEntry {
     /// From the directory where the walk began.
     pub path: PathBuf,
     pub stat: FileStat,
 }
 
-impl Found {
+impl WalkEntry {
     /// Takes hold of it again. There may be more files than may be open at a time.
-    pub(super) fn below(&self, root: &Below) -> io::Result<Below> {
+    pub(super) fn backing(&self, root: &BackingFile) -> io::Result<BackingFile> {
         root.child(self.path.as_os_str())
     }
 
@@ -30,14 +30,14 @@ impl Found {
 }
 
 /// Everything below `root`, by path: directories before what is in them.
-pub(super) fn everything(root: &Below) -> io::Result<Vec<Found>> {
+pub(super) fn entries(root: &BackingFile) -> io::Result<Vec<WalkEntry>> {
     let mut found = Vec::new();
     list(root, Path::new(""), &mut found)?;
     let mut listed = 0;
     while listed < found.len() {
         if found[listed].is_directory() {
             let mut inside = Vec::new();
-            list(&found[listed].below(root)?, &found[listed].path, &mut inside)?;
+            list(&found[listed].backing(root)?, &found[listed].path, &mut inside)?;
             found.append(&mut inside);
         }
         listed += 1;
@@ -46,16 +46,19 @@ pub(super) fn everything(root: &Below) -> io::Result<Vec<Found>> {
     Ok(found)
 }
 
-fn list(directory: &Below, path: &Path, found: &mut Vec<Found>) -> io::Result<()> {
+fn list(directory: &BackingFile, path: &Path, found: &mut Vec<WalkEntry>) -> io::Result<()> {
     for line in directory.names()?.into_iter().filter(|line| !line.is_dots()) {
         let stat = directory.child(&line.name)?.stat()?;
-        found.push(Found { path: path.join(&line.name), stat });
+        found.push(WalkEntry { path: path.join(&line.name), stat });
     }
     Ok(())
 }
 
 /// The directory in which `path` is, and its name there.
-pub(super) fn parent<'a>(root: &Below, path: &'a Path) -> io::Result<(Below, &'a std::ffi::OsStr)> {
+pub(super) fn parent<'a>(
+    root: &BackingFile,
+    path: &'a Path,
+) -> io::Result<(BackingFile, &'a std::ffi::OsStr)> {
     let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     Ok((root.child(directory.map_or(".".as_ref(), Path::as_os_str))?, name))

@@ -97,7 +97,7 @@ impl Mac {
     }
 
     /// Of nobody: a frame to it is ignored by whoever gets it.
-    pub(super) const NOBODY: Self = Self([0x02, 0, 0, 0, 0xff, 0xff]);
+    pub(super) const UNASSIGNED: Self = Self([0x02, 0, 0, 0, 0xff, 0xff]);
 
     /// Whether a frame to this address is for everyone.
     pub(super) const fn is_group(self) -> bool {
@@ -119,9 +119,9 @@ mod tests {
     fn a_node_is_read_off_its_hardware_address() {
         assert_eq!(Mac::peer(7).peer_node(), Some(7));
         assert_eq!(Mac::control(7).peer_node(), None);
-        assert_eq!(Mac::NOBODY.peer_node(), None);
+        assert_eq!(Mac::UNASSIGNED.peer_node(), None);
         assert!(Mac([0xff; 6]).is_group());
-        assert!(!Mac::NOBODY.is_group());
+        assert!(!Mac::UNASSIGNED.is_group());
     }
 
     #[test]

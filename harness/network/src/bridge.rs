@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use super::address::{self, MAX_NODES};
 use super::endpoint::Endpoint;
 use super::netlink::NetlinkError;
-use super::netlink::nftables::{Counted, Counting, Filter, Ports};
+use super::netlink::nftables::{Counter, CounterSet, Filter, Ports};
 use super::partition::Partition;
 use super::switch::links::{LinkCounts, Traffic};
 
@@ -24,7 +24,7 @@ pub(super) struct Bridge {
 impl Bridge {
     /// Puts a filter on the bridge between `nodes` nodes, in the network namespace
     /// of the calling thread.
-    pub(super) fn guard(nodes: usize) -> Result<Self, NetlinkError> {
+    pub(super) fn install(nodes: usize) -> Result<Self, NetlinkError> {
         debug_assert!(nodes <= MAX_NODES);
         let links = (0..nodes).flat_map(|source| (0..nodes).map(move |destination| (source, destination)));
         let links = links.filter(|(source, destination)| source != destination);
@@ -48,11 +48,11 @@ impl Bridge {
         }
         let ports = ports(source, destination);
         let counted = |what| self.filter().counted(&ports, what).unwrap_or_default();
-        let Traffic { frames, bytes } = counted(Counting::Passed).into();
+        let Traffic { frames, bytes } = counted(CounterSet::Passed).into();
         LinkCounts {
             passed_frames: frames,
             passed_bytes: bytes,
-            dropped_frames: counted(Counting::Dropped).frames,
+            dropped_frames: counted(CounterSet::Dropped).frames,
             ..LinkCounts::default()
         }
     }
@@ -72,8 +72,8 @@ impl Bridge {
     }
 }
 
-impl From<Counted> for Traffic {
-    fn from(counted: Counted) -> Self {
+impl From<Counter> for Traffic {
+    fn from(counted: Counter) -> Self {
         Self { frames: counted.frames, bytes: counted.bytes + counted.frames * ETHERNET_HEADER }
     }
 }

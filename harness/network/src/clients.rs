@@ -93,7 +93,7 @@ impl Lanes {
     }
 
     /// Why these cannot be cut off by themselves; `None` if they can.
-    pub(super) fn lacks(&self, end: Endpoint) -> Option<&str> {
+    pub(super) fn missing_lane_reason(&self, end: Endpoint) -> Option<&str> {
         let has = end.is_node() || self.all.iter().any(|lane| lane.users == end);
         (!has).then_some(&self.shared)
     }
@@ -112,39 +112,44 @@ impl Lane {
 }
 
 impl ControlLink {
-    /// Opens all lanes on the wire to `node`, both ways. `ours` speaks to the controller's namespace,
-    /// `theirs` to the node's.
+    /// Opens all lanes on the wire to `node`, both ways. `controller_netlink` speaks to the controller's namespace,
+    /// `node_netlink` to the node's.
     pub(super) fn open(
         node: usize,
         ends: ControlEnds,
         lanes: &Lanes,
-        ours: &mut Netlink,
-        mut theirs: Netlink,
+        controller_netlink: &mut Netlink,
+        mut node_netlink: Netlink,
     ) -> Result<Self, NetlinkError> {
         for lane in lanes.all().iter().filter(|lane| lane.number.is_some()) {
             let (here, there) = (lane.clients(node), lane.node(node));
-            ours.add_address(ends.controller, here, 32)?;
-            ours.set_neighbour(ends.controller, there, Mac::control(node))?;
-            ours.add_route(ends.controller, there, here)?;
-            theirs.set_neighbour(ends.node, here, Mac::controller(node))?;
+            controller_netlink.add_address(ends.controller, here, 32)?;
+            controller_netlink.set_neighbour(ends.controller, there, Mac::control(node))?;
+            controller_netlink.add_route(ends.controller, there, here)?;
+            node_netlink.set_neighbour(ends.node, here, Mac::controller(node))?;
         }
         let open =
             |&lane: &Lane| LaneState { lane, from_clients: LinkState::Open, to_clients: LinkState::Open };
-        Ok(Self { netlink: theirs, ends, lanes: lanes.all().iter().map(open).collect() })
+        Ok(Self { netlink: node_netlink, ends, lanes: lanes.all().iter().map(open).collect() })
     }
 
-    fn set(&mut self, node: usize, partition: &Partition, ours: &mut Netlink) -> Result<(), NetlinkError> {
+    fn set(
+        &mut self,
+        node: usize,
+        partition: &Partition,
+        controller_netlink: &mut Netlink,
+    ) -> Result<(), NetlinkError> {
         let end = Endpoint::Node(node);
         for LaneState { lane, from_clients, to_clients } in &mut self.lanes {
             let wanted = partition.state(lane.users, end);
             if wanted != *from_clients {
-                let mac = open_or_nobody(wanted, Mac::control(node));
-                ours.set_neighbour(self.ends.controller, lane.node(node), mac)?;
+                let mac = neighbour_mac(wanted, Mac::control(node));
+                controller_netlink.set_neighbour(self.ends.controller, lane.node(node), mac)?;
                 *from_clients = wanted;
             }
             let wanted = partition.state(end, lane.users);
             if wanted != *to_clients {
-                let mac = open_or_nobody(wanted, Mac::controller(node));
+                let mac = neighbour_mac(wanted, Mac::controller(node));
                 self.netlink.set_neighbour(self.ends.node, lane.clients(node), mac)?;
                 *to_clients = wanted;
             }
@@ -153,35 +158,35 @@ impl ControlLink {
     }
 }
 
-/// Makes the client links as the grudge wants them. `ours` speaks to the
+/// Makes the client links as the grudge wants them. `controller_netlink` speaks to the
 /// controller's namespace.
 pub(super) fn set(
     links: &mut [ControlLink],
     partition: &Partition,
-    ours: &mut Netlink,
+    controller_netlink: &mut Netlink,
 ) -> Result<(), NetlinkError> {
-    links.iter_mut().enumerate().try_for_each(|(node, link)| link.set(node, partition, ours))
+    links.iter_mut().enumerate().try_for_each(|(node, link)| link.set(node, partition, controller_netlink))
 }
 
 /// How many frames the receiver of a client link has ignored; `None` where the
 /// kernel does not count them.
 pub(super) fn ignored_frames(
     links: &mut [ControlLink],
-    ours: &mut Netlink,
+    controller_netlink: &mut Netlink,
     source: Endpoint,
     destination: Endpoint,
 ) -> Option<u64> {
     let receiver = match (source, destination) {
         (_, Endpoint::Node(node)) => links[node].netlink.link(address::CONTROL_INTERFACE),
-        (Endpoint::Node(node), _) => ours.link(&address::controller_interface(node)),
+        (Endpoint::Node(node), _) => controller_netlink.link(&address::controller_interface(node)),
         _ => return None,
     };
     receiver.ok()?.ignored_frames
 }
 
-fn open_or_nobody(state: LinkState, mac: Mac) -> Mac {
+fn neighbour_mac(state: LinkState, mac: Mac) -> Mac {
     match state {
         LinkState::Open => mac,
-        LinkState::Cut => Mac::NOBODY,
+        LinkState::Cut => Mac::UNASSIGNED,
     }
 }

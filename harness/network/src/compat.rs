@@ -105,6 +105,42 @@ pub(crate) mod root {
             Self::one_way(listeners, speakers)
         }
     }
+
+    #[deprecated(note = "use `ExemptConnection`")]
+    pub type Spared = crate::ExemptConnection;
+
+    #[doc(hidden)]
+    impl crate::Conditions {
+        #[deprecated(note = "use `is_normal`")]
+        pub fn is_calm(&self) -> bool {
+            self.is_normal()
+        }
+    }
+
+    #[doc(hidden)]
+    impl crate::Symptom {
+        #[deprecated(note = "use `is_caused_by`")]
+        pub fn is_of(self, conditions: &crate::Conditions) -> bool {
+            self.is_caused_by(conditions)
+        }
+    }
+}
+
+pub(crate) mod bench {
+    #[deprecated(note = "use `Route`")]
+    pub type Way<'a> = crate::bench::Route<'a>;
+    #[deprecated(note = "use `DirectLinks`")]
+    pub type Wires<'a> = crate::bench::DirectLinks<'a>;
+    #[deprecated(note = "use `OneWayLatency`")]
+    pub type Journey = crate::bench::OneWayLatency;
+
+    #[doc(hidden)]
+    impl<'a> Wires<'a> {
+        #[deprecated(note = "use `create`")]
+        pub fn lay(network: &'a crate::Network) -> std::io::Result<Self> {
+            Self::create(network)
+        }
+    }
 }
 
 #[cfg(test)]

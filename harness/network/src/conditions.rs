@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 /// Nobody waits longer for a frame.
-const LONGEST_DELAY_US: u64 = 60_000_000;
+const MAX_DELAY_US: u64 = 60_000_000;
 
 /// What a directed link does to the frames on it. The default does nothing.
 ///
@@ -83,7 +83,7 @@ pub enum ConditionsError {
         share: String,
     },
     /// A delay without end.
-    #[error("a delay of {0} us is longer than anybody waits; ask for {LONGEST_DELAY_US} us at most")]
+    #[error("a delay of {0} us is longer than anybody waits; ask for {MAX_DELAY_US} us at most")]
     Delay(u64),
     /// A link that carries nothing.
     #[error("a rate of 0 kbit/s carries nothing; cut the link instead")]
@@ -104,7 +104,7 @@ pub struct Loss {
 
 impl Conditions {
     /// Whether frames pass as if there were no conditions.
-    pub fn is_calm(&self) -> bool {
+    pub fn is_normal(&self) -> bool {
         *self == Self::default()
     }
 
@@ -125,7 +125,7 @@ impl Conditions {
             return Err(ConditionsError::Share { name, share: share.to_string() });
         }
         let longest = self.delay.map_or(0, |delay| delay.mean_us.max(delay.jitter_us));
-        if longest > LONGEST_DELAY_US {
+        if longest > MAX_DELAY_US {
             return Err(ConditionsError::Delay(longest));
         }
         if self.rate_kbit == Some(0) {
@@ -174,23 +174,23 @@ mod tests {
         let both = slow.and(&lossy);
         assert_eq!((both.delay, both.loss, both.rate_kbit), (slow.delay, lossy.loss, Some(50)));
         assert_eq!(both.and(&Conditions::default()), both);
-        assert!(!both.is_calm() && Conditions::default().is_calm());
+        assert!(!both.is_normal() && Conditions::default().is_normal());
     }
 
     #[test]
     fn impossible_conditions_are_refused_with_the_value() {
-        let refusal = |conditions: Conditions| conditions.check().map_err(|error| error.to_string());
-        assert_eq!(refusal(Conditions::default()), Ok(()));
+        let check = |conditions: Conditions| conditions.check().map_err(|error| error.to_string());
+        assert_eq!(check(Conditions::default()), Ok(()));
         let loss = |share| Conditions { loss: Some(Loss { share, burst: 0.0 }), ..Conditions::default() };
-        assert_eq!(refusal(loss(1.0)), Ok(()));
+        assert_eq!(check(loss(1.0)), Ok(()));
         assert_eq!(
-            refusal(loss(10.0)),
+            check(loss(10.0)),
             Err("loss 10 is no share of frames; write a number from 0 to 1".to_owned())
         );
-        assert!(refusal(Conditions { tamper: f64::NAN, ..Conditions::default() }).is_err());
-        assert!(refusal(Conditions { rate_kbit: Some(0), ..Conditions::default() }).is_err());
+        assert!(check(Conditions { tamper: f64::NAN, ..Conditions::default() }).is_err());
+        assert!(check(Conditions { rate_kbit: Some(0), ..Conditions::default() }).is_err());
         let delay = Delay { mean_us: 1, jitter_us: u64::MAX, distribution: Distribution::Normal };
-        assert!(refusal(Conditions { delay: Some(delay), ..Conditions::default() }).is_err());
+        assert!(check(Conditions { delay: Some(delay), ..Conditions::default() }).is_err());
     }
 
     #[test]

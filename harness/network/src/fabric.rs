@@ -13,8 +13,8 @@ use super::options::NetworkOptions;
 use super::partition::Partition;
 use super::switch::Switch;
 use super::switch::capture::Capture;
-use super::switch::links::{LinkCounts, Links, Traffic, Vanished};
-use super::wiring::{self, Interfaces, Joint, Room};
+use super::switch::links::{DropReason, LinkCounts, Links, Traffic};
+use super::wiring::{self, Attachment, Interfaces, NodeNamespace};
 
 /// What joins the nodes.
 #[derive(Debug)]
@@ -26,40 +26,40 @@ pub(super) enum Fabric {
 }
 
 impl Fabric {
-    /// Joins the nodes in `rooms`, and gives those an `eth0` that have none yet.
-    pub(super) fn weave(
-        joint: Joint,
-        rooms: &[Room],
+    /// Joins the nodes in `namespaces`, and gives those an `eth0` that have none yet.
+    pub(super) fn connect(
+        attachment: Attachment,
+        namespaces: &[NodeNamespace],
         options: &NetworkOptions,
         netlink: &mut Netlink,
         interfaces: &mut Interfaces,
     ) -> Result<Self, NetworkError> {
-        let ports = match joint {
-            Joint::Taps(taps) => taps,
-            Joint::Packets => {
-                let mut ports = Vec::with_capacity(rooms.len());
-                for (node, room) in rooms.iter().enumerate() {
-                    ports.push(wiring::plug_in(node, netlink, room, options.mtu)?);
+        let ports = match attachment {
+            Attachment::Taps(taps) => taps,
+            Attachment::Packets => {
+                let mut ports = Vec::with_capacity(namespaces.len());
+                for (node, namespace) in namespaces.iter().enumerate() {
+                    ports.push(wiring::attach_packet_port(node, netlink, namespace, options.mtu)?);
                     interfaces.add(address::port_interface(node));
                 }
                 ports
             }
-            Joint::Bridge => {
+            Attachment::Bridge => {
                 netlink.create_bridge(address::BRIDGE)?;
                 interfaces.add(address::BRIDGE.to_owned());
-                for (node, room) in rooms.iter().enumerate() {
-                    wiring::plug_into_bridge(node, netlink, room, options.mtu)?;
+                for (node, namespace) in namespaces.iter().enumerate() {
+                    wiring::attach_to_bridge(node, netlink, namespace, options.mtu)?;
                     interfaces.add(address::port_interface(node));
                 }
-                return Ok(Self::Bridge(Bridge::guard(rooms.len())?));
+                return Ok(Self::Bridge(Bridge::install(namespaces.len())?));
             }
         };
         let start_capture = |folder: &PathBuf| {
-            let started = Capture::start(folder, rooms.len());
+            let started = Capture::start(folder, namespaces.len());
             started.map_err(|source| NetworkError::Capture { folder: folder.clone(), source })
         };
         let capture = options.capture.as_ref().map(start_capture).transpose()?.map(Arc::new);
-        let links = Arc::new(Links::new(rooms.len()));
+        let links = Arc::new(Links::new(namespaces.len()));
         let switch = Switch::start(ports, Arc::clone(&links), options.seed, capture.clone())
             .map_err(NetworkError::Switch)?;
         Ok(Self::Switch { switch, links, capture })
@@ -84,7 +84,7 @@ impl Fabric {
                 switch.wake();
                 true
             }
-            Self::Bridge(_) => conditions.values().all(Conditions::is_calm),
+            Self::Bridge(_) => conditions.values().all(Conditions::is_normal),
         }
     }
 
@@ -92,7 +92,7 @@ impl Fabric {
     pub(super) fn has_conditions(&self, expected: &BTreeMap<(usize, usize), Conditions>) -> bool {
         match self {
             Self::Switch { links, .. } => links.has_conditions(expected),
-            Self::Bridge(_) => expected.values().all(Conditions::is_calm),
+            Self::Bridge(_) => expected.values().all(Conditions::is_normal),
         }
     }
 
@@ -115,16 +115,16 @@ impl Fabric {
     /// Whether a probe for cuts was dropped, as the last one on its link.
     pub(super) fn has_dropped(&self, source: usize, destination: usize, nonce: u64) -> bool {
         match self {
-            Self::Switch { links, .. } => links.last_vanished(source, destination, Vanished::Cut) == nonce,
+            Self::Switch { links, .. } => links.last_dropped(source, destination, DropReason::Cut) == nonce,
             Self::Bridge(bridge) => bridge.has_dropped(nonce),
         }
     }
 
     /// The nonce of the last probe that vanished on a link for this reason, 0
     /// before any.
-    pub(super) fn last_vanished(&self, source: usize, destination: usize, why: Vanished) -> u64 {
+    pub(super) fn last_dropped(&self, source: usize, destination: usize, reason: DropReason) -> u64 {
         match self {
-            Self::Switch { links, .. } => links.last_vanished(source, destination, why),
+            Self::Switch { links, .. } => links.last_dropped(source, destination, reason),
             Self::Bridge(_) => 0,
         }
     }

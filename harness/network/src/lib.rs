@@ -42,6 +42,7 @@ mod bridge;
 mod clients;
 mod compat;
 mod conditions;
+mod datagram;
 mod endpoint;
 mod evidence;
 mod fabric;
@@ -50,8 +51,8 @@ mod netlink;
 mod network;
 mod options;
 mod partition;
+pub mod support;
 mod switch;
-pub mod trial;
 mod tuning;
 mod wiring;
 
@@ -62,9 +63,9 @@ pub use evidence::{
     Symptom,
 };
 pub use namespace::{NetNamespace, enter};
-pub use netlink::host_filter::Spared;
-pub use netlink::host_filter::{Action, HostFilter, Rule, Way, remove_host_filter};
-pub use netlink::host_queue::{HostQueue, Suffered, beyond_queues};
+pub use netlink::host_filter::ExemptConnection;
+pub use netlink::host_filter::{Action, Direction, HostFilter, Rule, remove_host_filter};
+pub use netlink::host_queue::{HostQueue, QueueCounts, unsupported_by_queue};
 pub use netlink::{NetlinkError, bring_up_loopback};
 pub use network::{Network, NetworkError, Node};
 pub use options::{MAX_MTU, MIN_MTU, NetworkOptions};

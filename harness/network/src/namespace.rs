@@ -27,19 +27,19 @@ pub struct NetNamespace {
 }
 
 impl NetNamespace {
-    /// Makes a namespace and runs `furnish` in it, on a thread of its own.
+    /// Makes a namespace and runs `set_up` in it, on a thread of its own.
     ///
-    /// Sockets and devices opened by `furnish` belong to the new namespace for
+    /// Sockets and devices opened by `set_up` belong to the new namespace for
     /// ever, whichever thread uses them later.
     ///
     /// # Errors
     ///
     /// The kernel's answer if the namespace, or the thread, is refused.
-    pub fn create<T: Send>(furnish: impl FnOnce() -> T + Send) -> io::Result<(Self, T)> {
+    pub fn create<T: Send>(set_up: impl FnOnce() -> T + Send) -> io::Result<(Self, T)> {
         on_a_thread(|| {
             unshare(CloneFlags::CLONE_NEWNET)?;
             let namespace = OwnedFd::from(File::open("/proc/thread-self/ns/net")?);
-            Ok((Self { namespace }, furnish()))
+            Ok((Self { namespace }, set_up()))
         })
     }
 

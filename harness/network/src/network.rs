@@ -16,7 +16,6 @@ use super::clients::{self, ControlLink, Lanes};
 use super::conditions::{Conditions, ConditionsError};
 use super::endpoint::{Endpoint, EndpointError};
 use super::evidence::observer::Observer;
-use super::evidence::post;
 use super::evidence::probe::{NodeSockets, Prober};
 use super::evidence::{ConditionEvidence, Evidence, Finding, LinkEvidence};
 use super::fabric::Fabric;
@@ -26,7 +25,8 @@ use super::options::{MAX_MTU, MIN_MTU, NetworkOptions};
 use super::partition::{LinkState, Partition};
 use super::switch::{LinkCounts, PortError, Traffic};
 use super::tuning;
-use super::wiring::{self, Interfaces, Joint};
+use super::wiring::{self, Attachment, Interfaces};
+use crate::datagram;
 
 /// Why there is no network, or no change to it.
 #[derive(Debug, Error)]
@@ -165,33 +165,34 @@ impl Network {
         }
         tuning::tune();
         let mut netlink = Netlink::open()?;
-        let mut rooms =
-            (0..nodes).map(|node| wiring::furnish(node, options.backend)).collect::<Result<Vec<_>, _>>()?;
-        let (joint, backend) = wiring::choose_joint(&mut rooms, options.backend)?;
-        if matches!(joint, Joint::Bridge) && options.capture.is_some() {
+        let mut namespaces = (0..nodes)
+            .map(|node| wiring::create_namespace(node, options.backend))
+            .collect::<Result<Vec<_>, _>>()?;
+        let (attachment, backend) = wiring::choose_attachment(&mut namespaces, options.backend)?;
+        if matches!(attachment, Attachment::Bridge) && options.capture.is_some() {
             return Err(NetworkError::NoSwitch { wanted: "capture", backend });
         }
         let mut interfaces = Interfaces::default();
-        let fabric = Fabric::weave(joint, &rooms, options, &mut netlink, &mut interfaces)?;
+        let fabric = Fabric::connect(attachment, &namespaces, options, &mut netlink, &mut interfaces)?;
 
         let lanes = Lanes::choose(options.lone_clients.as_ref());
         let mut control_links = Vec::with_capacity(nodes);
         let mut probers = Vec::with_capacity(nodes);
         let mut observers = Vec::with_capacity(nodes);
-        let mut places = Vec::with_capacity(nodes);
-        for (number, (namespace, mut furniture)) in rooms.into_iter().enumerate() {
-            wiring::join_peers(number, nodes, &mut furniture.netlink, options.mtu)?;
-            let ends = wiring::join_controller(number, &mut netlink, &namespace, &mut furniture.netlink)?;
+        let mut created = Vec::with_capacity(nodes);
+        for (number, (namespace, mut fds)) in namespaces.into_iter().enumerate() {
+            wiring::join_peers(number, nodes, &mut fds.netlink, options.mtu)?;
+            let ends = wiring::join_controller(number, &mut netlink, &namespace, &mut fds.netlink)?;
             interfaces.add(address::controller_interface(number));
-            let link = ControlLink::open(number, ends, &lanes, &mut netlink, furniture.netlink)?;
+            let link = ControlLink::open(number, ends, &lanes, &mut netlink, fds.netlink)?;
             control_links.push(link);
             probers.push(NodeSockets {
-                peer: furniture.peer_probe,
-                control: furniture.control_probe,
-                controller: post::open_socket().map_err(probe_error)?,
+                peer: fds.peer_probe,
+                control: fds.control_probe,
+                controller: datagram::open_socket().map_err(probe_error)?,
             });
-            observers.push((furniture.sampler, furniture.kernel));
-            places.push(Node { number, namespace });
+            observers.push((fds.sampler, fds.kernel));
+            created.push(Node { number, namespace });
         }
         Ok(Self {
             fabric,
@@ -204,7 +205,7 @@ impl Network {
             }),
             observer: Mutex::new(Observer::new(observers).map_err(NetworkError::Probe)?),
             lanes,
-            nodes: places,
+            nodes: created,
             backend,
             set_up: started.elapsed(),
         })
@@ -409,7 +410,7 @@ impl Network {
             if matches!(end, Endpoint::Node(node) if node >= self.len()) {
                 return Err(NetworkError::NoSuchNode(end, self.len()));
             }
-            if let Some(reason) = self.lanes.lacks(end) {
+            if let Some(reason) = self.lanes.missing_lane_reason(end) {
                 return Err(NetworkError::NoLane { client: end, reason: reason.to_owned() });
             }
         }

@@ -3,32 +3,32 @@
 use std::os::fd::{AsFd, OwnedFd};
 
 use super::address::{self, CONTROL_INTERFACE, Mac, PEER_INTERFACE};
-use super::evidence::kernel::Kernel;
-use super::evidence::post;
+use super::evidence::kernel::KernelCounters;
 use super::namespace::NetNamespace;
 use super::netlink::{Link, Netlink, NetlinkError, VethEnd};
 use super::network::{NetworkError, probe_error};
 use super::switch::port::{self, PortBackend, PortError};
 use super::tuning;
+use crate::datagram;
 
 const TAPS: &str = "user-space switch, TAP ports";
 const PACKETS: &str = "user-space switch, AF_PACKET ports";
 const BRIDGE: &str = "kernel bridge, partitions only";
 
 /// What is opened inside a node's namespace and belongs to it for ever.
-pub(super) struct Furniture {
+pub(super) struct NamespaceFds {
     pub(super) netlink: Netlink,
     pub(super) peer_probe: OwnedFd,
     pub(super) control_probe: OwnedFd,
     pub(super) sampler: OwnedFd,
-    pub(super) kernel: Kernel,
+    pub(super) kernel: KernelCounters,
     /// For requests about interfaces that netlink does not take.
     requests: OwnedFd,
     tap: Option<Result<OwnedFd, PortError>>,
 }
 
 /// A namespace with what was opened in it.
-pub(super) type Room = (NetNamespace, Furniture);
+pub(super) type NodeNamespace = (NetNamespace, NamespaceFds);
 
 /// The two ends of the wire between a node and the controller.
 #[derive(Debug, Clone, Copy)]
@@ -38,7 +38,7 @@ pub(super) struct ControlEnds {
 }
 
 /// How the nodes are to be joined.
-pub(super) enum Joint {
+pub(super) enum Attachment {
     /// By our switch, whose ports are these TAPs.
     Taps(Vec<OwnedFd>),
     /// By our switch, whose ports are veth pairs.
@@ -72,83 +72,87 @@ impl Drop for Interfaces {
 }
 
 /// Makes the namespace of a node, with its TAP if one is wanted.
-pub(super) fn furnish(node: usize, backend: PortBackend) -> Result<Room, NetworkError> {
+pub(super) fn create_namespace(node: usize, backend: PortBackend) -> Result<NodeNamespace, NetworkError> {
     let wants_tap = matches!(backend, PortBackend::Auto | PortBackend::Tap);
-    let (namespace, furniture) = NetNamespace::create(|| {
+    let (namespace, fds) = NetNamespace::create(|| {
         tuning::tune();
         let mut netlink = Netlink::open()?;
         netlink.set_up("lo")?;
-        let socket = || post::open_socket().map_err(probe_error);
-        Ok::<_, NetworkError>(Furniture {
+        let socket = || datagram::open_socket().map_err(probe_error);
+        Ok::<_, NetworkError>(NamespaceFds {
             netlink,
             peer_probe: socket()?,
             control_probe: socket()?,
             sampler: socket()?,
-            kernel: Kernel::open(),
+            kernel: KernelCounters::open(),
             requests: port::request_socket()?,
             tap: wants_tap.then(|| port::open_tap(PEER_INTERFACE)),
         })
     })
     .map_err(|source| NetworkError::Namespace { node, source })?;
-    Ok((namespace, furniture?))
+    Ok((namespace, fds?))
 }
 
 /// How the nodes can be joined, and the same in words.
-pub(super) fn choose_joint(
-    rooms: &mut [Room],
+pub(super) fn choose_attachment(
+    namespaces: &mut [NodeNamespace],
     backend: PortBackend,
-) -> Result<(Joint, String), NetworkError> {
+) -> Result<(Attachment, String), NetworkError> {
     // All are taken out before any is judged: closing those that did open frees
     // the name eth0 for the other kinds.
-    let taps: Vec<_> = rooms.iter_mut().filter_map(|(_, furniture)| furniture.tap.take()).collect();
+    let taps: Vec<_> = namespaces.iter_mut().filter_map(|(_, fds)| fds.tap.take()).collect();
     let taps: Result<Vec<_>, _> = taps.into_iter().collect();
     let packets = || port::packet_socket().map(drop);
-    let description = |joint: &str, causes: &[&PortError]| {
+    let description = |attachment: &str, causes: &[&PortError]| {
         let causes: Vec<_> = causes.iter().map(|error| error.cause()).collect();
-        if causes.is_empty() { joint.to_owned() } else { format!("{joint} ({})", causes.join("; ")) }
+        if causes.is_empty() {
+            attachment.to_owned()
+        } else {
+            format!("{attachment} ({})", causes.join("; "))
+        }
     };
     Ok(match backend {
-        PortBackend::Tap => (Joint::Taps(taps?), description(TAPS, &[])),
-        PortBackend::Packet => (Joint::Packets, description(PACKETS, &[])),
-        PortBackend::Bridge => (Joint::Bridge, description(BRIDGE, &[])),
+        PortBackend::Tap => (Attachment::Taps(taps?), description(TAPS, &[])),
+        PortBackend::Packet => (Attachment::Packets, description(PACKETS, &[])),
+        PortBackend::Bridge => (Attachment::Bridge, description(BRIDGE, &[])),
         PortBackend::Auto => match taps {
-            Ok(taps) => (Joint::Taps(taps), description(TAPS, &[])),
+            Ok(taps) => (Attachment::Taps(taps), description(TAPS, &[])),
             Err(no_tap) => match packets() {
-                Ok(()) => (Joint::Packets, description(PACKETS, &[&no_tap])),
-                Err(no_packet) => (Joint::Bridge, description(BRIDGE, &[&no_tap, &no_packet])),
+                Ok(()) => (Attachment::Packets, description(PACKETS, &[&no_tap])),
+                Err(no_packet) => (Attachment::Bridge, description(BRIDGE, &[&no_tap, &no_packet])),
             },
         },
     })
 }
 
 /// Gives a node its `eth0` as a veth pair and opens the other end as a port.
-pub(super) fn plug_in(
+pub(super) fn attach_packet_port(
     node: usize,
     netlink: &mut Netlink,
-    (namespace, furniture): &Room,
+    (namespace, fds): &NodeNamespace,
     mtu: Option<u32>,
 ) -> Result<OwnedFd, NetworkError> {
-    let port = lay_cable(node, netlink, namespace, mtu)?;
-    port::finish_frames(&furniture.requests, PEER_INTERFACE)?;
+    let port = create_port_veth(node, netlink, namespace, mtu)?;
+    port::disable_offload(&fds.requests, PEER_INTERFACE)?;
     netlink.set_up(&port)?;
     Ok(port::open_packet(netlink.link(&port)?.index)?)
 }
 
 /// Gives a node its `eth0` as a veth pair and makes the other end a port of the bridge.
-pub(super) fn plug_into_bridge(
+pub(super) fn attach_to_bridge(
     node: usize,
     netlink: &mut Netlink,
-    (namespace, _): &Room,
+    (namespace, _): &NodeNamespace,
     mtu: Option<u32>,
 ) -> Result<(), NetlinkError> {
-    let port = lay_cable(node, netlink, namespace, mtu)?;
+    let port = create_port_veth(node, netlink, namespace, mtu)?;
     let bridge = netlink.link(address::BRIDGE)?;
     netlink.join_bridge(&port, bridge, Mac::peer(node))?;
     netlink.set_up(&port)
 }
 
 /// Makes the veth pair between a node's `eth0` and us, and says what our end is called.
-fn lay_cable(
+fn create_port_veth(
     node: usize,
     netlink: &mut Netlink,
     namespace: &NetNamespace,
@@ -156,7 +160,7 @@ fn lay_cable(
 ) -> Result<String, NetlinkError> {
     let port = address::port_interface(node);
     netlink.create_veth(
-        &VethEnd { name: &port, mac: Mac::NOBODY },
+        &VethEnd { name: &port, mac: Mac::UNASSIGNED },
         &VethEnd { name: PEER_INTERFACE, mac: Mac::peer(node) },
         namespace.as_fd(),
     )?;
@@ -189,24 +193,24 @@ pub(super) fn join_peers(
 /// Lays the wire between a node and the controller.
 pub(super) fn join_controller(
     node: usize,
-    ours: &mut Netlink,
+    controller_netlink: &mut Netlink,
     namespace: &NetNamespace,
-    theirs: &mut Netlink,
+    node_netlink: &mut Netlink,
 ) -> Result<ControlEnds, NetlinkError> {
     let near = address::controller_interface(node);
-    ours.create_veth(
+    controller_netlink.create_veth(
         &VethEnd { name: &near, mac: Mac::controller(node) },
         &VethEnd { name: CONTROL_INTERFACE, mac: Mac::control(node) },
         namespace.as_fd(),
     )?;
-    let controller = ours.link(&near)?;
-    ours.add_address(controller, address::controller(node), address::CONTROL_PREFIX)?;
-    ours.set_up(&near)?;
-    ours.set_neighbour(controller, address::control(node), Mac::control(node))?;
+    let controller = controller_netlink.link(&near)?;
+    controller_netlink.add_address(controller, address::controller(node), address::CONTROL_PREFIX)?;
+    controller_netlink.set_up(&near)?;
+    controller_netlink.set_neighbour(controller, address::control(node), Mac::control(node))?;
 
-    let node_end = theirs.link(CONTROL_INTERFACE)?;
-    theirs.add_address(node_end, address::control(node), address::CONTROL_PREFIX)?;
-    theirs.set_up(CONTROL_INTERFACE)?;
-    theirs.set_neighbour(node_end, address::controller(node), Mac::controller(node))?;
+    let node_end = node_netlink.link(CONTROL_INTERFACE)?;
+    node_netlink.add_address(node_end, address::control(node), address::CONTROL_PREFIX)?;
+    node_netlink.set_up(CONTROL_INTERFACE)?;
+    node_netlink.set_neighbour(node_end, address::controller(node), Mac::controller(node))?;
     Ok(ControlEnds { node: node_end, controller })
 }

@@ -5,11 +5,11 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
 
-use super::protocol::{Listing, PIECE_BYTES};
+use super::protocol::{CHUNK_BYTES, Listing};
 use crate::nodes::local::{DATA, LOG};
 
 /// More files than that are not told.
-const MOST_FILES: usize = 100_000;
+const MAX_FILES: usize = 100_000;
 
 /// The log and everything in the data directory, by paths relative to `dir`.
 pub(super) fn list(dir: &Path) -> Result<Listing, String> {
@@ -21,8 +21,8 @@ pub(super) fn list(dir: &Path) -> Result<Listing, String> {
     Ok(files)
 }
 
-fn walk(dir: &Path, folder: &Path, files: &mut Listing) -> io::Result<()> {
-    let entries = match std::fs::read_dir(folder) {
+fn walk(dir: &Path, directory: &Path, files: &mut Listing) -> io::Result<()> {
+    let entries = match std::fs::read_dir(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         entries => entries?,
     };
@@ -32,7 +32,7 @@ fn walk(dir: &Path, folder: &Path, files: &mut Listing) -> io::Result<()> {
         if kind.is_dir() {
             walk(dir, &path, files)?;
         } else if kind.is_file()
-            && files.len() < MOST_FILES
+            && files.len() < MAX_FILES
             && let Some(name) = path.strip_prefix(dir).ok().and_then(Path::to_str)
         {
             files.push((name.to_owned(), entry.metadata()?.len()));
@@ -43,14 +43,14 @@ fn walk(dir: &Path, folder: &Path, files: &mut Listing) -> io::Result<()> {
 
 /// A piece of a file, from this byte on; empty at its end.
 pub(super) fn read(dir: &Path, path: &Path, from: u64) -> Result<Vec<u8>, String> {
-    if !stays_below(path) {
+    if !is_safe_relative_path(path) {
         return Err(format!("{} is no file of this node", path.display()));
     }
     let read = || -> io::Result<Vec<u8>> {
         let mut file = File::open(dir.join(path))?;
         file.seek(SeekFrom::Start(from))?;
         let mut piece = Vec::new();
-        file.take(PIECE_BYTES).read_to_end(&mut piece)?;
+        file.take(CHUNK_BYTES).read_to_end(&mut piece)?;
         Ok(piece)
     };
     read().map_err(|error| format!("cannot read {}: {error}", path.display()))
@@ -59,13 +59,13 @@ pub(super) fn read(dir: &Path, path: &Path, from: u64) -> Result<Vec<u8>, String
 /// Stores a piece of a file, from this byte on, and returns its absolute path. The first piece makes the file
 /// anew.
 pub(super) fn store(dir: &Path, path: &Path, from: u64, piece: &[u8], mode: u32) -> Result<PathBuf, String> {
-    if !stays_below(path) {
+    if !is_safe_relative_path(path) {
         return Err(format!("{} is no file of this node", path.display()));
     }
     let whole = dir.join(path);
     let store = || -> io::Result<()> {
-        if let Some(folder) = whole.parent() {
-            std::fs::create_dir_all(folder)?;
+        if let Some(directory) = whole.parent() {
+            std::fs::create_dir_all(directory)?;
         }
         let mut options = File::options();
         options.write(true).create(from == 0).truncate(from == 0);
@@ -79,7 +79,7 @@ pub(super) fn store(dir: &Path, path: &Path, from: u64, piece: &[u8], mode: u32)
 }
 
 /// Whether a path names something below the folder that it is joined to.
-pub(super) fn stays_below(path: &Path) -> bool {
+pub(super) fn is_safe_relative_path(path: &Path) -> bool {
     let mut parts = path.components().peekable();
     parts.peek().is_some() && parts.all(|part| matches!(part, Component::Normal(_)))
 }
@@ -93,13 +93,13 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(dir.path().join("data/deep")).unwrap();
         std::fs::write(dir.path().join("server.log"), "hello").unwrap();
-        std::fs::write(dir.path().join("data/deep/wal"), vec![7; PIECE_BYTES as usize + 1]).unwrap();
+        std::fs::write(dir.path().join("data/deep/wal"), vec![7; CHUNK_BYTES as usize + 1]).unwrap();
         std::fs::write(dir.path().join("agent.json"), "{}").unwrap();
         std::os::unix::fs::symlink("/", dir.path().join("data/root")).unwrap();
         let files = list(dir.path()).unwrap();
-        assert_eq!(files, [("server.log".to_owned(), 5), ("data/deep/wal".to_owned(), PIECE_BYTES + 1)]);
+        assert_eq!(files, [("server.log".to_owned(), 5), ("data/deep/wal".to_owned(), CHUNK_BYTES + 1)]);
         let read = |from| read(dir.path(), Path::new("data/deep/wal"), from).unwrap().len() as u64;
-        assert_eq!((read(0), read(PIECE_BYTES), read(PIECE_BYTES + 1)), (PIECE_BYTES, 1, 0));
+        assert_eq!((read(0), read(CHUNK_BYTES), read(CHUNK_BYTES + 1)), (CHUNK_BYTES, 1, 0));
     }
 
     #[test]

@@ -26,19 +26,19 @@ use nix::unistd::{ForkResult, Pid, fork, getpid, getsid, pipe2, setsid};
 
 use super::home::Home;
 use super::host_clock::HostClockPermit;
-use super::processes::end_all;
-use super::protocol::{Line, Report, line};
-use super::serve::{Ending, serve};
+use super::processes::kill_all;
+use super::protocol::{AgentMessage, Report, line};
+use super::serve::{ExitReason, serve};
 use crate::exit::Exit;
-use crate::net::Spared;
-use crate::say;
+use crate::net::ExemptConnection;
+use crate::output;
 
 /// How long killed servers may take to vanish.
-const DIES_WITHIN: Duration = Duration::from_secs(5);
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a farewell may take, s.
-const LAST_WORDS_S: u32 = 5;
+const FINAL_REPORT_TIMEOUT_S: u32 = 5;
 /// Exit code of a first process that has no `/proc`: without a namespace it will do.
-const CANNOT_FURNISH: i32 = 99;
+const NAMESPACE_SETUP_FAILED: i32 = 99;
 
 /// How an agent lives.
 #[derive(Clone, Debug)]
@@ -50,79 +50,80 @@ pub struct AgentOptions {
     /// How long the controller may be silent before it is taken for dead.
     pub lease: Duration,
     /// The connection by which the controller speaks, which no fault cuts.
-    pub spared: Option<Spared>,
+    pub spared: Option<ExemptConnection>,
     /// Whether the machine's own clock may go wrong.
     pub host_clock: Option<HostClockPermit>,
 }
 
 /// Lives as an agent until the controller has gone, speaking on standard input and output. To be
 /// called before the program has a second thread.
-pub fn live(options: &AgentOptions) -> Exit {
-    let refuse = |reason: String| {
-        tell(Report::Refusal(reason));
+pub fn run(options: &AgentOptions) -> Exit {
+    let fail = |reason: String| {
+        send_report(Report::Refusal(reason));
         Exit::HarnessFailure
     };
     let home = match Home::claim(&options.dir) {
         Ok(home) => home,
-        Err(error) => return refuse(error.to_string()),
+        Err(error) => return fail(error.to_string()),
     };
     match guard(&home) {
         Err(error) => {
-            home.vacate(Vec::new());
-            refuse(format!("the agent cannot start: {error}"))
+            home.clean_up(Vec::new());
+            fail(format!("the agent cannot start: {error}"))
         }
-        Ok(Role::Agent(guard)) => be_agent(options, &home, guard),
+        Ok(Role::Agent(guard)) => run_agent(options, &home, guard),
         Ok(Role::Guard) => {
-            let us = getpid().as_raw();
-            let left = match end_all(|seen| seen.parent == us, DIES_WITHIN) {
+            let own_pid = getpid().as_raw();
+            let left = match kill_all(|seen| seen.parent == own_pid, KILL_TIMEOUT) {
                 Ok(_) => Vec::new(),
                 Err(pid) => vec![format!("process {pid}, which does not die")],
             };
-            part(home.vacate(left))
+            finish(home.clean_up(left))
         }
     }
 }
 
 /// The last words: what is left.
-fn part(left: Vec<String>) -> Exit {
+fn finish(left: Vec<String>) -> Exit {
     // All is done that had to be; a pipe that is full must not keep us.
-    nix::unistd::alarm::set(LAST_WORDS_S);
+    nix::unistd::alarm::set(FINAL_REPORT_TIMEOUT_S);
     let exit = if left.is_empty() { Exit::Valid } else { Exit::HarnessFailure };
     if !left.is_empty() {
-        say::err(format_args!("stormglass agent: left behind: {}", left.join("; ")));
+        output::err(format_args!("stormglass agent: left behind: {}", left.join("; ")));
     }
-    tell(Report::Farewell { left });
+    send_report(Report::Farewell { left });
     exit
 }
 
-fn tell(report: Report) {
+fn send_report(report: Report) {
     // Nobody may be listening any more.
     let mut output = io::stdout();
-    let _ = output.write_all(line(&Line::Report(report)).as_bytes());
+    let _ = output.write_all(line(&AgentMessage::Report(report)).as_bytes());
     let _ = output.flush();
 }
 
-fn be_agent(options: &AgentOptions, home: &Home, guard: OwnedFd) -> Exit {
+fn run_agent(options: &AgentOptions, home: &Home, guard: OwnedFd) -> Exit {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    let ending = runtime.and_then(|runtime| {
-        let ending = runtime.block_on(serve(options, home, guard));
+    let exit_reason = runtime.and_then(|runtime| {
+        let exit_reason = runtime.block_on(serve(options, home, guard));
         // A thread of it may be reading from a pipe that nobody closes.
         runtime.shutdown_background();
-        ending
+        exit_reason
     });
-    match ending {
-        Ok(Ending::Ordinary) => Exit::Valid,
-        Ok(Ending::Unguarded) => {
-            let (us, session) = (getpid().as_raw(), getsid(None).map_or(0, Pid::as_raw));
-            let ours = |seen: &crate::nodes::census::Seen| seen.session == session && seen.identity.pid != us;
+    match exit_reason {
+        Ok(ExitReason::Normal) => Exit::Valid,
+        Ok(ExitReason::GuardDied) => {
+            let (own_pid, session) = (getpid().as_raw(), getsid(None).map_or(0, Pid::as_raw));
+            let in_session =
+                |seen: &crate::nodes::census::Seen| seen.session == session && seen.identity.pid != own_pid;
             let mut left = Vec::new();
-            if let Err(pid) = end_all(ours, DIES_WITHIN) {
+            if let Err(pid) = kill_all(in_session, KILL_TIMEOUT) {
                 left.push(format!("process {pid}, which does not die"));
             }
-            part(home.vacate(left))
+            finish(home.clean_up(left))
         }
         Err(error) => {
-            tell(Report::Refusal(format!("the agent failed: {error}")));
+            send_report(Report::Refusal(format!("the agent failed: {error}")));
             Exit::HarnessFailure
         }
     }
@@ -150,12 +151,12 @@ fn guard(home: &Home) -> io::Result<Role> {
     let mut with_namespace = unshare(CloneFlags::CLONE_NEWPID).is_ok();
     loop {
         // SAFETY: the process has one thread, so the child may do whatever the parent may.
-        let ward = match unsafe { fork()? } {
+        let child = match unsafe { fork()? } {
             ForkResult::Parent { child } => child,
             ForkResult::Child => {
                 drop(lifeline);
                 if with_namespace {
-                    be_first();
+                    run_init();
                 }
                 setsid()?;
                 sigprocmask(SigmaskHow::SIG_SETMASK, Some(&before), None)?;
@@ -163,13 +164,13 @@ fn guard(home: &Home) -> io::Result<Role> {
             }
         };
         name_process(c"stormglass-gd");
-        home.settle(getpid(), ward)?;
-        let code = attend(ward);
+        home.write_pid_file(getpid(), child)?;
+        let code = supervise(child);
         if with_namespace {
             // Nobody can be born any more where the first process has died.
             setns(&here, CloneFlags::CLONE_NEWPID)?;
         }
-        if code != CANNOT_FURNISH || !with_namespace {
+        if code != NAMESPACE_SETUP_FAILED || !with_namespace {
             return Ok(Role::Guard);
         }
         with_namespace = false;
@@ -177,23 +178,23 @@ fn guard(home: &Home) -> io::Result<Role> {
 }
 
 /// Lives as the first process of a namespace, which is not this function's caller: that is its child.
-fn be_first() {
-    if furnish().is_err() {
-        leave(CANNOT_FURNISH);
+fn run_init() {
+    if mount_proc().is_err() {
+        exit_now(NAMESPACE_SETUP_FAILED);
     }
     // SAFETY: as above, there is one thread.
     match unsafe { fork() } {
         Ok(ForkResult::Child) => {}
         Ok(ForkResult::Parent { child }) => {
             name_process(c"stormglass-ns");
-            leave(attend(child));
+            exit_now(supervise(child));
         }
-        Err(_) => leave(CANNOT_FURNISH),
+        Err(_) => exit_now(NAMESPACE_SETUP_FAILED),
     }
 }
 
 /// A `/proc` that shows the processes of the namespace. What is mounted here is gone with it.
-fn furnish() -> Result<(), Errno> {
+fn mount_proc() -> Result<(), Errno> {
     let none = None::<&str>;
     unshare(CloneFlags::CLONE_NEWNS)?;
     mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none)?;
@@ -205,16 +206,16 @@ fn waited_for() -> SigSet {
     [Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGINT, Signal::SIGQUIT, Signal::SIGHUP].into_iter().collect()
 }
 
-/// Waits for the end of `ward` and returns its exit code. Reaps whoever else ends meanwhile, and
+/// Waits for the end of `child` and returns its exit code. Reaps whoever else ends meanwhile, and
 /// passes on that we should end; that a session hangs up is nothing to us.
-fn attend(ward: Pid) -> i32 {
+fn supervise(child: Pid) -> i32 {
     loop {
         match waited_for().wait() {
             Ok(Signal::SIGHUP) | Err(_) => {}
             Ok(Signal::SIGCHLD) => loop {
                 match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
-                    Ok(WaitStatus::Exited(pid, code)) if pid == ward => return code,
-                    Ok(WaitStatus::Signaled(pid, signal, _)) if pid == ward => return 128 + signal as i32,
+                    Ok(WaitStatus::Exited(pid, code)) if pid == child => return code,
+                    Ok(WaitStatus::Signaled(pid, signal, _)) if pid == child => return 128 + signal as i32,
                     Ok(WaitStatus::StillAlive) => break,
                     Err(Errno::ECHILD) => return 0,
                     _ => {}
@@ -222,7 +223,7 @@ fn attend(ward: Pid) -> i32 {
             },
             Ok(_) => {
                 // It may have ended meanwhile; SIGCHLD tells.
-                let _ = kill(ward, Signal::SIGTERM);
+                let _ = kill(child, Signal::SIGTERM);
             }
         }
     }
@@ -234,7 +235,7 @@ fn name_process(name: &CStr) {
 }
 
 /// Ends this process without the buffers that it shares by descent.
-fn leave(code: i32) -> ! {
+fn exit_now(code: i32) -> ! {
     // SAFETY: _exit takes any number and does not return.
     unsafe { libc::_exit(code) }
 }

@@ -17,19 +17,19 @@ use serde::{Deserialize, Serialize};
 use targets::RESERVED;
 use thiserror::Error;
 
-use super::processes::end_all;
+use super::processes::kill_all;
 use crate::nodes::census::{Identity, Seen};
 
 /// Says who lives in the folder; without it a folder is not ours.
-const TENANTS: &str = ".stormglass/agent.json";
+const PID_FILE: &str = ".stormglass/agent.json";
 /// Commands that undo what was done to the machine, one a line, the last one first.
 const UNDO: &str = ".stormglass/undo.jsonl";
 /// There while the machine's packet filter may have a table of ours that outlives us.
 const TABLE: &str = ".stormglass/nftables";
 /// How long an agent that was asked to end may take.
-const ENDS_WITHIN: Duration = Duration::from_secs(15);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long killed processes may take to vanish.
-const DIES_WITHIN: Duration = Duration::from_secs(5);
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why a folder cannot be an agent's.
 #[derive(Debug, Error)]
@@ -71,34 +71,35 @@ pub(super) struct Home {
 
 /// Who lives in a folder, as the machine counts processes.
 #[derive(Debug, Serialize, Deserialize)]
-struct Tenants {
+struct PidFile {
     /// Numbers of processes mean nothing after another start of the machine.
     boot: String,
     guard: Identity,
     /// What the guard watches over: the agent, whose session all servers are in, or the first process
     /// of a process namespace, with which everything in it dies.
-    ward: Identity,
+    #[serde(rename = "ward")]
+    child: Identity,
 }
 
 impl Home {
     /// Makes the folder, or takes over that of a dead agent and cleans it.
     pub(super) fn claim(dir: &Path) -> Result<Self, HomeError> {
-        let folder = |source| HomeError::Folder { dir: dir.to_owned(), source };
-        let dir = std::path::absolute(dir).map_err(folder)?;
-        if dir.join(TENANTS).exists() {
+        let io_error = |source| HomeError::Folder { dir: dir.to_owned(), source };
+        let dir = std::path::absolute(dir).map_err(io_error)?;
+        if dir.join(PID_FILE).exists() {
             let before = Home { dir: dir.clone() };
-            if before.tenants().is_some_and(|tenants| tenants.guard.lives()) {
+            if before.pid_file().is_some_and(|pid_file| pid_file.guard.lives()) {
                 return Err(HomeError::Taken(dir));
             }
             clean(&dir)?;
         }
-        std::fs::create_dir_all(&dir).map_err(folder)?;
-        if std::fs::read_dir(&dir).map_err(folder)?.next().is_some() {
+        std::fs::create_dir_all(&dir).map_err(io_error)?;
+        if std::fs::read_dir(&dir).map_err(io_error)?.next().is_some() {
             return Err(HomeError::Strange(dir));
         }
-        let dir = dir.canonicalize().map_err(folder)?;
-        std::fs::create_dir(dir.join(RESERVED)).map_err(folder)?;
-        std::fs::write(dir.join(TENANTS), "null\n").map_err(folder)?;
+        let dir = dir.canonicalize().map_err(io_error)?;
+        std::fs::create_dir(dir.join(RESERVED)).map_err(io_error)?;
+        std::fs::write(dir.join(PID_FILE), "null\n").map_err(io_error)?;
         Ok(Home { dir })
     }
 
@@ -114,16 +115,16 @@ impl Home {
     }
 
     /// Remembers who lives here.
-    pub(super) fn settle(&self, guard: Pid, ward: Pid) -> io::Result<()> {
+    pub(super) fn write_pid_file(&self, guard: Pid, child: Pid) -> io::Result<()> {
         let identity = |pid: Pid| Seen::now(pid.as_raw()).map(|seen| seen.identity);
         // One that has ended already needs no finding.
-        let (Some(guard), Some(ward)) = (identity(guard), identity(ward)) else { return Ok(()) };
-        let tenants = Tenants { boot: boot(), guard, ward };
-        std::fs::write(self.dir.join(TENANTS), serde_json::to_vec(&tenants)?)
+        let (Some(guard), Some(child)) = (identity(guard), identity(child)) else { return Ok(()) };
+        let pid_file = PidFile { boot: boot(), guard, child };
+        std::fs::write(self.dir.join(PID_FILE), serde_json::to_vec(&pid_file)?)
     }
 
     /// Remembers how a change to the machine is undone; to be called before it is made.
-    pub(super) fn remember(&self, undo: &[&str]) -> io::Result<()> {
+    pub(super) fn record_undo(&self, undo: &[&str]) -> io::Result<()> {
         let mut line = serde_json::to_string(undo)?;
         line.push('\n');
         let mut file = std::fs::OpenOptions::new().create(true).append(true).open(self.dir.join(UNDO))?;
@@ -132,13 +133,13 @@ impl Home {
 
     /// Remembers that there may be a table of nftables from now on, or that there is none after all.
     pub(super) fn expect_table(&self, is_expected: bool) -> io::Result<()> {
-        let note = self.dir.join(TABLE);
-        if is_expected { std::fs::write(note, self.table()) } else { std::fs::remove_file(note) }
+        let marker = self.dir.join(TABLE);
+        if is_expected { std::fs::write(marker, self.table()) } else { std::fs::remove_file(marker) }
     }
 
     /// Undoes what was done to the machine, and removes the folder, unless something is left: then it is
     /// what the next who tries goes by. `left` is what is known to be. Returns all of it.
-    pub(super) fn vacate(&self, mut left: Vec<String>) -> Vec<String> {
+    pub(super) fn clean_up(&self, mut left: Vec<String>) -> Vec<String> {
         left.extend(self.undo());
         if self.dir.join(TABLE).exists() {
             match crate::net::remove_host_filter(&self.table()) {
@@ -178,10 +179,10 @@ impl Home {
         failed
     }
 
-    fn tenants(&self) -> Option<Tenants> {
-        let text = std::fs::read(self.dir.join(TENANTS)).ok()?;
-        let tenants: Option<Tenants> = serde_json::from_slice(&text).ok()?;
-        tenants.filter(|tenants| tenants.boot == boot())
+    fn pid_file(&self) -> Option<PidFile> {
+        let text = std::fs::read(self.dir.join(PID_FILE)).ok()?;
+        let pid_file: Option<PidFile> = serde_json::from_slice(&text).ok()?;
+        pid_file.filter(|pid_file| pid_file.boot == boot())
     }
 }
 
@@ -192,19 +193,19 @@ impl Home {
 /// When the folder is not an agent's, or something cannot be cleaned up.
 pub fn clean(dir: &Path) -> Result<String, HomeError> {
     let dir = std::path::absolute(dir).map_err(|source| HomeError::Folder { dir: dir.to_owned(), source })?;
-    let is_ours = dir.join(TENANTS).exists();
-    if !is_ours && std::fs::read_dir(&dir).is_ok_and(|mut entries| entries.next().is_some()) {
+    let has_pid_file = dir.join(PID_FILE).exists();
+    if !has_pid_file && std::fs::read_dir(&dir).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(HomeError::Strange(dir));
     }
     let home = Home { dir: dir.canonicalize().unwrap_or(dir) };
     let mut found = String::new();
     let mut left = Vec::new();
-    if let Some(tenants) = home.tenants() {
-        if tenants.guard.lives() {
+    if let Some(pid_file) = home.pid_file() {
+        if pid_file.guard.lives() {
             found.push_str("a living agent, ");
-            ask_to_end(tenants.guard);
+            terminate(pid_file.guard);
         }
-        match end_all(|seen| tenants.include(seen), DIES_WITHIN) {
+        match kill_all(|seen| pid_file.include(seen), KILL_TIMEOUT) {
             Ok(killed) => {
                 let _ = write!(found, "{killed} processes, ");
             }
@@ -212,24 +213,24 @@ pub fn clean(dir: &Path) -> Result<String, HomeError> {
         }
     }
     found.push_str(if home.dir.exists() { "a folder" } else { "no folder" });
-    let left = home.vacate(left);
+    let left = home.clean_up(left);
     if left.is_empty() { Ok(found) } else { Err(HomeError::Dirty { dir: home.dir, left }) }
 }
 
-impl Tenants {
+impl PidFile {
     fn include(&self, seen: &Seen) -> bool {
         // A number stays taken for as long as a session has it, so members of it are the same ones
         // unless the number leads somebody else.
-        let same_session = seen.session == self.ward.pid
-            && Seen::now(self.ward.pid).is_none_or(|leader| leader.identity == self.ward);
-        seen.identity == self.guard || seen.identity == self.ward || same_session
+        let same_session = seen.session == self.child.pid
+            && Seen::now(self.child.pid).is_none_or(|leader| leader.identity == self.child);
+        seen.identity == self.guard || seen.identity == self.child || same_session
     }
 }
 
-fn ask_to_end(guard: Identity) {
+fn terminate(guard: Identity) {
     let asked = Instant::now();
     let _ = kill(Pid::from_raw(guard.pid), Signal::SIGTERM);
-    while guard.lives() && asked.elapsed() < ENDS_WITHIN {
+    while guard.lives() && asked.elapsed() < SHUTDOWN_TIMEOUT {
         std::thread::sleep(Duration::from_millis(5));
     }
 }
@@ -257,8 +258,8 @@ pub(super) fn run(command: &[String]) -> Result<(), String> {
     if output.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&output.stderr);
-    Err(format!("`{}` said: {}", command.join(" "), said.trim()))
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    Err(format!("`{}` said: {}", command.join(" "), stderr.trim()))
 }
 
 #[cfg(test)]
@@ -280,9 +281,9 @@ mod tests {
         let home = Home::claim(&dir.path().join("n1")).unwrap();
         let trace = dir.path().join("trace");
         let append = |word: &str| format!("echo {word} >> {}", trace.display());
-        home.remember(&["sh", "-c", &append("first")]).unwrap();
-        home.remember(&["sh", "-c", "echo too bad >&2; exit 1"]).unwrap();
-        home.remember(&["sh", "-c", &append("last")]).unwrap();
+        home.record_undo(&["sh", "-c", &append("first")]).unwrap();
+        home.record_undo(&["sh", "-c", "echo too bad >&2; exit 1"]).unwrap();
+        home.record_undo(&["sh", "-c", &append("last")]).unwrap();
         let failed = home.undo();
         assert_eq!(std::fs::read_to_string(trace).unwrap(), "last\nfirst\n");
         assert_eq!(failed, ["`sh -c echo too bad >&2; exit 1` said: too bad"]);
@@ -294,9 +295,9 @@ mod tests {
         let home = Home::claim(&dir.path().join("n1")).unwrap();
         let (trace, obstacle) = (dir.path().join("trace"), dir.path().join("obstacle"));
         std::fs::write(&obstacle, "").unwrap();
-        home.remember(&["sh", "-c", &format!("test ! -e {}", obstacle.display())]).unwrap();
-        home.remember(&["sh", "-c", &format!("echo once >> {}", trace.display())]).unwrap();
-        assert_eq!(home.vacate(Vec::new()).len(), 1);
+        home.record_undo(&["sh", "-c", &format!("test ! -e {}", obstacle.display())]).unwrap();
+        home.record_undo(&["sh", "-c", &format!("echo once >> {}", trace.display())]).unwrap();
+        assert_eq!(home.clean_up(Vec::new()).len(), 1);
         assert!(matches!(clean(home.dir()), Err(HomeError::Dirty { left, .. }) if left.len() == 1));
         assert!(matches!(Home::claim(home.dir()), Err(HomeError::Dirty { .. })));
         std::fs::remove_file(obstacle).unwrap();

@@ -16,7 +16,7 @@ use nix::sys::time::{TimeSpec, TimeValLike};
 use nix::time::{ClockId, clock_gettime, clock_settime};
 use serde_json::json;
 
-use super::firewall::Refusal;
+use super::firewall::FaultError;
 use super::home::{Home, boot, run};
 use crate::clock::ClockFault;
 use crate::nodes::Answer;
@@ -30,7 +30,7 @@ const SERVICES: [(&str, &str); 5] = [
     ("systemd-timesyncd.service", "systemd-timesyn"),
 ];
 /// How often a clock is led that does not merely show another time.
-const LEAD_EVERY: Duration = Duration::from_millis(5);
+const ADJUST_INTERVAL: Duration = Duration::from_millis(5);
 /// How far it may be from where it is led.
 const TOLERANCE_NS: i64 = 50_000_000;
 
@@ -58,7 +58,7 @@ impl HostClockUse {
 pub struct HostClockPermit {
     pub(super) when: HostClockUse,
     /// Processes that set it meanwhile.
-    keepers: Vec<&'static str>,
+    time_daemons: Vec<&'static str>,
 }
 
 impl HostClockPermit {
@@ -67,18 +67,21 @@ impl HostClockPermit {
         let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
         let names = entries.filter_map(|entry| std::fs::read_to_string(entry.path().join("comm")).ok());
         let names: BTreeSet<String> = names.map(|name| name.trim().to_owned()).collect();
-        let keepers = SERVICES.iter().map(|(_, process)| *process);
-        HostClockPermit { when, keepers: keepers.filter(|process| names.contains(*process)).collect() }
+        let time_daemons = SERVICES.iter().map(|(_, process)| *process);
+        HostClockPermit {
+            when,
+            time_daemons: time_daemons.filter(|process| names.contains(*process)).collect(),
+        }
     }
 }
 
 /// What it takes to set a machine's clock. A trait, because no test may do that.
 pub(super) trait Machine: Send + Sync {
     /// What the clock shows, ns since 1970.
-    fn shown_ns(&self) -> i64;
+    fn wall_ns(&self) -> i64;
     /// How long the machine has been up, ns.
-    fn up_ns(&self) -> i64;
-    fn show(&self, ns: i64) -> Result<(), Errno>;
+    fn uptime_ns(&self) -> i64;
+    fn set_time(&self, ns: i64) -> Result<(), Errno>;
     fn run(&self, command: &[&str]) -> Result<(), String>;
 }
 
@@ -86,15 +89,15 @@ pub(super) trait Machine: Send + Sync {
 pub(super) struct ThisMachine;
 
 impl Machine for ThisMachine {
-    fn shown_ns(&self) -> i64 {
+    fn wall_ns(&self) -> i64 {
         read(ClockId::CLOCK_REALTIME)
     }
 
-    fn up_ns(&self) -> i64 {
+    fn uptime_ns(&self) -> i64 {
         read(ClockId::CLOCK_BOOTTIME)
     }
 
-    fn show(&self, ns: i64) -> Result<(), Errno> {
+    fn set_time(&self, ns: i64) -> Result<(), Errno> {
         clock_settime(ClockId::CLOCK_REALTIME, TimeSpec::nanoseconds(ns))
     }
 
@@ -114,69 +117,69 @@ pub(super) struct HostClock {
     home: Home,
     permit: Option<HostClockPermit>,
     /// What the clock shows beyond the time since the machine's start, when it is right.
-    right_ns: Option<i64>,
-    leader: Option<Leader>,
+    boot_time_ns: Option<i64>,
+    driver: Option<ClockDriver>,
 }
 
 /// Leads the clock astray, by a thread if it must, until it is dropped.
 #[derive(Default)]
-struct Leader {
+struct ClockDriver {
     end: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl HostClock {
     pub(super) fn new(machine: Arc<dyn Machine>, home: Home, permit: Option<HostClockPermit>) -> Self {
-        HostClock { machine, home, permit, right_ns: None, leader: None }
+        HostClock { machine, home, permit, boot_time_ns: None, driver: None }
     }
 
     /// When it may go wrong.
-    pub(super) fn may_go_wrong(&self) -> Option<HostClockUse> {
+    pub(super) fn permission(&self) -> Option<HostClockUse> {
         self.permit.as_ref().map(|permit| permit.when)
     }
 
     /// Whether it is wrong by our doing.
-    pub(super) fn is_wrong(&self) -> bool {
-        self.leader.is_some()
+    pub(super) fn has_fault(&self) -> bool {
+        self.driver.is_some()
     }
 
     /// By how much it is wrong now.
     pub(super) fn offset_ns(&self) -> i64 {
-        self.right_ns.map_or(0, |right| self.machine.shown_ns() - self.machine.up_ns() - right)
+        self.boot_time_ns.map_or(0, |boot_time| self.machine.wall_ns() - self.machine.uptime_ns() - boot_time)
     }
 
     /// Makes it go wrong, or mends it, and reads it.
-    pub(super) fn set(&mut self, fault: Option<ClockFault>) -> Result<Answer, Refusal> {
-        if fault.is_none() && self.leader.is_none() {
+    pub(super) fn set(&mut self, fault: Option<ClockFault>) -> Result<Answer, FaultError> {
+        if fault.is_none() && self.driver.is_none() {
             return Ok(Answer::Nothing("its clock is right".to_owned()));
         }
-        let right = match self.right_ns {
-            Some(right) => right,
+        let boot_time = match self.boot_time_ns {
+            Some(boot_time) => boot_time,
             None => self.take_over()?,
         };
-        self.leader = None;
-        let since = self.machine.up_ns();
+        self.driver = None;
+        let since = self.machine.uptime_ns();
         let ahead = |at_ns: i64| fault.map_or(0, |fault| ahead_ns(fault, at_ns - since));
-        match self.machine.show(since + right + ahead(since)) {
+        match self.machine.set_time(since + boot_time + ahead(since)) {
             Ok(()) => {}
             Err(Errno::EPERM) => {
-                return Err(Refusal::Cannot("the host's clock can be set by root alone".to_owned()));
+                return Err(FaultError::Cannot("the host's clock can be set by root alone".to_owned()));
             }
             Err(error) => return Err(failed(format!("the host's clock cannot be set: {error}"))),
         }
         if let Some(fault) = fault {
-            match Leader::begin(Arc::clone(&self.machine), fault, since, right) {
-                Ok(leader) => self.leader = Some(leader),
+            match ClockDriver::begin(Arc::clone(&self.machine), fault, since, boot_time) {
+                Ok(driver) => self.driver = Some(driver),
                 Err(error) => {
                     // Nobody would know that it is wrong. What cannot be shown now the note mends.
-                    let _ = self.machine.show(self.machine.up_ns() + right);
+                    let _ = self.machine.set_time(self.machine.uptime_ns() + boot_time);
                     return Err(failed(error));
                 }
             }
         }
-        let before = ahead(self.machine.up_ns());
+        let before = ahead(self.machine.uptime_ns());
         let offset = self.offset_ns();
-        let after = ahead(self.machine.up_ns());
+        let after = ahead(self.machine.uptime_ns());
         let seen = json!({"offset_ms": offset as f64 / 1e6, "clock": "of the host"});
         if [before, after].iter().all(|expected| (offset - expected).abs() > TOLERANCE_NS) {
             return Err(failed(format!("the host's clock was not found as it should be: {seen}")));
@@ -186,32 +189,32 @@ impl HostClock {
 
     /// Sees to it that nobody else sets the clock, and has noted first how everything is undone: the last
     /// line first, so that services find the time right again.
-    fn take_over(&mut self) -> Result<i64, Refusal> {
-        let remember = |undo: &[&str]| self.home.remember(undo).map_err(failed);
-        let mut keepers = self.permit.as_ref().map_or(Vec::new(), |permit| permit.keepers.clone());
+    fn take_over(&mut self) -> Result<i64, FaultError> {
+        let record_undo = |undo: &[&str]| self.home.record_undo(undo).map_err(failed);
+        let mut time_daemons = self.permit.as_ref().map_or(Vec::new(), |permit| permit.time_daemons.clone());
         for (service, process) in SERVICES {
             if self.machine.run(&["systemctl", "is-active", "--quiet", service]).is_ok() {
-                remember(&["systemctl", "start", service])?;
-                self.machine.run(&["systemctl", "stop", service]).map_err(Refusal::Cannot)?;
-                keepers.retain(|keeper| *keeper != process);
+                record_undo(&["systemctl", "start", service])?;
+                self.machine.run(&["systemctl", "stop", service]).map_err(FaultError::Cannot)?;
+                time_daemons.retain(|daemon| *daemon != process);
             }
         }
-        if let Some(process) = keepers.first() {
+        if let Some(process) = time_daemons.first() {
             let reason = "sets the host's clock, and systemctl does not stop it; end it for the run";
-            return Err(Refusal::Cannot(format!("{process} {reason}")));
+            return Err(FaultError::Cannot(format!("{process} {reason}")));
         }
-        let right = self.machine.shown_ns() - self.machine.up_ns();
-        let (ahead, boot) = (right.to_string(), boot());
-        let mend = ["agent", "mend-clock", "--boot", &boot, "--ahead-ns", &ahead];
-        let program = own_words().map_err(failed)?;
-        remember(&program.iter().map(String::as_str).chain(mend).collect::<Vec<_>>())?;
-        self.right_ns = Some(right);
-        Ok(right)
+        let boot_time = self.machine.wall_ns() - self.machine.uptime_ns();
+        let (ahead, boot) = (boot_time.to_string(), boot());
+        let restore = ["agent", "mend-clock", "--boot", &boot, "--ahead-ns", &ahead];
+        let program = self_command().map_err(failed)?;
+        record_undo(&program.iter().map(String::as_str).chain(restore).collect::<Vec<_>>())?;
+        self.boot_time_ns = Some(boot_time);
+        Ok(boot_time)
     }
 }
 
 /// The words that start this program. The file that runs may be its loader, which needs more than its name.
-fn own_words() -> std::io::Result<Vec<String>> {
+fn self_command() -> std::io::Result<Vec<String>> {
     let words: Vec<String> = std::env::args().collect();
     match words.iter().position(|word| word == "agent") {
         Some(end) if end > 0 => Ok(words[..end].to_vec()),
@@ -219,36 +222,36 @@ fn own_words() -> std::io::Result<Vec<String>> {
     }
 }
 
-fn failed(error: impl std::fmt::Display) -> Refusal {
-    Refusal::Failed(error.to_string())
+fn failed(error: impl std::fmt::Display) -> FaultError {
+    FaultError::Failed(error.to_string())
 }
 
-impl Leader {
+impl ClockDriver {
     fn begin(
         machine: Arc<dyn Machine>,
         fault: ClockFault,
         since_ns: i64,
-        right_ns: i64,
+        boot_time_ns: i64,
     ) -> std::io::Result<Self> {
-        let mut leader = Leader::default();
+        let mut driver = ClockDriver::default();
         // Another time needs no leading.
         if !matches!(fault, ClockFault::Offset { .. }) {
             let (end, ended) = channel();
-            let lead = move || {
-                while ended.recv_timeout(LEAD_EVERY) == Err(RecvTimeoutError::Timeout) {
-                    let now = machine.up_ns();
+            let drive = move || {
+                while ended.recv_timeout(ADJUST_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                    let now = machine.uptime_ns();
                     // It was set before; whoever mends it looks whether it is right.
-                    let _ = machine.show(now + right_ns + ahead_ns(fault, now - since_ns));
+                    let _ = machine.set_time(now + boot_time_ns + ahead_ns(fault, now - since_ns));
                 }
             };
-            leader.thread = Some(std::thread::Builder::new().name("host-clock".to_owned()).spawn(lead)?);
-            leader.end = Some(end);
+            driver.thread = Some(std::thread::Builder::new().name("host-clock".to_owned()).spawn(drive)?);
+            driver.end = Some(end);
         }
-        Ok(leader)
+        Ok(driver)
     }
 }
 
-impl Drop for Leader {
+impl Drop for ClockDriver {
     fn drop(&mut self) {
         drop(self.end.take());
         if let Some(thread) = self.thread.take() {
@@ -258,8 +261,8 @@ impl Drop for Leader {
 }
 
 /// How far ahead a clock is that has been wrong for so long.
-fn ahead_ns(fault: ClockFault, wrong_for_ns: i64) -> i64 {
-    let periods = |ms: u64| wrong_for_ns / i64::try_from(ms).unwrap_or(i64::MAX).saturating_mul(MS).max(1);
+fn ahead_ns(fault: ClockFault, elapsed_ns: i64) -> i64 {
+    let periods = |ms: u64| elapsed_ns / i64::try_from(ms).unwrap_or(i64::MAX).saturating_mul(MS).max(1);
     match fault {
         ClockFault::Offset { offset_ms } => offset_ms.saturating_mul(MS),
         ClockFault::Jump { by_ms, every_ms } => {
@@ -269,8 +272,8 @@ fn ahead_ns(fault: ClockFault, wrong_for_ns: i64) -> i64 {
             delta_ms.saturating_mul(MS)
         }
         ClockFault::Strobe { .. } => 0,
-        ClockFault::Drift { ppm } => (i128::from(wrong_for_ns) * i128::from(ppm) / 1_000_000) as i64,
-        ClockFault::Freeze => -wrong_for_ns,
+        ClockFault::Drift { ppm } => (i128::from(elapsed_ns) * i128::from(ppm) / 1_000_000) as i64,
+        ClockFault::Freeze => -elapsed_ns,
     }
 }
 
@@ -280,15 +283,15 @@ const MS: i64 = 1_000_000;
 ///
 /// # Errors
 /// When the clock cannot be set.
-pub fn mend(began: &str, ahead_ns: i64) -> Result<(), String> {
-    mend_on(&ThisMachine, began == boot(), ahead_ns)
+pub fn restore(began: &str, ahead_ns: i64) -> Result<(), String> {
+    restore_on(&ThisMachine, began == boot(), ahead_ns)
 }
 
-fn mend_on(machine: &dyn Machine, is_same_start: bool, ahead_ns: i64) -> Result<(), String> {
-    if !is_same_start {
+fn restore_on(machine: &dyn Machine, is_same_boot: bool, ahead_ns: i64) -> Result<(), String> {
+    if !is_same_boot {
         return Ok(());
     }
-    let shown = machine.show(machine.up_ns() + ahead_ns);
+    let shown = machine.set_time(machine.uptime_ns() + ahead_ns);
     shown.map_err(|error| format!("the clock is wrong and cannot be set: {error}"))
 }
 

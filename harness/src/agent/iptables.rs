@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use std::process::{Command, Stdio};
 
 use super::home::{Home, run};
-use super::sounder::Dropped;
-use crate::net::{Action, Rule, Spared, Way};
+use super::prober::Dropped;
+use crate::net::{Action, Direction, ExemptConnection, Rule};
 
 /// Others may be changing rules too.
 const WAIT: &[&str] = &["-w", "5"];
@@ -19,7 +19,7 @@ const REMOVE: &str = r#"iptables -w 5 -n -L "$1" >/dev/null || { test $? -eq 1; 
 /// The chain, which packets from and to this machine pass.
 pub(super) struct Iptables {
     chain: String,
-    spared: Option<Spared>,
+    exempt: Option<ExemptConnection>,
     /// What was counted by rules that are gone.
     counted_before: Dropped,
 }
@@ -29,12 +29,12 @@ impl Iptables {
     ///
     /// # Errors
     /// What `iptables` said.
-    pub(super) fn install(home: &Home, spared: Option<Spared>) -> Result<Self, String> {
-        let table = Iptables { chain: home.table(), spared, counted_before: Dropped::default() };
+    pub(super) fn install(home: &Home, exempt: Option<ExemptConnection>) -> Result<Self, String> {
+        let table = Iptables { chain: home.table(), exempt, counted_before: Dropped::default() };
         let chain = table.chain.as_str();
         // Where this is refused there is nothing to undo either.
         probe()?;
-        home.remember(&["sh", "-c", REMOVE, "remove", chain]).map_err(|error| error.to_string())?;
+        home.record_undo(&["sh", "-c", REMOVE, "remove", chain]).map_err(|error| error.to_string())?;
         iptables(&["-N", chain])?;
         for hook in ["INPUT", "OUTPUT"] {
             iptables(&["-I", hook, "1", "-j", chain])?;
@@ -48,7 +48,7 @@ impl Iptables {
             return Err(format!("nothing can be done about {}: for IPv6 nftables is needed", rule.peer));
         }
         self.counted_before = self.dropped().unwrap_or_default();
-        let text = restore(&self.chain, self.spared, rules);
+        let text = restore(&self.chain, self.exempt, rules);
         let mut child = Command::new("iptables-restore")
             .args(["--noflush"])
             .args(WAIT)
@@ -72,8 +72,8 @@ impl Iptables {
     pub(super) fn dropped(&self) -> Option<Dropped> {
         let output = Command::new("iptables").args(WAIT).args(["-nvxL", &self.chain]).output().ok()?;
         let mut counted = self.counted_before.clone();
-        for (way, peer, packets) in counters(&String::from_utf8_lossy(&output.stdout)) {
-            let counted = if way == Way::From { &mut counted.from } else { &mut counted.to };
+        for (direction, peer, packets) in counters(&String::from_utf8_lossy(&output.stdout)) {
+            let counted = if direction == Direction::From { &mut counted.from } else { &mut counted.to };
             *counted.entry(peer).or_default() += packets;
         }
         output.status.success().then_some(counted)
@@ -94,15 +94,15 @@ fn iptables(arguments: &[&str]) -> Result<(), String> {
 }
 
 /// What `iptables-restore` reads: a chain that is named is emptied first.
-fn restore(chain: &str, spared: Option<Spared>, rules: &[Rule]) -> String {
+fn restore(chain: &str, exempt: Option<ExemptConnection>, rules: &[Rule]) -> String {
     let mut text = format!("*filter\n:{chain} - [0:0]\n");
-    if let Some(Spared { there, port }) = spared.filter(|spared| spared.there.is_ipv4()) {
-        let (ip, theirs) = (there.ip(), there.port());
-        let _ = writeln!(text, "-A {chain} -s {ip} -p tcp --sport {theirs} --dport {port} -j ACCEPT");
-        let _ = writeln!(text, "-A {chain} -d {ip} -p tcp --sport {port} --dport {theirs} -j ACCEPT");
+    if let Some(ExemptConnection { there, port }) = exempt.filter(|exempt| exempt.there.is_ipv4()) {
+        let (ip, remote_port) = (there.ip(), there.port());
+        let _ = writeln!(text, "-A {chain} -s {ip} -p tcp --sport {remote_port} --dport {port} -j ACCEPT");
+        let _ = writeln!(text, "-A {chain} -d {ip} -p tcp --sport {port} --dport {remote_port} -j ACCEPT");
     }
-    for Rule { way, peer, action } in rules {
-        let side = if *way == Way::From { "-s" } else { "-d" };
+    for Rule { direction, peer, action } in rules {
+        let side = if *direction == Direction::From { "-s" } else { "-d" };
         let action = match *action {
             Action::Drop(share) if share < 1.0 => {
                 format!("-m statistic --mode random --probability {share} -j DROP")
@@ -117,13 +117,14 @@ fn restore(chain: &str, spared: Option<Spared>, rules: &[Rule]) -> String {
 
 /// Packets by address, from the lines of rules that drop: packets, bytes, target, protocol, options,
 /// two interfaces, source, destination.
-fn counters(listing: &str) -> impl Iterator<Item = (Way, IpAddr, u64)> {
+fn counters(listing: &str) -> impl Iterator<Item = (Direction, IpAddr, u64)> {
     listing.lines().filter_map(|line| {
         let words: Vec<&str> = line.split_whitespace().collect();
         let [packets, _, "DROP", _, _, _, _, source, destination, ..] = words.as_slice() else { return None };
-        let from = source.parse().map(|peer| (Way::From, peer));
-        let (way, peer) = from.or_else(|_| destination.parse().map(|peer| (Way::To, peer))).ok()?;
-        Some((way, peer, packets.parse().ok()?))
+        let from = source.parse().map(|peer| (Direction::From, peer));
+        let (direction, peer) =
+            from.or_else(|_| destination.parse().map(|peer| (Direction::To, peer))).ok()?;
+        Some((direction, peer, packets.parse().ok()?))
     })
 }
 
@@ -133,17 +134,17 @@ mod tests {
 
     #[test]
     fn rules_are_written_as_iptables_reads_them() {
-        let spared = Spared { there: "10.0.0.9:51234".parse().unwrap(), port: 22 };
+        let exempt = ExemptConnection { there: "10.0.0.9:51234".parse().unwrap(), port: 22 };
         let peer = |last: u8| IpAddr::from([10, 0, 0, last]);
-        let rule = |way, last, action| Rule { way, peer: peer(last), action };
+        let rule = |direction, last, action| Rule { direction, peer: peer(last), action };
         let rules = [
-            rule(Way::From, 2, Action::Drop(1.0)),
-            rule(Way::To, 9, Action::Drop(1.0)),
-            rule(Way::From, 3, Action::Drop(0.25)),
-            rule(Way::From, 4, Action::Queue(7)),
+            rule(Direction::From, 2, Action::Drop(1.0)),
+            rule(Direction::To, 9, Action::Drop(1.0)),
+            rule(Direction::From, 3, Action::Drop(0.25)),
+            rule(Direction::From, 4, Action::Queue(7)),
         ];
         assert_eq!(
-            restore("ours", Some(spared), &rules),
+            restore("ours", Some(exempt), &rules),
             "*filter
 :ours - [0:0]
 -A ours -s 10.0.0.9 -p tcp --sport 51234 --dport 22 -j ACCEPT
@@ -181,6 +182,6 @@ COMMIT
 ";
         let found: Vec<_> = counters(listing).collect();
         let peer = |last: u8| IpAddr::from([10, 0, 0, last]);
-        assert_eq!(found, [(Way::From, peer(2), 17), (Way::To, peer(9), 4)]);
+        assert_eq!(found, [(Direction::From, peer(2), 17), (Direction::To, peer(9), 4)]);
     }
 }

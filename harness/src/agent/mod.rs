@@ -14,7 +14,7 @@
 //! | `serve` | requests carried out there |
 //! | `firewall`, `iptables` | what arrives at that machine |
 //! | `host_clock` | the machine's clock, where the user has allowed that it goes wrong |
-//! | `sounder` | who hears whom |
+//! | `prober` | who hears whom |
 //! | `files`, `processes` | what there is |
 
 mod files;
@@ -24,14 +24,17 @@ mod home;
 mod host_clock;
 pub(crate) mod iptables;
 pub mod node;
+pub(crate) mod prober;
 mod processes;
 mod protocol;
 mod serve;
-pub(crate) mod sounder;
 
-pub use guard::{AgentOptions, live};
+pub use guard::{AgentOptions, run};
 pub use home::{HomeError, clean};
-pub use host_clock::{HostClockPermit, HostClockUse, mend as mend_clock};
+pub use host_clock::{HostClockPermit, HostClockUse, restore as restore_clock};
 pub use node::{AgentError, AgentNode, Fetched, Pipe};
+pub use prober::PORT as PROBE_PORT;
 pub use protocol::Hello;
-pub use sounder::PORT as PROBE_PORT;
+
+#[doc(hidden)]
+pub use crate::compat::agent::functions::*;

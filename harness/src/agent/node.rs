@@ -18,28 +18,31 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::files::stays_below;
-use super::protocol::{Ask, Hello, Line, Lines, Listing, Order, Outcome, Read, Report, Request, Sign};
-use super::protocol::{PIECE_BYTES, VERSION, beat_every, line, wait_in_turns};
+use super::files::is_safe_relative_path;
+use super::protocol::{
+    AgentMessage, ControllerMessage, Hello, Lines, Listing, Notification, Outcome, Read, Report, Request,
+    RequestBody,
+};
+use super::protocol::{CHUNK_BYTES, VERSION, heartbeat_interval, line, timeout_in_slices};
 use crate::nodes::local::LOG;
-use crate::nodes::{Answer, Loss, Node, NodeError, OnCrash, Task, UnexpectedEnd};
+use crate::nodes::{Answer, Node, NodeError, NodeLoss, OnCrash, Task, UnexpectedExit};
 
 /// How long an agent may take to say hello.
 const HELLO_LIMIT: Duration = Duration::from_secs(20);
 /// How long an answer may take, beside what the task itself allows.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 /// How long an agent may take to clean up and say so.
-const FAREWELL_LIMIT: Duration = Duration::from_secs(20);
+const SHUTDOWN_LIMIT: Duration = Duration::from_secs(20);
 /// Lines that are no messages, kept to explain why an agent did not come up.
-const MOST_NOISE: usize = 20;
+const MAX_NOISE_LINES: usize = 20;
 /// More is not fetched from a node, bytes.
-const MOST_FETCHED: u64 = 512 << 20;
+const MAX_FETCHED_BYTES: u64 = 512 << 20;
 /// Nor for longer: a run should end, and logs come first.
 const FETCH_LIMIT: Duration = Duration::from_secs(120);
 /// So many files are on their way at once, since each waits for an answer.
-const FETCHED_AT_ONCE: usize = 16;
+const FETCH_CONCURRENCY: usize = 16;
 /// More text than this is not sent with an order, bytes: nothing else is heard of us meanwhile.
-const MOST_TYPED: usize = 1 << 20;
+const MAX_INLINE_BYTES: usize = 1 << 20;
 /// How long what an agent has said may wait because we stood still ourselves.
 const GRACE: Duration = Duration::from_secs(1);
 
@@ -121,17 +124,17 @@ pub struct AgentNode {
     /// What a person types to run our program there.
     program: String,
     /// The words that start our program there, where it cannot find itself.
-    words: Vec<String>,
+    command: Vec<String>,
     next: AtomicU64,
-    orders: mpsc::UnboundedSender<Order>,
+    messages: mpsc::UnboundedSender<ControllerMessage>,
     shared: Arc<Shared>,
     /// Files of this machine that were brought there, and where they are.
-    brought: tokio::sync::Mutex<HashMap<Luggage, PathBuf>>,
+    uploaded: tokio::sync::Mutex<HashMap<FileVersion, PathBuf>>,
 }
 
 /// A file of this machine, as it was.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Luggage {
+struct FileVersion {
     path: PathBuf,
     bytes: u64,
     changed: Option<SystemTime>,
@@ -148,7 +151,7 @@ struct Shared {
 struct State {
     waiting: HashMap<u64, oneshot::Sender<Outcome>>,
     /// Whether it was told to clean up and end, during which it says nothing.
-    leaves: bool,
+    is_shutting_down: bool,
     /// Why there will be no more answers.
     end: Option<End>,
     /// The last sign of life before the end.
@@ -186,8 +189,8 @@ impl AgentNode {
         };
         let lease = Duration::from_millis(hello.lease_ms);
         let shared = Arc::new(Shared::default());
-        let (orders, written) = mpsc::unbounded_channel();
-        tokio::spawn(write_all(pipe.writer, written, beat_every(lease)));
+        let (messages, written) = mpsc::unbounded_channel();
+        tokio::spawn(write_all(pipe.writer, written, heartbeat_interval(lease)));
         let reader = Reader { name: name.to_owned(), shared: Arc::clone(&shared), on_crash };
         tokio::spawn(async move { reader.read_all(lines, lease).await });
         let (name, program, next) = (name.to_owned(), "stormglass".to_owned(), AtomicU64::new(1));
@@ -195,17 +198,17 @@ impl AgentNode {
             name,
             hello,
             program,
-            words: Vec::new(),
+            command: Vec::new(),
             next,
-            orders,
+            messages,
             shared,
-            brought: Default::default(),
+            uploaded: Default::default(),
         })
     }
 
     /// The same, when a person runs our program there by this command.
     #[must_use]
-    pub fn run_by(mut self, program: String) -> Self {
+    pub fn with_display_command(mut self, program: String) -> Self {
         self.program = program;
         self
     }
@@ -213,8 +216,8 @@ impl AgentNode {
     /// The same, when our program is started there by these words. The file that runs may then be its loader,
     /// so that the agent cannot find the program by itself.
     #[must_use]
-    pub fn started_by(mut self, words: Vec<String>) -> Self {
-        self.words = words;
+    pub fn with_command(mut self, command: Vec<String>) -> Self {
+        self.command = command;
         self
     }
 
@@ -229,24 +232,24 @@ impl AgentNode {
     /// # Errors
     /// The first file that cannot be fetched or written; the others are there.
     pub async fn fetch(&self, into: &Path, data: bool) -> Result<Fetched, AgentError> {
-        let files: Listing = self.ask_for("the list of files", Ask::Files {}).await?;
+        let files: Listing = self.ask_for("the list of files", RequestBody::Files {}).await?;
         let mut fetched = Fetched::default();
-        let (mut wanted, mut room) = (BTreeSet::new(), MOST_FETCHED);
+        let (mut wanted, mut budget) = (BTreeSet::new(), MAX_FETCHED_BYTES);
         for (file, length) in files.into_iter().filter(|(file, _)| data || file == LOG) {
-            match room.checked_sub(length) {
+            match budget.checked_sub(length) {
                 Some(left) => {
-                    room = left;
+                    budget = left;
                     wanted.insert(file);
                 }
                 None => fetched.left_out.push(file),
             }
         }
-        let mut trouble = None;
+        let mut failure = None;
         // The log is the first of all.
         let order = wanted.take(LOG).into_iter().chain(wanted.iter().cloned()).collect::<Vec<_>>();
         let fetching =
             order.into_iter().map(|file| async move { (self.fetch_file(into, &file).await, file) });
-        let mut fetching = futures_util::stream::iter(fetching).buffer_unordered(FETCHED_AT_ONCE);
+        let mut fetching = futures_util::stream::iter(fetching).buffer_unordered(FETCH_CONCURRENCY);
         let deadline = Instant::now() + FETCH_LIMIT;
         while let Ok(Some((length, file))) = timeout_at(deadline, fetching.next()).await {
             wanted.remove(&file);
@@ -255,32 +258,32 @@ impl AgentNode {
                     fetched.bytes += length;
                     fetched.files += 1;
                 }
-                Err(error) => trouble = trouble.or(Some(error)),
+                Err(error) => failure = failure.or(Some(error)),
             }
         }
         fetched.left_out.extend(wanted);
-        trouble.map_or(Ok(fetched), Err)
+        failure.map_or(Ok(fetched), Err)
     }
 
     async fn fetch_file(&self, into: &Path, file: &str) -> Result<u64, AgentError> {
-        let failed = |reason: String| self.unfetched(file, reason);
+        let failed = |reason: String| self.fetch_error(file, reason);
         let path = Path::new(file);
-        if !stays_below(path) {
+        if !is_safe_relative_path(path) {
             return Err(failed("its name leads elsewhere".to_owned()));
         }
         let path = into.join(path);
-        if let Some(folder) = path.parent() {
-            tokio::fs::create_dir_all(folder).await.map_err(|error| failed(error.to_string()))?;
+        if let Some(directory) = path.parent() {
+            tokio::fs::create_dir_all(directory).await.map_err(|error| failed(error.to_string()))?;
         }
         let mut copy = tokio::fs::File::create(&path).await.map_err(|error| failed(error.to_string()))?;
         let mut from = 0;
         // A log may grow while it is read, but not for ever faster than we read.
-        while from < MOST_FETCHED {
-            let text: String = self.ask_for(file, Ask::Read { path: file.to_owned(), from }).await?;
+        while from < MAX_FETCHED_BYTES {
+            let text: String = self.ask_for(file, RequestBody::Read { path: file.to_owned(), from }).await?;
             let piece = BASE64.decode(text.as_bytes()).map_err(|error| failed(error.to_string()))?;
             copy.write_all(&piece).await.map_err(|error| failed(error.to_string()))?;
             from += piece.len() as u64;
-            if (piece.len() as u64) < PIECE_BYTES {
+            if (piece.len() as u64) < CHUNK_BYTES {
                 break;
             }
         }
@@ -289,73 +292,76 @@ impl AgentNode {
     }
 
     /// Names what a server needs by where it is there, and brings what is not.
-    async fn equip(&self, mut spec: ProcessSpec) -> Result<ProcessSpec, String> {
-        match (&spec.program, self.words.split_first()) {
-            (Program::Brought(path), _) => spec.program = Program::Path(self.bring(path).await?),
+    async fn upload_files(&self, mut spec: ProcessSpec) -> Result<ProcessSpec, String> {
+        match (&spec.program, self.command.split_first()) {
+            (Program::Brought(path), _) => spec.program = Program::Path(self.upload(path).await?),
             (Program::Own, Some((first, rest))) => {
                 spec.program = Program::Path(first.into());
                 spec.args.splice(..0, rest.iter().cloned());
             }
             _ => {}
         }
-        let mut typed = 0;
+        let mut inline_bytes = 0;
         for file in &mut spec.files {
             match &mut file.content {
-                FileContent::Copy(path) => *path = self.bring(path).await?,
-                FileContent::Text(text) => typed += text.len(),
+                FileContent::Copy(path) => *path = self.upload(path).await?,
+                FileContent::Text(text) => inline_bytes += text.len(),
                 FileContent::Log => {}
             }
         }
-        if typed > MOST_TYPED {
-            return Err(format!("the files of its server have {typed} bytes; name large ones as `copy`"));
+        if inline_bytes > MAX_INLINE_BYTES {
+            return Err(format!(
+                "the files of its server have {inline_bytes} bytes; name large ones as `copy`"
+            ));
         }
         Ok(spec)
     }
 
     /// Brings a file there, once for each state of it. Returns its path there.
-    async fn bring(&self, path: &Path) -> Result<PathBuf, String> {
+    async fn upload(&self, path: &Path) -> Result<PathBuf, String> {
         let failed =
             |reason: &dyn std::fmt::Display| format!("cannot bring {} there: {reason}", path.display());
-        let mut brought = self.brought.lock().await;
+        let mut uploaded = self.uploaded.lock().await;
         let mut file = tokio::fs::File::open(path).await.map_err(|error| failed(&error))?;
         let state = file.metadata().await.map_err(|error| failed(&error))?;
-        let luggage = Luggage { path: path.to_owned(), bytes: state.len(), changed: state.modified().ok() };
-        if let Some(there) = brought.get(&luggage) {
-            return Ok(there.clone());
+        let version =
+            FileVersion { path: path.to_owned(), bytes: state.len(), changed: state.modified().ok() };
+        if let Some(remote_path) = uploaded.get(&version) {
+            return Ok(remote_path.clone());
         }
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let to = format!("{RESERVED}/brought/{}/{name}", brought.len());
-        let (mut from, mut there) = (0, None);
+        let to = format!("{RESERVED}/brought/{}/{name}", uploaded.len());
+        let (mut from, mut remote_path) = (0, None);
         loop {
             let mut piece = Vec::new();
-            (&mut file).take(PIECE_BYTES).read_to_end(&mut piece).await.map_err(|error| failed(&error))?;
-            if piece.is_empty() && there.is_some() {
+            (&mut file).take(CHUNK_BYTES).read_to_end(&mut piece).await.map_err(|error| failed(&error))?;
+            if piece.is_empty() && remote_path.is_some() {
                 break;
             }
             let mode = state.permissions().mode() & 0o7777;
-            let store = Ask::Store { path: to.clone(), from, piece: BASE64.encode(&piece), mode };
+            let store = RequestBody::Store { path: to.clone(), from, piece: BASE64.encode(&piece), mode };
             match self.ask(store, ANSWER_LIMIT).await.map_err(|reason| failed(&reason))? {
-                Answer::Done(path) => there = path.as_str().map(PathBuf::from),
+                Answer::Done(path) => remote_path = path.as_str().map(PathBuf::from),
                 Answer::Nothing(reason) | Answer::Cannot(reason) => return Err(failed(&reason)),
             }
             from += piece.len() as u64;
         }
-        let there = there.unwrap_or_default();
-        brought.insert(luggage, there.clone());
-        Ok(there)
+        let remote_path = remote_path.unwrap_or_default();
+        uploaded.insert(version, remote_path.clone());
+        Ok(remote_path)
     }
 
-    async fn ask_for<T: DeserializeOwned>(&self, what: &str, ask: Ask) -> Result<T, AgentError> {
-        let answer = self.ask(ask, ANSWER_LIMIT).await.map_err(|reason| self.unfetched(what, reason))?;
+    async fn ask_for<T: DeserializeOwned>(&self, what: &str, ask: RequestBody) -> Result<T, AgentError> {
+        let answer = self.ask(ask, ANSWER_LIMIT).await.map_err(|reason| self.fetch_error(what, reason))?;
         match answer {
             Answer::Done(value) => {
-                serde_json::from_value(value).map_err(|error| self.unfetched(what, error.to_string()))
+                serde_json::from_value(value).map_err(|error| self.fetch_error(what, error.to_string()))
             }
-            Answer::Nothing(reason) | Answer::Cannot(reason) => Err(self.unfetched(what, reason)),
+            Answer::Nothing(reason) | Answer::Cannot(reason) => Err(self.fetch_error(what, reason)),
         }
     }
 
-    fn unfetched(&self, file: &str, reason: String) -> AgentError {
+    fn fetch_error(&self, file: &str, reason: String) -> AgentError {
         AgentError::Fetch { node: self.name.clone(), file: file.to_owned(), reason }
     }
 
@@ -363,20 +369,20 @@ impl AgentNode {
     ///
     /// # Errors
     /// What is left there, or that nobody knows, with the command that cleans it.
-    pub async fn leave(&self) -> Result<(), AgentError> {
-        self.shared.state().leaves = true;
-        let _ = self.orders.send(Order::Sign(Sign::Leave {}));
-        let left = match timeout(FAREWELL_LIMIT, self.shared.end()).await {
+    pub async fn shut_down(&self) -> Result<(), AgentError> {
+        self.shared.state().is_shutting_down = true;
+        let _ = self.messages.send(ControllerMessage::Notification(Notification::Leave {}));
+        let left = match timeout(SHUTDOWN_LIMIT, self.shared.end()).await {
             Ok(End::Farewell(left)) if left.is_empty() => return Ok(()),
             Ok(End::Farewell(left)) => left.join("; "),
             Ok(End::Lost(reason)) => format!("its agent did not say farewell ({reason})"),
-            Err(_) => format!("its agent did not say farewell within {} s", FAREWELL_LIMIT.as_secs()),
+            Err(_) => format!("its agent did not say farewell within {} s", SHUTDOWN_LIMIT.as_secs()),
         };
         let (node, program, dir) = (self.name.clone(), self.program.clone(), self.hello.dir.clone());
         Err(AgentError::Dirty { node, left, program, dir })
     }
 
-    async fn ask(&self, ask: Ask, limit: Duration) -> Result<Answer, String> {
+    async fn ask(&self, ask: RequestBody, limit: Duration) -> Result<Answer, String> {
         let id = self.next.fetch_add(1, Relaxed);
         let (sender, answer) = oneshot::channel();
         {
@@ -386,7 +392,7 @@ impl AgentNode {
             }
             state.waiting.insert(id, sender);
         }
-        let _ = self.orders.send(Order::Request(Request { id, ask }));
+        let _ = self.messages.send(ControllerMessage::Request(Request { id, ask }));
         let outcome = timeout(limit, answer).await;
         let mut state = self.shared.state();
         state.waiting.remove(&id);
@@ -414,17 +420,17 @@ impl Node for AgentNode {
             Task::Terminate { grace_ms } => ANSWER_LIMIT + Duration::from_millis(*grace_ms),
             _ => ANSWER_LIMIT,
         };
-        let trouble = |reason| NodeError { node: self.name.clone(), reason };
+        let failure = |reason| NodeError { node: self.name.clone(), reason };
         let task = match task {
-            Task::Start(spec) => Task::Start(self.equip(spec).await.map_err(trouble)?),
+            Task::Start(spec) => Task::Start(self.upload_files(spec).await.map_err(failure)?),
             task => task,
         };
-        self.ask(Ask::Task(task), limit).await.map_err(trouble)
+        self.ask(RequestBody::Task(task), limit).await.map_err(failure)
     }
 
-    async fn lost(&self) -> Loss {
+    async fn lost(&self) -> NodeLoss {
         let reason = self.shared.end().await.reason().to_owned();
-        Loss { reason, last_seen: self.shared.state().last_seen.unwrap_or_else(Instant::now).into_std() }
+        NodeLoss { reason, last_seen: self.shared.state().last_seen.unwrap_or_else(Instant::now).into_std() }
     }
 }
 
@@ -432,15 +438,17 @@ impl Node for AgentNode {
 async fn await_hello<R: AsyncRead + Unpin>(lines: &mut Lines<R>, name: &str) -> Result<Hello, AgentError> {
     let node = name.to_owned();
     let mut noise = Vec::new();
-    while noise.len() < MOST_NOISE {
-        match lines.next::<Line>().await {
-            Ok(Some(Read::Message(Line::Report(Report::Hello(hello))))) if hello.version == VERSION => {
+    while noise.len() < MAX_NOISE_LINES {
+        match lines.next::<AgentMessage>().await {
+            Ok(Some(Read::Message(AgentMessage::Report(Report::Hello(hello)))))
+                if hello.version == VERSION =>
+            {
                 return Ok(hello);
             }
-            Ok(Some(Read::Message(Line::Report(Report::Hello(hello))))) => {
+            Ok(Some(Read::Message(AgentMessage::Report(Report::Hello(hello))))) => {
                 return Err(AgentError::Version { node, theirs: hello.version });
             }
-            Ok(Some(Read::Message(Line::Report(Report::Refusal(reason))))) => {
+            Ok(Some(Read::Message(AgentMessage::Report(Report::Refusal(reason))))) => {
                 return Err(AgentError::Refused { node, reason });
             }
             Ok(Some(Read::Message(_))) => {}
@@ -458,15 +466,15 @@ async fn await_hello<R: AsyncRead + Unpin>(lines: &mut Lines<R>, name: &str) -> 
 /// Writes orders, and a sign of life when there are none for a while.
 async fn write_all(
     mut writer: Box<dyn AsyncWrite + Send + Unpin>,
-    mut orders: mpsc::UnboundedReceiver<Order>,
-    beat: Duration,
+    mut messages: mpsc::UnboundedReceiver<ControllerMessage>,
+    heartbeat: Duration,
 ) {
     loop {
-        let order = match timeout(beat, orders.recv()).await {
+        let order = match timeout(heartbeat, messages.recv()).await {
             Ok(Some(order)) => order,
             // The node was dropped; the agent sees its input end.
             Ok(None) => break,
-            Err(_) => Order::Sign(Sign::Beat {}),
+            Err(_) => ControllerMessage::Notification(Notification::Beat {}),
         };
         let text = line(&order);
         if writer.write_all(text.as_bytes()).await.is_err() || writer.flush().await.is_err() {
@@ -489,12 +497,12 @@ impl Reader {
         &self,
         lines: &mut Lines<R>,
         silence: Duration,
-    ) -> Option<io::Result<Option<Read<Line>>>> {
+    ) -> Option<io::Result<Option<Read<AgentMessage>>>> {
         let next = lines.next();
         tokio::pin!(next);
         match timeout(silence, &mut next).await {
-            Err(_) if self.shared.state().leaves => wait_in_turns(FAREWELL_LIMIT, next).await,
-            Err(_) => wait_in_turns(GRACE, next).await,
+            Err(_) if self.shared.state().is_shutting_down => timeout_in_slices(SHUTDOWN_LIMIT, next).await,
+            Err(_) => timeout_in_slices(GRACE, next).await,
             Ok(line) => Some(line),
         }
     }
@@ -512,14 +520,14 @@ impl Reader {
                 Some(Ok(Some(Read::Noise(text)))) => {
                     tracing::warn!(node = self.name, text, "an agent's noise")
                 }
-                Some(Ok(Some(Read::Message(Line::Reply(reply))))) => {
+                Some(Ok(Some(Read::Message(AgentMessage::Reply(reply))))) => {
                     // Who asked may have stopped waiting.
                     let waiting = self.shared.state().waiting.remove(&reply.id);
                     let _ = waiting.map(|waiting| waiting.send(reply.outcome));
                 }
-                Some(Ok(Some(Read::Message(Line::Report(report))))) => match report {
+                Some(Ok(Some(Read::Message(AgentMessage::Report(report))))) => match report {
                     Report::Crash { pid, status, log_tail } => {
-                        (self.on_crash)(&self.name, &UnexpectedEnd { pid, status }, &log_tail);
+                        (self.on_crash)(&self.name, &UnexpectedExit { pid, status }, &log_tail);
                     }
                     Report::Refusal(reason) => break End::Lost(reason),
                     Report::Farewell { left } => break End::Farewell(left),

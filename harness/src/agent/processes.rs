@@ -9,14 +9,14 @@ use nix::unistd::Pid;
 use crate::nodes::census::Seen;
 
 /// How often `/proc` is looked at while processes die.
-const LOOK_EVERY: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Kills all processes that `which` means, and those that it means once their parents are gone.
 /// Returns how many that were.
 ///
 /// # Errors
 /// The number of one that is still there after `limit`.
-pub(super) fn end_all(which: impl Fn(&Seen) -> bool, limit: Duration) -> Result<usize, i32> {
+pub(super) fn kill_all(which: impl Fn(&Seen) -> bool, limit: Duration) -> Result<usize, i32> {
     let began = Instant::now();
     let mut killed = std::collections::BTreeSet::new();
     loop {
@@ -34,6 +34,6 @@ pub(super) fn end_all(which: impl Fn(&Seen) -> bool, limit: Duration) -> Result<
             // Whoever is gone by now needs no signal.
             let _ = kill(Pid::from_raw(seen.identity.pid), Signal::SIGKILL);
         }
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }

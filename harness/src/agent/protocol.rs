@@ -4,8 +4,8 @@
 //! agent       {"hello":{"version":"0.1.0","name":"n1","lease_ms":5000,…}}
 //! controller  {"id":1,"task":{"start":{…}}}
 //! agent       {"id":1,"answer":{"done":{"pid":7}}}
-//! controller  {"beat":{}}
-//! agent       {"beat":{}}
+//! controller  {"heartbeat":{}}
+//! agent       {"heartbeat":{}}
 //! agent       {"crash":{"pid":7,"status":"killed by SIGSEGV","log_tail":"…"}}
 //! controller  {"leave":{}}
 //! agent       {"farewell":{}}
@@ -30,24 +30,24 @@ use crate::nodes::{Answer, Task};
 /// What the two must have in common.
 pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// A line that is longer is no message of ours.
-const LONGEST_LINE: u64 = 16 << 20;
+const MAX_LINE_BYTES: u64 = 16 << 20;
 /// How many bytes of a file one answer carries.
-pub(super) const PIECE_BYTES: u64 = 256 << 10;
+pub(super) const CHUNK_BYTES: u64 = 256 << 10;
 
 /// How often a side that has nothing to say lets itself be heard.
-pub(super) fn beat_every(lease: Duration) -> Duration {
+pub(super) fn heartbeat_interval(lease: Duration) -> Duration {
     lease / 5
 }
 
 /// How often a wait begins anew that must not be cut short by a machine that stands still.
-const TURNS: u32 = 10;
+const SLICES: u32 = 10;
 
 /// What comes within `grace`, counted in turns: a side that itself stands still meanwhile loses one of them
 /// and not all.
-pub(super) async fn wait_in_turns<T>(grace: Duration, what: impl Future<Output = T>) -> Option<T> {
+pub(super) async fn timeout_in_slices<T>(grace: Duration, what: impl Future<Output = T>) -> Option<T> {
     let mut what = pin!(what);
-    for _ in 0..TURNS {
-        if let Ok(came) = timeout(grace / TURNS, &mut what).await {
+    for _ in 0..SLICES {
+        if let Ok(came) = timeout(grace / SLICES, &mut what).await {
             return Some(came);
         }
     }
@@ -57,9 +57,9 @@ pub(super) async fn wait_in_turns<T>(grace: Duration, what: impl Future<Output =
 /// What the controller says.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged)]
-pub(super) enum Order {
+pub(super) enum ControllerMessage {
     Request(Request),
-    Sign(Sign),
+    Notification(Notification),
 }
 
 /// Something that wants an answer with the same number.
@@ -67,12 +67,12 @@ pub(super) enum Order {
 pub(super) struct Request {
     pub(super) id: u64,
     #[serde(flatten)]
-    pub(super) ask: Ask,
+    pub(super) ask: RequestBody,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Ask {
+pub(super) enum RequestBody {
     /// What any node can be asked.
     Task(Task),
     /// Which files there are: [`Listing`].
@@ -91,17 +91,17 @@ pub(super) enum Changes {
     Nothing,
 }
 
-impl Ask {
+impl RequestBody {
     pub(super) fn changes(&self) -> Changes {
         match self {
-            Ask::Task(Task::Incoming(_)) => Changes::Links,
-            Ask::Files {}
-            | Ask::Read { .. }
-            | Ask::Store { .. }
-            | Ask::Task(
+            RequestBody::Task(Task::Incoming(_)) => Changes::Links,
+            RequestBody::Files {}
+            | RequestBody::Read { .. }
+            | RequestBody::Store { .. }
+            | RequestBody::Task(
                 Task::Look | Task::LogTail | Task::ReadLog { .. } | Task::ClockOffset | Task::Probe(_),
             ) => Changes::Nothing,
-            Ask::Task(_) => Changes::Server,
+            RequestBody::Task(_) => Changes::Server,
         }
     }
 }
@@ -109,7 +109,7 @@ impl Ask {
 /// Something that wants none.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Sign {
+pub(super) enum Notification {
     /// The controller lives.
     Beat {},
     /// The run is over: clean up and end.
@@ -119,7 +119,7 @@ pub(super) enum Sign {
 /// What the agent says.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged)]
-pub(super) enum Line {
+pub(super) enum AgentMessage {
     Reply(Reply),
     Report(Report),
 }
@@ -207,9 +207,9 @@ impl<R: AsyncRead + Unpin> Lines<R> {
     /// The next line, or `None` at the end. Not to be called again after it was cancelled.
     pub(super) async fn next<T: DeserializeOwned>(&mut self) -> io::Result<Option<Read<T>>> {
         self.line.clear();
-        (&mut self.reader).take(LONGEST_LINE).read_until(b'\n', &mut self.line).await?;
-        if self.line.len() as u64 == LONGEST_LINE {
-            return Err(io::Error::other(format!("a line of more than {LONGEST_LINE} bytes")));
+        (&mut self.reader).take(MAX_LINE_BYTES).read_until(b'\n', &mut self.line).await?;
+        if self.line.len() as u64 == MAX_LINE_BYTES {
+            return Err(io::Error::other(format!("a line of more than {MAX_LINE_BYTES} bytes")));
         }
         if self.line.is_empty() {
             return Ok(None);
@@ -232,36 +232,37 @@ mod tests {
     use super::*;
     use crate::nodes::Incoming;
 
-    fn there_and_back(order: &Order, text: &str) {
-        assert_eq!(line(order).trim(), text);
-        let read: Order = serde_json::from_str(text).expect(text);
+    fn assert_round_trip(message: &ControllerMessage, text: &str) {
+        assert_eq!(line(message).trim(), text);
+        let read: ControllerMessage = serde_json::from_str(text).expect(text);
         assert_eq!(line(&read).trim(), text);
     }
 
     #[test]
     fn messages_are_what_the_documentation_says() {
         let program = ProcessSpec::new(Program::Own, vec!["node".to_owned()]);
-        there_and_back(
-            &Order::Request(Request { id: 1, ask: Ask::Task(Task::Start(program)) }),
+        assert_round_trip(
+            &ControllerMessage::Request(Request { id: 1, ask: RequestBody::Task(Task::Start(program)) }),
             r#"{"id":1,"task":{"start":{"program":"own","args":["node"],"env":[]}}}"#,
         );
         let cut = Incoming { cut: true, ..Incoming::default() };
         let from: IpAddr = "10.0.0.2".parse().unwrap();
         let incoming = Task::Incoming(BTreeMap::from([(from, cut)]));
-        there_and_back(
-            &Order::Request(Request { id: 2, ask: Ask::Task(incoming) }),
+        assert_round_trip(
+            &ControllerMessage::Request(Request { id: 2, ask: RequestBody::Task(incoming) }),
             r#"{"id":2,"task":{"incoming":{"10.0.0.2":{"cut":true,"conditions":{}}}}}"#,
         );
-        there_and_back(
-            &Order::Request(Request { id: 3, ask: Ask::Task(Task::Look) }),
+        assert_round_trip(
+            &ControllerMessage::Request(Request { id: 3, ask: RequestBody::Task(Task::Look) }),
             r#"{"id":3,"task":"look"}"#,
         );
-        there_and_back(&Order::Sign(Sign::Beat {}), r#"{"beat":{}}"#);
-        let answer = Line::Reply(Reply { id: 1, outcome: Outcome::Answer(Answer::Done(json!({"pid": 7}))) });
+        assert_round_trip(&ControllerMessage::Notification(Notification::Beat {}), r#"{"beat":{}}"#);
+        let answer =
+            AgentMessage::Reply(Reply { id: 1, outcome: Outcome::Answer(Answer::Done(json!({"pid": 7}))) });
         assert_eq!(line(&answer), "{\"id\":1,\"answer\":{\"done\":{\"pid\":7}}}\n");
         assert!(matches!(
             serde_json::from_str(r#"{"farewell":{}}"#),
-            Ok(Line::Report(Report::Farewell { .. }))
+            Ok(AgentMessage::Report(Report::Farewell { .. }))
         ));
     }
 
@@ -269,16 +270,19 @@ mod tests {
     async fn what_is_no_message_is_noise_and_does_no_harm() {
         let mut lines = Lines::new(&b"Welcome to Debian\n{\"beat\":{}}\n\xff"[..]);
         assert!(
-            matches!(lines.next::<Line>().await, Ok(Some(Read::Noise(text))) if text == "Welcome to Debian")
+            matches!(lines.next::<AgentMessage>().await, Ok(Some(Read::Noise(text))) if text == "Welcome to Debian")
         );
-        assert!(matches!(lines.next::<Line>().await, Ok(Some(Read::Message(Line::Report(Report::Beat {}))))));
-        assert!(matches!(lines.next::<Line>().await, Ok(Some(Read::Noise(_)))));
-        assert!(matches!(lines.next::<Line>().await, Ok(None)));
+        assert!(matches!(
+            lines.next::<AgentMessage>().await,
+            Ok(Some(Read::Message(AgentMessage::Report(Report::Beat {}))))
+        ));
+        assert!(matches!(lines.next::<AgentMessage>().await, Ok(Some(Read::Noise(_)))));
+        assert!(matches!(lines.next::<AgentMessage>().await, Ok(None)));
     }
 
     #[tokio::test]
     async fn an_endless_line_is_an_error() {
         let mut lines = Lines::new(tokio::io::repeat(b'x'));
-        assert!(lines.next::<Line>().await.is_err());
+        assert!(lines.next::<AgentMessage>().await.is_err());
     }
 }

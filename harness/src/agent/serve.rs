@@ -18,25 +18,28 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::Instant;
 
 use super::files;
-use super::firewall::{Firewall, Refusal};
+use super::firewall::{FaultError, Firewall};
 use super::guard::AgentOptions;
 use super::home::Home;
 use super::host_clock::{HostClock, HostClockUse, ThisMachine};
-use super::protocol::{Ask, Changes, Hello, Line, Lines, Order, Outcome, Read, Reply, Report, Request, Sign};
-use super::protocol::{VERSION, beat_every, line, wait_in_turns};
-use super::sounder::{self, Sounder};
+use super::prober::{self, Prober};
+use super::protocol::{
+    AgentMessage, Changes, ControllerMessage, Hello, Lines, Notification, Outcome, Read, Reply, Report,
+    Request, RequestBody,
+};
+use super::protocol::{VERSION, heartbeat_interval, line, timeout_in_slices};
 use crate::clock::ClockFault;
 use crate::nodes::local::Killer;
-use crate::nodes::{Answer, LocalNode, Node, NodeError, OnCrash, Place, Task};
-use crate::{say, surroundings};
+use crate::nodes::{Answer, LocalNode, LocalNodeConfig, Node, NodeError, OnCrash, Task};
+use crate::{host_info, output};
 
 /// Why an agent ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ending {
+pub(super) enum ExitReason {
     /// Its controller has gone, or told it to; the guard cleans up.
-    Ordinary,
+    Normal,
     /// The guard is dead, and nobody else is there to clean up.
-    Unguarded,
+    GuardDied,
 }
 
 /// How long orders may wait in the pipe because we stood still ourselves.
@@ -47,56 +50,56 @@ struct Agent {
     node: LocalNode,
     firewall: Mutex<Firewall>,
     host_clock: Mutex<HostClock>,
-    sounder: Result<Sounder, String>,
+    prober: Result<Prober, String>,
     outbox: Outbox,
 }
 
 /// Where lines for the controller go; nothing ends them.
-type Outbox = mpsc::UnboundedSender<Option<Line>>;
+type Outbox = mpsc::UnboundedSender<Option<AgentMessage>>;
 
 /// Serves until the controller leaves, is silent for the length of the lease, or has closed the pipe.
 /// `guard` ends when the guard does.
-pub(super) async fn serve(options: &AgentOptions, home: &Home, guard: OwnedFd) -> io::Result<Ending> {
+pub(super) async fn serve(options: &AgentOptions, home: &Home, guard: OwnedFd) -> io::Result<ExitReason> {
     let (outbox, lines) = mpsc::unbounded_channel();
     let writer = tokio::spawn(write_all(stream(io::stdout())?, lines));
     let agent = Arc::new(Agent::new(options, home, outbox.clone()).await);
-    let _ = outbox.send(Some(Line::Report(Report::Hello(agent.hello(options).await))));
+    let _ = outbox.send(Some(AgentMessage::Report(Report::Hello(agent.hello(options).await))));
 
-    let mut orders = read_all(stream(io::stdin())?);
+    let mut messages = read_all(stream(io::stdin())?);
     let mut guard = pipe::Receiver::from_owned_fd(guard)?;
     let mut terminate = signal(SignalKind::terminate())?;
     // A session that ends may hang up; the lease decides, not that.
     let mut hangup = signal(SignalKind::hangup())?;
-    let mut beat = tokio::time::interval(beat_every(options.lease));
+    let mut heartbeat = tokio::time::interval(heartbeat_interval(options.lease));
     let [server, links] = [(); 2].map(|()| Arc::clone(&agent).queue());
-    let mut heard = Instant::now();
-    let mut word = [0];
-    let ending = loop {
-        let order = tokio::select! {
-            order = orders.recv() => order,
+    let mut last_message = Instant::now();
+    let mut byte = [0];
+    let exit_reason = loop {
+        let message = tokio::select! {
+            message = messages.recv() => message,
             // Who stood still itself, as a machine does that is suspended, has yet to read the signs of life.
-            () = tokio::time::sleep_until(heard + options.lease) => {
-                match wait_in_turns(GRACE, orders.recv()).await {
-                    Some(order) => order,
-                    None => break Ending::Ordinary,
+            () = tokio::time::sleep_until(last_message + options.lease) => {
+                match timeout_in_slices(GRACE, messages.recv()).await {
+                    Some(message) => message,
+                    None => break ExitReason::Normal,
                 }
             }
-            _ = beat.tick() => {
-                let _ = outbox.send(Some(Line::Report(Report::Beat {})));
+            _ = heartbeat.tick() => {
+                let _ = outbox.send(Some(AgentMessage::Report(Report::Beat {})));
                 continue;
             }
-            _ = terminate.recv() => break Ending::Ordinary,
+            _ = terminate.recv() => break ExitReason::Normal,
             _ = hangup.recv() => continue,
-            _ = guard.read(&mut word) => break Ending::Unguarded,
+            _ = guard.read(&mut byte) => break ExitReason::GuardDied,
         };
-        heard = Instant::now();
-        match order {
-            None | Some(Order::Sign(Sign::Leave {})) => break Ending::Ordinary,
-            Some(Order::Sign(Sign::Beat {})) => {}
-            Some(Order::Request(request)) => {
+        last_message = Instant::now();
+        match message {
+            None | Some(ControllerMessage::Notification(Notification::Leave {})) => break ExitReason::Normal,
+            Some(ControllerMessage::Notification(Notification::Beat {})) => {}
+            Some(ControllerMessage::Request(request)) => {
                 // The other ends of the queues live as long as the agent.
                 let killer = match &request.ask {
-                    Ask::Task(task) => agent.node.announce(task),
+                    RequestBody::Task(task) => agent.node.announce(task),
                     _ => None,
                 };
                 let _ = match request.ask.changes() {
@@ -110,7 +113,9 @@ pub(super) async fn serve(options: &AgentOptions, home: &Home, guard: OwnedFd) -
             }
         }
     };
-    if let Ok(mut clock) = tokio::time::timeout(beat_every(options.lease), agent.host_clock.lock()).await {
+    if let Ok(mut clock) =
+        tokio::time::timeout(heartbeat_interval(options.lease), agent.host_clock.lock()).await
+    {
         // What cannot be mended now the note has mended.
         let _ = clock.set(None);
         // Nobody sets it wrong again: requests may still be waiting.
@@ -118,15 +123,15 @@ pub(super) async fn serve(options: &AgentOptions, home: &Home, guard: OwnedFd) -
     }
     // What was said last must be out before the guard's farewell; who does not listen is not waited for.
     let _ = outbox.send(None);
-    let _ = tokio::time::timeout(beat_every(options.lease), writer).await;
-    Ok(ending)
+    let _ = tokio::time::timeout(heartbeat_interval(options.lease), writer).await;
+    Ok(exit_reason)
 }
 
 /// What became of a change to the machine, as a node says it.
-fn told(done: Result<Answer, Refusal>) -> Result<Answer, String> {
+fn into_answer(done: Result<Answer, FaultError>) -> Result<Answer, String> {
     match done {
-        Err(Refusal::Cannot(reason)) => Ok(Answer::Cannot(reason)),
-        Err(Refusal::Failed(reason)) => Err(reason),
+        Err(FaultError::Cannot(reason)) => Ok(Answer::Cannot(reason)),
+        Err(FaultError::Failed(reason)) => Err(reason),
         Ok(answer) => Ok(answer),
     }
 }
@@ -137,25 +142,30 @@ fn stream(standard: impl AsFd) -> io::Result<File> {
 }
 
 /// Reads on a task of its own: a line must not be lost because something else happened meanwhile.
-fn read_all(input: File) -> mpsc::Receiver<Order> {
-    let (sender, orders) = mpsc::channel(64);
+fn read_all(input: File) -> mpsc::Receiver<ControllerMessage> {
+    let (sender, messages) = mpsc::channel(64);
     tokio::spawn(async move {
         let mut lines = Lines::new(input);
         while let Ok(Some(read)) = lines.next().await {
             match read {
-                Read::Message(order) => {
-                    if sender.send(order).await.is_err() {
+                Read::Message(message) => {
+                    if sender.send(message).await.is_err() {
                         return;
                     }
                 }
-                Read::Noise(text) => say::err(format_args!("stormglass agent: this is no request: {text}")),
+                Read::Noise(text) => {
+                    output::err(format_args!("stormglass agent: this is no request: {text}"))
+                }
             }
         }
     });
-    orders
+    messages
 }
 
-async fn write_all(mut output: File, mut lines: mpsc::UnboundedReceiver<Option<Line>>) -> io::Result<()> {
+async fn write_all(
+    mut output: File,
+    mut lines: mpsc::UnboundedReceiver<Option<AgentMessage>>,
+) -> io::Result<()> {
     while let Some(Some(message)) = lines.recv().await {
         output.write_all(line(&message).as_bytes()).await?;
         output.flush().await?;
@@ -169,21 +179,21 @@ impl Agent {
             let outbox = outbox.clone();
             Arc::new(move |_, end, log_tail| {
                 let (pid, status, log_tail) = (end.pid, end.status.clone(), log_tail.to_owned());
-                let _ = outbox.send(Some(Line::Report(Report::Crash { pid, status, log_tail })));
+                let _ = outbox.send(Some(AgentMessage::Report(Report::Crash { pid, status, log_tail })));
             })
         };
-        let place = Place { name: options.name.clone(), dir: home.dir().to_owned(), netns: None };
+        let config = LocalNodeConfig { name: options.name.clone(), dir: home.dir().to_owned(), netns: None };
         Agent {
-            node: LocalNode::new(place, on_crash),
+            node: LocalNode::new(config, on_crash),
             firewall: Mutex::new(Firewall::open(home, options.spared)),
             host_clock: Mutex::new(HostClock::new(
                 Arc::new(ThisMachine),
                 home.clone(),
                 options.host_clock.clone(),
             )),
-            sounder: Sounder::open(sounder::PORT)
+            prober: Prober::open(prober::PORT)
                 .await
-                .map_err(|error| format!("UDP port {} cannot be used for probes: {error}", sounder::PORT)),
+                .map_err(|error| format!("UDP port {} cannot be used for probes: {error}", prober::PORT)),
             home: home.clone(),
             outbox,
         }
@@ -196,7 +206,7 @@ impl Agent {
             dir: self.home.dir().to_owned(),
             lease_ms: options.lease.as_millis() as u64,
             facts: json!({
-                "kernel": surroundings::kernel(),
+                "kernel": host_info::kernel(),
                 "user": nix::unistd::geteuid().as_raw(),
                 "packet_filter": self.firewall.lock().await.name(),
             }),
@@ -219,11 +229,11 @@ impl Agent {
 
     async fn answer(self: Arc<Self>, request: Request) {
         let outcome = match request.ask {
-            Ask::Task(task) => self.perform(task).await,
-            Ask::Files {} => files::list(self.home.dir()).map(|files| Answer::Done(json!(files))),
-            Ask::Read { path, from } => files::read(self.home.dir(), Path::new(&path), from)
+            RequestBody::Task(task) => self.perform(task).await,
+            RequestBody::Files {} => files::list(self.home.dir()).map(|files| Answer::Done(json!(files))),
+            RequestBody::Read { path, from } => files::read(self.home.dir(), Path::new(&path), from)
                 .map(|bytes| Answer::Done(json!(BASE64.encode(&bytes)))),
-            Ask::Store { path, from, piece, mode } => {
+            RequestBody::Store { path, from, piece, mode } => {
                 let piece = BASE64.decode(piece.as_bytes()).map_err(|error| error.to_string());
                 piece
                     .and_then(|piece| files::store(self.home.dir(), Path::new(&path), from, &piece, mode))
@@ -231,30 +241,30 @@ impl Agent {
             }
         };
         let outcome = outcome.map_or_else(Outcome::Error, Outcome::Answer);
-        let _ = self.outbox.send(Some(Line::Reply(Reply { id: request.id, outcome })));
+        let _ = self.outbox.send(Some(AgentMessage::Reply(Reply { id: request.id, outcome })));
     }
 
     async fn perform(&self, task: Task) -> Result<Answer, String> {
         match task {
             Task::Incoming(incoming) => {
                 let set = self.firewall.lock().await.set(&incoming);
-                told(set.map(|()| Answer::Done(json!({"addresses": incoming.len()}))))
+                into_answer(set.map(|()| Answer::Done(json!({"addresses": incoming.len()}))))
             }
             Task::Probe(peers) => self.probe(&peers).await,
             Task::Clock(fault) => self.set_clock(fault).await,
             Task::ClockOffset => {
                 let machine = self.host_clock.lock().await;
-                if machine.is_wrong() {
+                if machine.has_fault() {
                     return Ok(Answer::Done(json!({"offset_ms": machine.offset_ns() as f64 / 1e6})));
                 }
                 drop(machine);
-                self.of_node(Task::ClockOffset).await
+                self.delegate(Task::ClockOffset).await
             }
-            task => self.of_node(task).await,
+            task => self.delegate(task).await,
         }
     }
 
-    async fn of_node(&self, task: Task) -> Result<Answer, String> {
+    async fn delegate(&self, task: Task) -> Result<Answer, String> {
         self.node.perform(task).await.map_err(|NodeError { reason, .. }| reason)
     }
 
@@ -262,27 +272,27 @@ impl Agent {
     async fn set_clock(&self, fault: Option<ClockFault>) -> Result<Answer, String> {
         let mut machine = self.host_clock.lock().await;
         let is_for_machine = match fault {
-            Some(_) => machine.may_go_wrong() == Some(HostClockUse::Always),
-            None => machine.is_wrong(),
+            Some(_) => machine.permission() == Some(HostClockUse::Always),
+            None => machine.has_fault(),
         };
         if !is_for_machine {
-            let answer = self.of_node(Task::Clock(fault)).await?;
-            if machine.may_go_wrong().is_none() || !matches!(answer, Answer::Cannot(_)) {
+            let answer = self.delegate(Task::Clock(fault)).await?;
+            if machine.permission().is_none() || !matches!(answer, Answer::Cannot(_)) {
                 return Ok(answer);
             }
         }
         // Services that are stopped before may take their time.
-        told(tokio::task::block_in_place(|| machine.set(fault)))
+        into_answer(tokio::task::block_in_place(|| machine.set(fault)))
     }
 
     async fn probe(&self, peers: &[IpAddr]) -> Result<Answer, String> {
-        let sounder = match &self.sounder {
-            Ok(sounder) => sounder,
+        let prober = match &self.prober {
+            Ok(prober) => prober,
             Err(reason) => return Ok(Answer::Cannot(reason.clone())),
         };
-        let mut sounding = sounder.sound(peers).await;
+        let mut result = prober.probe(peers).await;
         let mut firewall = self.firewall.lock().await;
-        (sounding.dropped, sounding.suffered) = (firewall.dropped(), firewall.suffered());
-        Ok(Answer::Done(json!(sounding)))
+        (result.dropped, result.queue_counts) = (firewall.dropped(), firewall.queue_counts());
+        Ok(Answer::Done(json!(result)))
     }
 }

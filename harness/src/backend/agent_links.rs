@@ -15,7 +15,7 @@ use serde_json::json;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::{LinkCheck, LinkConditions, LinkError, Links};
-use crate::agent::sounder::{Dropped, PORT, Sounder, Sounding};
+use crate::agent::prober::{Dropped, PORT, ProbeResult, Prober};
 use crate::net::{CLIENTS, Endpoint, Evidence, Finding, LinkEvidence, LinkState, Partition, client_number};
 use crate::nodes::cluster::futures_all;
 use crate::nodes::{Answer, Incoming, Node, Task};
@@ -50,7 +50,7 @@ pub struct AgentLinks {
 /// The hosts, and the addresses by which they see each other and the controller.
 struct Mesh {
     hosts: Vec<AgentHost>,
-    prober: Sounder,
+    prober: Prober,
     clients: Vec<ClientLink>,
     /// The host that the controller itself runs on, if any. Its packets are indistinguishable from the
     /// clients'.
@@ -82,8 +82,8 @@ struct AppliedState {
 
 /// A snapshot of the probe counters of all hosts and the controller.
 struct Counts {
-    hosts: Vec<Sounding>,
-    clients: Sounding,
+    hosts: Vec<ProbeResult>,
+    clients: ProbeResult,
 }
 
 impl AgentLinks {
@@ -94,9 +94,9 @@ impl AgentLinks {
     pub async fn open(hosts: Vec<AgentHost>) -> Result<Self, LinkError> {
         let failed = |error: std::io::Error| LinkError::Failed(format!("cannot send probes: {error}"));
         // Another run may hold the port. The nodes can then reply to the controller but cannot probe it.
-        let prober = match Sounder::open(PORT).await {
+        let prober = match Prober::open(PORT).await {
             Ok(prober) => prober,
-            Err(_) => Sounder::open(0).await.map_err(failed)?,
+            Err(_) => Prober::open(0).await.map_err(failed)?,
         };
         let clients = vec![ClientLink::default(); hosts.len()];
         let applied =
@@ -138,13 +138,13 @@ impl Mesh {
     /// Discovers the addresses by which the hosts and the controller see each other.
     async fn discover_addresses(&mut self) -> Result<(), LinkError> {
         let addresses: Vec<IpAddr> = self.hosts.iter().map(|host| host.client).collect();
-        let known_as = self.prober.sound(&addresses).await.known_as;
+        let known_as = self.prober.probe(&addresses).await.known_as;
         let known_as: Vec<Option<IpAddr>> =
             addresses.iter().map(|address| known_as.get(address).copied()).collect();
-        let heard = |result: &Sounding, host: &AgentHost| result.heard.get(&host.client).copied();
-        let before = self.prober.sound(&[]).await;
+        let heard = |result: &ProbeResult, host: &AgentHost| result.heard.get(&host.client).copied();
+        let before = self.prober.probe(&[]).await;
         self.probe_all(|at| known_as[at].into_iter().collect()).await?;
-        let after = self.prober.sound(&[]).await;
+        let after = self.prober.probe(&[]).await;
         self.clients = self
             .hosts
             .iter()
@@ -198,13 +198,13 @@ impl Mesh {
     }
 
     /// Makes every host probe the addresses that `targets` returns for its index.
-    async fn probe_all(&self, targets: impl Fn(usize) -> Vec<IpAddr>) -> Result<Vec<Sounding>, LinkError> {
+    async fn probe_all(&self, targets: impl Fn(usize) -> Vec<IpAddr>) -> Result<Vec<ProbeResult>, LinkError> {
         let asked = self.hosts.iter().enumerate().map(|(at, host)| host.probe(targets(at)));
         futures_all(asked).await.into_iter().collect()
     }
 
     async fn counts(&self) -> Result<Counts, LinkError> {
-        Ok(Counts { hosts: self.probe_all(|_| Vec::new()).await?, clients: self.prober.sound(&[]).await })
+        Ok(Counts { hosts: self.probe_all(|_| Vec::new()).await?, clients: self.prober.probe(&[]).await })
     }
 
     fn position(&self, name: &str) -> Result<usize, LinkError> {
@@ -246,7 +246,8 @@ impl Mesh {
                 rules[to].entry(address).or_default().cut = true;
             }
         }
-        for ((from, to), conditions) in link_conditions.iter().filter(|(_, conditions)| !conditions.is_calm())
+        for ((from, to), conditions) in
+            link_conditions.iter().filter(|(_, conditions)| !conditions.is_normal())
         {
             if to == CLIENTS {
                 return Err(LinkError::Cannot(
@@ -263,7 +264,7 @@ impl Mesh {
             let name = self.hosts[controller_host].name.as_str();
             let is_shared =
                 |(from, to): (&str, &str)| [from, to].iter().any(|end| [name, CLIENTS].contains(end));
-            let bad = link_conditions.iter().filter(|(_, conditions)| !conditions.is_calm());
+            let bad = link_conditions.iter().filter(|(_, conditions)| !conditions.is_normal());
             let mut affected =
                 partition.blocked().chain(bad.map(|((from, to), _)| (from.as_str(), to.as_str())));
             if affected.any(is_shared) {
@@ -334,7 +335,7 @@ impl Mesh {
         loop {
             let asked = self.probe_all(|at| self.neighbours(at));
             let addresses: Vec<IpAddr> = self.hosts.iter().map(|host| host.client).collect();
-            let (asked, clients) = tokio::join!(asked, self.prober.sound(&addresses));
+            let (asked, clients) = tokio::join!(asked, self.prober.probe(&addresses));
             let after = self.counts().await?;
             let round_trips = Counts { hosts: asked?, clients };
             let links = self.link_evidence(partition, &before, &round_trips, &after)?;
@@ -424,7 +425,7 @@ impl Mesh {
 }
 
 impl AgentHost {
-    async fn probe(&self, targets: Vec<IpAddr>) -> Result<Sounding, LinkError> {
+    async fn probe(&self, targets: Vec<IpAddr>) -> Result<ProbeResult, LinkError> {
         let done = self.perform(Task::Probe(targets)).await?;
         serde_json::from_value(done).map_err(|error| LinkError::Failed(format!("{}: {error}", self.name)))
     }
@@ -445,7 +446,7 @@ impl AgentHost {
 }
 
 /// Returns the finding for a working link, with the round-trip time as an upper bound on its latency.
-fn reached(sender: &Sounding, peer: IpAddr) -> Finding {
+fn reached(sender: &ProbeResult, peer: IpAddr) -> Finding {
     Finding::Reached { latency_us: sender.answered.get(&peer).copied().unwrap_or(0) }
 }
 
@@ -456,8 +457,8 @@ fn grew(before: &BTreeMap<IpAddr, u64>, after: &BTreeMap<IpAddr, u64>, peer: IpA
 /// Returns whether a host dropped packets of `peer` between two snapshots, or `None` if it has no
 /// counters.
 fn drops(
-    before: &Sounding,
-    after: &Sounding,
+    before: &ProbeResult,
+    after: &ProbeResult,
     side: fn(&Dropped) -> &BTreeMap<IpAddr, u64>,
     peer: IpAddr,
 ) -> Option<bool> {

@@ -7,19 +7,19 @@ use std::time::Instant;
 use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 
-use crate::net::trial as net;
-use crate::sandbox::{Privilege, trial};
+use crate::net::support as net;
+use crate::sandbox::{Privilege, support};
 
 /// Enters new namespaces for a probe. The new PID namespace applies only to the next child.
 fn enter_namespaces() -> Result<Privilege, String> {
-    trial::enter_room().map_err(|error| format!("cannot create namespaces for the probe: {error}"))
+    support::enter_namespaces().map_err(|error| format!("cannot create namespaces for the probe: {error}"))
 }
 
 pub(super) fn sandbox() -> Result<String, String> {
     let started = Instant::now();
-    let privilege = trial::enter_room().map_err(|error| error.to_string())?;
+    let privilege = support::enter_namespaces().map_err(|error| error.to_string())?;
     // The next child is process 1 of the new namespace, and may mount its /proc.
-    super::probe::in_child(|| match trial::furnish() {
+    super::probe::in_child(|| match support::set_up() {
         Ok(()) => Ok(String::new()),
         Err(error) => Err(error.to_string()),
     })?;
@@ -34,7 +34,7 @@ pub(super) fn sandbox() -> Result<String, String> {
 }
 
 pub(super) fn user_namespace() -> Result<String, String> {
-    trial::enter_user_namespace().map_err(|error| error.to_string())?;
+    support::enter_user_namespace().map_err(|error| error.to_string())?;
     Ok("created one and became root in it".to_owned())
 }
 

@@ -36,7 +36,7 @@
 mod namespaces;
 mod processes;
 mod scratch;
-pub(crate) mod trial;
+pub(crate) mod support;
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -166,7 +166,7 @@ impl SandboxError {
 /// reported by init, whose exit code then becomes the stub's.
 pub fn enter(options: &Options) -> Result<Sandbox, SandboxError> {
     let started = Instant::now();
-    refuse_threads()?;
+    ensure_single_thread()?;
     let fresh_run = namespaces::may_replace_run(&options.keep_visible);
     let privilege = namespaces::unshare()?;
 
@@ -180,18 +180,18 @@ pub fn enter(options: &Options) -> Result<Sandbox, SandboxError> {
     match unsafe { nix::unistd::fork() }.map_err(SandboxError::system("fork init"))? {
         ForkResult::Parent { child } => {
             drop(watch);
-            processes::be_stub(child, lifeline)
+            processes::run_stub(child, lifeline)
         }
         ForkResult::Child => drop(lifeline),
     }
 
     processes::become_init(watch)?;
-    namespaces::furnish(fresh_run)?;
+    namespaces::set_up(fresh_run)?;
     scratch::make_private(&options.keep_visible);
 
     // SAFETY: as above, init has one thread.
     match unsafe { nix::unistd::fork() }.map_err(SandboxError::system("fork the controller"))? {
-        ForkResult::Parent { child } => processes::be_init(child),
+        ForkResult::Parent { child } => processes::run_init(child),
         ForkResult::Child => {}
     }
 
@@ -203,7 +203,7 @@ pub fn enter(options: &Options) -> Result<Sandbox, SandboxError> {
 
 /// A thread of the caller would stay behind in the old namespaces, and the
 /// kernel refuses a user namespace to a process with several.
-fn refuse_threads() -> Result<(), SandboxError> {
+fn ensure_single_thread() -> Result<(), SandboxError> {
     let threads = std::fs::read_dir("/proc/self/task").map_or(1, Iterator::count);
     if threads > 1 {
         return Err(SandboxError::Threads { threads });

@@ -9,7 +9,7 @@ use nix::unistd::{getegid, geteuid};
 
 use super::{Privilege, SandboxError};
 
-const WORLD: CloneFlags = CloneFlags::CLONE_NEWNS
+const NAMESPACES: CloneFlags = CloneFlags::CLONE_NEWNS
     .union(CloneFlags::CLONE_NEWNET)
     .union(CloneFlags::CLONE_NEWPID)
     .union(CloneFlags::CLONE_NEWIPC)
@@ -20,7 +20,7 @@ const WORLD: CloneFlags = CloneFlags::CLONE_NEWNS
 pub(super) fn unshare() -> Result<Privilege, SandboxError> {
     // Root in a container is often root in name only, so the capability is
     // tried rather than the user id read.
-    match nix::sched::unshare(WORLD) {
+    match nix::sched::unshare(NAMESPACES) {
         Ok(()) => return Ok(Privilege::Own),
         Err(Errno::EPERM) => {}
         Err(source) => {
@@ -35,7 +35,7 @@ pub(super) fn unshare() -> Result<Privilege, SandboxError> {
 pub(super) fn unshare_as_user() -> Result<(), SandboxError> {
     // Read before the namespace hides them behind the overflow ids.
     let (user, group) = (geteuid(), getegid());
-    nix::sched::unshare(WORLD | CloneFlags::CLONE_NEWUSER)
+    nix::sched::unshare(NAMESPACES | CloneFlags::CLONE_NEWUSER)
         .map_err(|source| SandboxError::Unshare { with_user_namespace: true, source })?;
     // An unprivileged process may map its group only once it has given up setgroups.
     write_map("/proc/self/setgroups", "deny".to_owned())?;
@@ -50,13 +50,13 @@ fn write_map(path: &'static str, content: String) -> Result<(), SandboxError> {
 /// Whether an empty `/run` would hide nothing that the run needs.
 pub(super) fn may_replace_run(keep_visible: &[PathBuf]) -> bool {
     let run = Path::new("/run");
-    let ours = [
+    let needed = [
         std::env::current_dir().ok(),
         std::env::current_exe().ok(),
         std::env::var_os("TMPDIR").map(PathBuf::from),
     ];
     run.is_dir()
-        && !keep_visible.iter().chain(ours.iter().flatten()).any(|path| resolve(path).starts_with(run))
+        && !keep_visible.iter().chain(needed.iter().flatten()).any(|path| resolve(path).starts_with(run))
 }
 
 /// The path without symbolic links, as far as it exists already: `--out` may
@@ -73,7 +73,7 @@ pub(super) fn resolve(path: &Path) -> PathBuf {
 }
 
 /// Makes the namespaces fit to live in. Runs in init.
-pub(super) fn furnish(fresh_run: bool) -> Result<(), SandboxError> {
+pub(super) fn set_up(fresh_run: bool) -> Result<(), SandboxError> {
     let none = None::<&str>;
     keep_mounts_private()?;
     let inert = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;

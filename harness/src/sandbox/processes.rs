@@ -8,7 +8,7 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, setpgid};
 
 use super::SandboxError;
-use crate::say;
+use crate::output;
 
 /// Exit code of a harness failure.
 const HARNESS_FAILURE: i32 = 255;
@@ -51,7 +51,7 @@ fn waited_for() -> SigSet {
 /// Lives as the process that the user started, and exits as the controller does.
 ///
 /// `lifeline` closes when this process ends; init reads that as its end too.
-pub(super) fn be_stub(init: Pid, lifeline: OwnedFd) -> ! {
+pub(super) fn run_stub(init: Pid, lifeline: OwnedFd) -> ! {
     name_process(c"stormglass-stub");
     loop {
         match waited_for().wait() {
@@ -59,7 +59,7 @@ pub(super) fn be_stub(init: Pid, lifeline: OwnedFd) -> ! {
                 let status = waitpid(init, Some(WaitPidFlag::WNOHANG));
                 if let Some(code) = exit_code(status, "the sandbox's init") {
                     drop(lifeline);
-                    leave(code);
+                    exit_now(code);
                 }
             }
             Ok(Signal::SIGTSTP) => {
@@ -83,13 +83,13 @@ pub(super) fn become_init(watch: OwnedFd) -> Result<(), SandboxError> {
     // number tells nothing here, being 0 in a new namespace, dead or alive.
     let mut ends = [PollFd::new(std::os::fd::AsFd::as_fd(&watch), PollFlags::POLLIN)];
     if poll(&mut ends, PollTimeout::ZERO).map_err(SandboxError::system("watch the stub"))? > 0 {
-        leave(HARNESS_FAILURE);
+        exit_now(HARNESS_FAILURE);
     }
     setpgid(Pid::from_raw(0), Pid::from_raw(0)).map_err(SandboxError::system("make a process group"))
 }
 
 /// Lives as process 1: passes signals on, reaps, and ends with the controller.
-pub(super) fn be_init(controller: Pid) -> ! {
+pub(super) fn run_init(controller: Pid) -> ! {
     name_process(c"stormglass-init");
     loop {
         match waited_for().wait() {
@@ -115,7 +115,7 @@ fn reap(controller: Pid) {
             Ok(Some(pid)) if pid != controller => {}
             Ok(None) => return,
             _ => match exit_code(status, "the controller") {
-                Some(code) => leave(code),
+                Some(code) => exit_now(code),
                 None => return,
             },
         }
@@ -135,21 +135,21 @@ pub(super) fn become_controller() -> Result<(), SandboxError> {
     Ok(())
 }
 
-/// The code to leave with, if this status says that `who` has ended.
-fn exit_code(status: nix::Result<WaitStatus>, who: &str) -> Option<i32> {
+/// The code to leave with, if this status says that `process` has ended.
+fn exit_code(status: nix::Result<WaitStatus>, process: &str) -> Option<i32> {
     match status {
         Ok(WaitStatus::Exited(_, code)) => Some(code),
         Ok(WaitStatus::Signaled(_, Signal::SIGINT, _)) => Some(INTERRUPTED),
         Ok(WaitStatus::Signaled(_, signal, _)) => {
-            say::err(format_args!(
-                "{who} was killed by signal {} ({signal}); everything it had started is gone, what \
+            output::err(format_args!(
+                "{process} was killed by signal {} ({signal}); everything it had started is gone, what \
                  it had recorded is kept",
                 signal as i32
             ));
             Some(HARNESS_FAILURE)
         }
         Err(nix::Error::ECHILD) => {
-            say::err(format_args!("{who} ended without an exit code; treat the run as failed"));
+            output::err(format_args!("{process} ended without an exit code; treat the run as failed"));
             Some(HARNESS_FAILURE)
         }
         _ => None,
@@ -163,7 +163,7 @@ fn name_process(name: &std::ffi::CStr) {
 
 /// Ends this process without the exit handlers and buffers that it shares with
 /// the controller by descent.
-fn leave(code: i32) -> ! {
+fn exit_now(code: i32) -> ! {
     // SAFETY: _exit takes any number and does not return.
     unsafe { libc::_exit(code) }
 }

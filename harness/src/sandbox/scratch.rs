@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 
 use super::namespaces::resolve;
-use crate::say;
+use crate::output;
 
 /// Where the machine's own folder is mounted inside the private one.
 const MACHINE: &str = ".stormglass-machine";
@@ -25,17 +25,17 @@ pub(super) fn make_private(keep_visible: &[PathBuf]) {
     let named: Vec<PathBuf> = std::env::args_os().map(|word| resolve(Path::new(&word))).collect();
     let working_dir = std::env::current_dir();
     for name in ["/tmp", "/dev/shm"] {
-        let Ok(folder) = fs::canonicalize(name) else { continue };
-        if kept.iter().any(|path| would_vanish(path, &folder)) {
+        let Ok(directory) = fs::canonicalize(name) else { continue };
+        if kept.iter().any(|path| would_vanish(path, &directory)) {
             continue;
         }
         // Files in /dev/shm are the shared memory of other programs, unless the user works there.
-        let with_files = name == "/tmp" || named.iter().any(|path| path.parent() == Some(&folder));
-        if let Err(error) = replace(&folder, with_files) {
-            say::err(format_args!(
+        let with_files = name == "/tmp" || named.iter().any(|path| path.parent() == Some(&directory));
+        if let Err(error) = replace(&directory, with_files) {
+            output::err(format_args!(
                 "warning: cannot give the run its own {name} ({error}); servers may leave files there"
             ));
-        } else if let Some(dir) = working_dir.as_ref().ok().filter(|dir| dir.starts_with(&folder)) {
+        } else if let Some(dir) = working_dir.as_ref().ok().filter(|dir| dir.starts_with(&directory)) {
             // Relative paths must lead through the same mounts as absolute ones. If the folder cannot be entered
             // by its name, no absolute path leads there either.
             let _ = std::env::set_current_dir(dir);
@@ -43,29 +43,35 @@ pub(super) fn make_private(keep_visible: &[PathBuf]) {
     }
 }
 
-/// Whether writing to `path` creates an entry directly in `folder`.
-fn would_vanish(path: &Path, folder: &Path) -> bool {
-    path.strip_prefix(folder)
-        .is_ok_and(|rest| rest.iter().next().is_none_or(|top| !folder.join(top).exists()))
+/// Whether writing to `path` creates an entry directly in `directory`.
+fn would_vanish(path: &Path, directory: &Path) -> bool {
+    path.strip_prefix(directory)
+        .is_ok_and(|rest| rest.iter().next().is_none_or(|top| !directory.join(top).exists()))
 }
 
-fn replace(folder: &Path, with_files: bool) -> io::Result<()> {
-    let covered = File::open(folder)?;
-    mount(Some("tmpfs"), folder, Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, Some("mode=1777"))?;
-    let filled = fill(folder, &covered, with_files);
+fn replace(directory: &Path, with_files: bool) -> io::Result<()> {
+    let covered = File::open(directory)?;
+    mount(
+        Some("tmpfs"),
+        directory,
+        Some("tmpfs"),
+        MsFlags::MS_NOSUID | MsFlags::MS_NODEV,
+        Some("mode=1777"),
+    )?;
+    let filled = fill(directory, &covered, with_files);
     if filled.is_err() {
-        umount2(folder, MntFlags::MNT_DETACH)?;
+        umount2(directory, MntFlags::MNT_DETACH)?;
     }
     filled
 }
 
-fn fill(folder: &Path, covered: &File, with_files: bool) -> io::Result<()> {
-    let machine = folder.join(MACHINE);
+fn fill(directory: &Path, covered: &File, with_files: bool) -> io::Result<()> {
+    let machine = directory.join(MACHINE);
     bind(Path::new(&format!("/proc/self/fd/{}", covered.as_raw_fd())), &machine)?;
     // The recursive bind also copied the tmpfs that covers the folder.
     umount2(&machine, MntFlags::MNT_DETACH)?;
     for entry in fs::read_dir(&machine)? {
-        match expose(&entry?, folder, with_files) {
+        match expose(&entry?, directory, with_files) {
             // Other programs remove their entries at any time, and some entries are closed to this user.
             Err(error)
                 if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied) => {}
@@ -75,21 +81,21 @@ fn fill(folder: &Path, covered: &File, with_files: bool) -> io::Result<()> {
     Ok(())
 }
 
-fn expose(entry: &DirEntry, folder: &Path, with_files: bool) -> io::Result<()> {
+fn expose(entry: &DirEntry, directory: &Path, with_files: bool) -> io::Result<()> {
     let name = entry.file_name();
-    let place = folder.join(&name);
+    let target = directory.join(&name);
     match entry.file_type()? {
         _ if name == MACHINE || name.to_string_lossy().starts_with(JAVA_COUNTERS) => Ok(()),
         // A mount keeps the canonical paths below it, which plans and reports record.
-        kind if kind.is_dir() => bind(&entry.path(), &place),
-        kind if kind.is_symlink() => symlink(fs::read_link(entry.path())?, place),
+        kind if kind.is_dir() => bind(&entry.path(), &target),
+        kind if kind.is_symlink() => symlink(fs::read_link(entry.path())?, target),
         // A server can remove a link, unlike a mount, to replace its stale socket or lock file.
-        _ if with_files => symlink(Path::new(MACHINE).join(name), place),
+        _ if with_files => symlink(Path::new(MACHINE).join(name), target),
         _ => Ok(()),
     }
 }
 
-fn bind(source: &Path, place: &Path) -> io::Result<()> {
-    fs::create_dir(place)?;
-    Ok(mount(Some(source), place, None::<&str>, MsFlags::MS_BIND | MsFlags::MS_REC, None::<&str>)?)
+fn bind(source: &Path, target: &Path) -> io::Result<()> {
+    fs::create_dir(target)?;
+    Ok(mount(Some(source), target, None::<&str>, MsFlags::MS_BIND | MsFlags::MS_REC, None::<&str>)?)
 }

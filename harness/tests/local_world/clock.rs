@@ -4,18 +4,20 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
-use harness::clock::{Clock, ClockError, ClockFault, probe};
+use harness::clock::{ClockError, ClockFault, ProcessClock, probe};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::clock_programs::{MS, Program, Told, clocks, etcd, java, redis, rust, scene, zookeeper};
-use crate::scene::{self, Player, Scene, Skip, wait_until};
+use crate::clock_programs::{
+    MS, Program, ReportedTime, clocks, etcd, java, redis, rust, scenario, zookeeper,
+};
+use crate::scenario::{self, Scenario, Skip, User, wait_until};
 
 const LIMIT: Duration = Duration::from_secs(60);
 const HOUR_MS: i64 = 3_600_000;
 
 /// Whether this machine can do it at all.
-pub fn must_be_possible() -> Result<(), Skip> {
+pub fn require_clock_faults() -> Result<(), Skip> {
     match probe() {
         Err(error @ (ClockError::Architecture { .. } | ClockError::NotAllowed { .. })) => {
             Err(Skip(error.to_string()))
@@ -33,14 +35,15 @@ fn offset(offset_ms: i64) -> ClockFault {
 
 /// Whether what a program tells lies between the two moments around the question, give or take a
 /// millisecond, if its wall clock is so far ahead.
-fn agrees(ask: impl FnOnce() -> Told, ahead_ns: i64) -> Result<(), String> {
+fn agrees(ask: impl FnOnce() -> ReportedTime, ahead_ns: i64) -> Result<(), String> {
     let before = clocks();
-    let told = ask();
+    let reported = ask();
     let after = clocks();
-    let within = |from: i64, told: i64, to: i64, coarse: i64| (from - MS - coarse..=to + MS).contains(&told);
-    let wall = within(before.0, told.wall_ns - ahead_ns, after.0, told.coarse_ns);
-    let monotonic = told.monotonic_ns.is_none_or(|told| within(before.1, told, after.1, 0));
-    if wall && monotonic { Ok(()) } else { Err(format!("{told:?} between {before:?} and {after:?}")) }
+    let within =
+        |from: i64, reported: i64, to: i64, coarse: i64| (from - MS - coarse..=to + MS).contains(&reported);
+    let wall = within(before.0, reported.wall_ns - ahead_ns, after.0, reported.coarse_ns);
+    let monotonic = reported.monotonic_ns.is_none_or(|reported| within(before.1, reported, after.1, 0));
+    if wall && monotonic { Ok(()) } else { Err(format!("{reported:?} between {before:?} and {after:?}")) }
 }
 
 #[track_caller]
@@ -49,67 +52,67 @@ fn assert_ahead(program: &mut Program, ahead_ms: i64) {
 }
 
 #[track_caller]
-fn assert_read(clock: &Clock, ahead_ms: i64) {
+fn assert_read(clock: &ProcessClock, ahead_ms: i64) {
     let reading = clock.read().expect("a reading");
-    let doubt = MS + reading.uncertainty_ns;
-    assert!((reading.offset_ns - ahead_ms * MS).abs() <= doubt, "{ahead_ms} ms ahead? {reading:?}");
+    let tolerance = MS + reading.uncertainty_ns;
+    assert!((reading.offset_ns - ahead_ms * MS).abs() <= tolerance, "{ahead_ms} ms ahead? {reading:?}");
     assert!(reading.monotonic_offset_ns.abs() <= reading.uncertainty_ns, "{reading:?}");
 }
 
 /// The clock of a running program is led to and fro, and changed a hundred times while it is asked.
-fn leads(program: Result<Program, Skip>) -> Result<(), Skip> {
-    must_be_possible()?;
+fn check_faults(program: Result<Program, Skip>) -> Result<(), Skip> {
+    require_clock_faults()?;
     let mut program = program?;
-    let clock = Clock::attach(program.pid()).expect("a clock");
+    let clock = ProcessClock::attach(program.pid()).expect("a clock");
     assert_ahead(&mut program, 0);
     for ahead_ms in [HOUR_MS, -HOUR_MS, 1500] {
-        clock.go_wrong(offset(ahead_ms)).expect("a wrong clock");
+        clock.inject(offset(ahead_ms)).expect("a wrong clock");
         assert_ahead(&mut program, ahead_ms);
         assert_read(&clock, ahead_ms);
         assert_eq!(clock.offset_ns(), ahead_ms * MS);
     }
-    clock.go_wrong(ClockFault::Strobe { delta_ms: HOUR_MS, period_ms: 10 }).expect("a wrong clock");
+    clock.inject(ClockFault::Strobe { delta_ms: HOUR_MS, period_ms: 10 }).expect("a wrong clock");
     let mut seen = [false; 2];
     let both = wait_until(LIMIT, || {
-        let told = program.ask().wall_ns - clocks().0;
-        seen[usize::from(told > HOUR_MS * MS / 2)] = true;
+        let reported = program.ask().wall_ns - clocks().0;
+        seen[usize::from(reported > HOUR_MS * MS / 2)] = true;
         (seen == [true; 2]).then_some(())
     });
     both.expect("the clock flips");
     for n in 0..100 {
-        clock.go_wrong(offset(n * 1000)).expect("a wrong clock");
+        clock.inject(offset(n * 1000)).expect("a wrong clock");
         assert_ahead(&mut program, n * 1000);
     }
-    clock.mend().expect("a right clock");
+    clock.heal().expect("a right clock");
     assert_ahead(&mut program, 0);
     assert_read(&clock, 0);
     Ok(())
 }
 
 pub fn of_rust() -> Result<(), Skip> {
-    leads(rust())
+    check_faults(rust())
 }
 
 pub fn of_redis() -> Result<(), Skip> {
-    leads(redis())
+    check_faults(redis())
 }
 
 pub fn of_etcd() -> Result<(), Skip> {
-    leads(etcd())
+    check_faults(etcd())
 }
 
 pub fn of_java() -> Result<(), Skip> {
-    leads(java())
+    check_faults(java())
 }
 
 /// Clocks are changed a hundred times a second, on programs in four languages, and each change is read.
 pub fn at_a_hundred_hertz() -> Result<(), Skip> {
-    must_be_possible()?;
+    require_clock_faults()?;
     type Start = fn() -> Result<Program, Skip>;
     let programs = [("rust", rust as Start), ("redis", redis), ("etcd", etcd), ("zookeeper", zookeeper)];
     for (name, start) in programs {
         match start() {
-            Ok(program) => println!("  {name}: {}", keeps_pace(program)),
+            Ok(program) => println!("  {name}: {}", change_rapidly(program)),
             Err(Skip(reason)) => println!("  {name}: skipped: {reason}"),
         }
     }
@@ -117,14 +120,14 @@ pub fn at_a_hundred_hertz() -> Result<(), Skip> {
 }
 
 /// Returns what was measured.
-fn keeps_pace(mut program: Program) -> String {
+fn change_rapidly(mut program: Program) -> String {
     const EVERY: Duration = Duration::from_millis(10);
-    let clock = Clock::attach(program.pid()).expect("a clock");
+    let clock = ProcessClock::attach(program.pid()).expect("a clock");
     let began = Instant::now();
     let (mut changes, mut farthest_ns) = (0, 0);
-    while began.elapsed() < scene::at_night(Duration::from_millis(500), Duration::from_secs(10)) {
+    while began.elapsed() < scenario::if_nightly(Duration::from_millis(500), Duration::from_secs(10)) {
         let ahead_ms = [HOUR_MS, -HOUR_MS, 1, 0][changes as usize % 4] + i64::from(changes);
-        clock.go_wrong(offset(ahead_ms)).expect("a wrong clock");
+        clock.inject(offset(ahead_ms)).expect("a wrong clock");
         assert_read(&clock, ahead_ms);
         let reading = clock.read().expect("a reading");
         farthest_ns = farthest_ns.max((reading.offset_ns - ahead_ms * MS).abs());
@@ -135,7 +138,7 @@ fn keeps_pace(mut program: Program) -> String {
         std::thread::sleep((EVERY * changes).saturating_sub(began.elapsed()));
     }
     let took = began.elapsed().as_secs_f64();
-    clock.mend().expect("a right clock");
+    clock.heal().expect("a right clock");
     assert_ahead(&mut program, 0);
     assert_eq!(program.child.try_wait().expect("a child"), None);
     format!("{changes} changes in {took:.1} s, at most {farthest_ns} ns from what was asked")
@@ -143,15 +146,15 @@ fn keeps_pace(mut program: Program) -> String {
 
 /// `probe` does everything once, with a child of its own.
 pub fn as_a_user() -> Result<(), Skip> {
-    must_be_possible()?;
-    for scene in ["clock-probe", "clock-probe-inside"] {
-        let (status, text) = Scene::new(Player::OrdinaryUser, scene, &[]).finish()?;
+    require_clock_faults()?;
+    for scenario in ["clock-probe", "clock-probe-inside"] {
+        let (status, text) = Scenario::new(User::Unprivileged, scenario, &[]).finish()?;
         assert!(status.success(), "{text}");
     }
     Ok(())
 }
 
-pub fn play_probe() -> ExitCode {
+pub fn run_probe() -> ExitCode {
     match probe() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -162,53 +165,53 @@ pub fn play_probe() -> ExitCode {
 }
 
 pub fn from_the_first_instruction() -> Result<(), Skip> {
-    must_be_possible()?;
+    require_clock_faults()?;
     let mut command = Command::new("date");
-    Clock::stop_at_exec(command.arg("+%s").stdout(Stdio::piped()));
+    ProcessClock::stop_at_exec(command.arg("+%s").stdout(Stdio::piped()));
     let child = command.spawn().expect("date starts");
-    let clock = Clock::attach_at_exec(i32::try_from(child.id()).expect("a pid"));
+    let clock = ProcessClock::attach_at_exec(i32::try_from(child.id()).expect("a pid"));
     drop(clock.expect("a clock"));
-    let told = child.wait_with_output().expect("an answer");
-    assert!(told.status.success());
+    let reported = child.wait_with_output().expect("an answer");
+    assert!(reported.status.success());
 
     // The same with a program that stays, and whose clock is wrong before it looks at it.
-    let mut command = scene("clock-teller");
-    Clock::stop_at_exec(&mut command);
+    let mut command = scenario("clock-printer");
+    ProcessClock::stop_at_exec(&mut command);
     let mut program = Program::with_pipes(command);
-    let clock = Clock::attach_at_exec(program.pid()).expect("a clock");
-    clock.go_wrong(offset(-HOUR_MS)).expect("a wrong clock");
+    let clock = ProcessClock::attach_at_exec(program.pid()).expect("a clock");
+    clock.inject(offset(-HOUR_MS)).expect("a wrong clock");
     assert_ahead(&mut program, -HOUR_MS);
     assert_read(&clock, -HOUR_MS);
 
     // Without the stop there is nothing to hold, and the process goes on.
     let mut program = rust()?;
-    assert!(matches!(Clock::attach_at_exec(program.pid()), Err(ClockError::NotAtExec { .. })));
+    assert!(matches!(ProcessClock::attach_at_exec(program.pid()), Err(ClockError::NotAtExec { .. })));
     assert_ahead(&mut program, 0);
     Ok(())
 }
 
 /// Our stops are not taken for ends, and ends are not lost.
 pub fn beside_a_runtime() -> Result<(), Skip> {
-    must_be_possible()?;
+    require_clock_faults()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
         for code in 0..20 {
-            let mut command = tokio::process::Command::from(scene("clock-teller"));
+            let mut command = tokio::process::Command::from(scenario("clock-printer"));
             command.stdin(Stdio::piped()).stdout(Stdio::null()).kill_on_drop(true);
             let at_exec = code % 2 == 0;
             if at_exec {
-                Clock::stop_at_exec(command.as_std_mut());
+                ProcessClock::stop_at_exec(command.as_std_mut());
             }
             let mut child = command.spawn().expect("the program starts");
             let pid = i32::try_from(child.id().expect("it runs")).expect("a pid");
-            let clock = if at_exec { Clock::attach_at_exec(pid) } else { Clock::attach(pid) };
+            let clock = if at_exec { ProcessClock::attach_at_exec(pid) } else { ProcessClock::attach(pid) };
             let clock = clock.expect("a clock");
             // `wait` would close it, and the program end.
             let stdin = child.stdin.take();
             let end = tokio::spawn(async move { child.wait().await.expect("a status") });
             let reader = tokio::task::spawn_blocking(move || {
                 for n in 0..20 {
-                    clock.go_wrong(offset(n)).expect("a wrong clock");
+                    clock.inject(offset(n)).expect("a wrong clock");
                     assert_read(&clock, n);
                 }
                 clock
@@ -236,16 +239,16 @@ fn state(pid: i32) -> Option<char> {
 }
 
 pub fn of_a_stopped_process() -> Result<(), Skip> {
-    must_be_possible()?;
+    require_clock_faults()?;
     let mut program = rust()?;
     let pid = program.pid();
     let await_state =
         |wanted| wait_until(LIMIT, || (state(pid) == Some(wanted)).then_some(())).expect("the state");
     kill(Pid::from_raw(pid), Signal::SIGSTOP).expect("a signal");
     await_state('T');
-    let clock = Clock::attach(pid).expect("a clock");
+    let clock = ProcessClock::attach(pid).expect("a clock");
     await_state('T');
-    clock.go_wrong(offset(HOUR_MS)).expect("a wrong clock");
+    clock.inject(offset(HOUR_MS)).expect("a wrong clock");
     for _ in 0..10 {
         assert_read(&clock, HOUR_MS);
         await_state('T');
@@ -271,20 +274,20 @@ pub fn of_a_stopped_process() -> Result<(), Skip> {
 
 /// A process that dies of the calls that we make in its place.
 pub fn behind_a_filter() -> Result<(), Skip> {
-    must_be_possible()?;
-    for player in [Player::Us, Player::OrdinaryUser] {
-        let (status, text) = Scene::new(player, "clock-behind-a-filter", &[]).finish()?;
+    require_clock_faults()?;
+    for user in [User::Current, User::Unprivileged] {
+        let (status, text) = Scenario::new(user, "clock-behind-a-filter", &[]).finish()?;
         assert!(status.success(), "{text}");
     }
     Ok(())
 }
 
-pub fn play_behind_a_filter() -> ExitCode {
-    let mut program = Program::with_pipes(scene("clock-filtered"));
+pub fn run_behind_a_filter() -> ExitCode {
+    let mut program = Program::with_pipes(scenario("clock-filtered"));
     assert_ahead(&mut program, 0);
-    match Clock::attach(program.pid()) {
+    match ProcessClock::attach(program.pid()) {
         Ok(clock) => {
-            clock.go_wrong(offset(HOUR_MS)).expect("a wrong clock");
+            clock.inject(offset(HOUR_MS)).expect("a wrong clock");
             assert_ahead(&mut program, HOUR_MS);
         }
         // Only root may do it, outside of containers; the process must be none the worse.
@@ -298,17 +301,17 @@ pub fn play_behind_a_filter() -> ExitCode {
 
 /// A thread that would come back from a handler into the middle of our jump is let out first.
 pub fn of_an_interrupted_reader() -> Result<(), Skip> {
-    must_be_possible()?;
-    let mut program = Program::with_pipes(scene("clock-handler"));
+    require_clock_faults()?;
+    let mut program = Program::with_pipes(scenario("clock-handler"));
     assert_ahead(&mut program, 0);
     let pid = program.pid();
     std::thread::scope(|scope| {
-        let attaching = scope.spawn(|| Clock::attach(pid));
+        let attaching = scope.spawn(|| ProcessClock::attach(pid));
         let early = wait_until(Duration::from_millis(50), || attaching.is_finished().then_some(()));
         assert_eq!(early, None, "the function was changed under a thread that is in it");
         assert_ahead(&mut program, 0);
         let clock = attaching.join().expect("no panic").expect("a clock");
-        clock.go_wrong(offset(HOUR_MS)).expect("a wrong clock");
+        clock.inject(offset(HOUR_MS)).expect("a wrong clock");
         assert_ahead(&mut program, HOUR_MS);
     });
     Ok(())
@@ -316,12 +319,12 @@ pub fn of_an_interrupted_reader() -> Result<(), Skip> {
 
 /// A wait for events goes on although its thread was stopped.
 pub fn without_an_interruption() -> Result<(), Skip> {
-    must_be_possible()?;
-    let mut program = Program::with_pipes(scene("clock-sleeper"));
+    require_clock_faults()?;
+    let mut program = Program::with_pipes(scenario("clock-sleeper"));
     assert_ahead(&mut program, 0);
-    let clock = Clock::attach(program.pid()).expect("a clock");
+    let clock = ProcessClock::attach(program.pid()).expect("a clock");
     for n in 0..50 {
-        clock.go_wrong(offset(n)).expect("a wrong clock");
+        clock.inject(offset(n)).expect("a wrong clock");
         assert_read(&clock, n);
         if n % 10 == 0 {
             assert_ahead(&mut program, n);
@@ -332,13 +335,13 @@ pub fn without_an_interruption() -> Result<(), Skip> {
 }
 
 /// Threads that do nothing but read clocks, and signals that interrupt them, notice nothing.
-pub fn of_a_busy_crowd() -> Result<(), Skip> {
-    must_be_possible()?;
+pub fn of_busy_threads() -> Result<(), Skip> {
+    require_clock_faults()?;
     for _ in 0..3 {
-        let mut program = Program::with_pipes(scene("clock-crowd"));
+        let mut program = Program::with_pipes(scenario("clock-busy"));
         assert_ahead(&mut program, 0);
-        let clock = Clock::attach(program.pid()).expect("a clock");
-        clock.go_wrong(ClockFault::Strobe { delta_ms: 1_000_000, period_ms: 1 }).expect("a wrong clock");
+        let clock = ProcessClock::attach(program.pid()).expect("a clock");
+        clock.inject(ClockFault::Strobe { delta_ms: 1_000_000, period_ms: 1 }).expect("a wrong clock");
         for _ in 0..10 {
             let reading = clock.read().expect("a reading");
             assert!(reading.monotonic_offset_ns.abs() <= reading.uncertainty_ns, "{reading:?}");
@@ -350,20 +353,20 @@ pub fn of_a_busy_crowd() -> Result<(), Skip> {
 }
 
 pub fn of_children() -> Result<(), Skip> {
-    must_be_possible()?;
-    let mut program = Program::with_pipes(scene("clock-parent"));
-    let clock = Clock::attach(program.pid()).expect("a clock");
-    clock.go_wrong(offset(HOUR_MS)).expect("a wrong clock");
+    require_clock_faults()?;
+    let mut program = Program::with_pipes(scenario("clock-parent"));
+    let clock = ProcessClock::attach(program.pid()).expect("a clock");
+    clock.inject(offset(HOUR_MS)).expect("a wrong clock");
     assert_ahead(&mut program, HOUR_MS);
-    clock.mend().expect("a right clock");
+    clock.heal().expect("a right clock");
     assert_ahead(&mut program, 0);
     Ok(())
 }
 
 /// A disk that hangs must not keep a clock from going wrong.
 pub fn of_a_stuck_thread() -> Result<(), Skip> {
-    must_be_possible()?;
-    let mut program = Program::with_pipes(scene("clock-stuck"));
+    require_clock_faults()?;
+    let mut program = Program::with_pipes(scenario("clock-stuck"));
     let pid = program.pid();
     let stuck = || {
         let tasks = std::fs::read_dir(format!("/proc/{pid}/task")).ok()?;
@@ -371,8 +374,8 @@ pub fn of_a_stuck_thread() -> Result<(), Skip> {
         stats.into_iter().any(|stat| stat.contains(") D ")).then_some(())
     };
     wait_until(LIMIT, stuck).expect("a thread that is stuck");
-    let clock = Clock::attach(pid).expect("a clock");
-    clock.go_wrong(offset(HOUR_MS)).expect("a wrong clock");
+    let clock = ProcessClock::attach(pid).expect("a clock");
+    clock.inject(offset(HOUR_MS)).expect("a wrong clock");
     assert_ahead(&mut program, HOUR_MS);
     assert_read(&clock, HOUR_MS);
     stuck().expect("it is still stuck");
@@ -380,24 +383,24 @@ pub fn of_a_stuck_thread() -> Result<(), Skip> {
 }
 
 pub fn that_is_lost() -> Result<(), Skip> {
-    must_be_possible()?;
+    require_clock_faults()?;
     // To another program.
-    let mut program = Program::with_pipes(scene("clock-changeling"));
-    let clock = Clock::attach(program.pid()).expect("a clock");
-    clock.go_wrong(offset(HOUR_MS)).expect("a wrong clock");
+    let mut program = Program::with_pipes(scenario("clock-exec"));
+    let clock = ProcessClock::attach(program.pid()).expect("a clock");
+    clock.inject(offset(HOUR_MS)).expect("a wrong clock");
     assert_ahead(&mut program, HOUR_MS);
     assert_ahead(&mut program, 0);
     assert!(matches!(clock.read(), Err(ClockError::Replaced { .. })));
-    assert!(matches!(clock.go_wrong(offset(1)), Err(ClockError::Replaced { .. })));
-    clock.mend().expect("it is right");
+    assert!(matches!(clock.inject(offset(1)), Err(ClockError::Replaced { .. })));
+    clock.heal().expect("it is right");
 
     // To another holder.
-    let first = Clock::attach(program.pid()).expect("a clock");
-    first.go_wrong(offset(HOUR_MS)).expect("a wrong clock");
-    let second = Clock::attach(program.pid()).expect("a clock");
+    let first = ProcessClock::attach(program.pid()).expect("a clock");
+    first.inject(offset(HOUR_MS)).expect("a wrong clock");
+    let second = ProcessClock::attach(program.pid()).expect("a clock");
     assert_ahead(&mut program, 0);
-    second.go_wrong(offset(-HOUR_MS)).expect("a wrong clock");
-    assert!(matches!(first.go_wrong(offset(1)), Err(ClockError::TakenOver { .. })));
+    second.inject(offset(-HOUR_MS)).expect("a wrong clock");
+    assert!(matches!(first.inject(offset(1)), Err(ClockError::TakenOver { .. })));
     assert!(matches!(first.read(), Err(ClockError::TakenOver { .. })));
     drop(first);
     assert_ahead(&mut program, -HOUR_MS);
@@ -406,9 +409,12 @@ pub fn that_is_lost() -> Result<(), Skip> {
     // To death.
     let pid = program.pid();
     drop(program);
-    for lost in
-        [second.go_wrong(offset(1)), second.mend(), second.read().map(drop), Clock::attach(pid).map(drop)]
-    {
+    for lost in [
+        second.inject(offset(1)),
+        second.heal(),
+        second.read().map(drop),
+        ProcessClock::attach(pid).map(drop),
+    ] {
         assert!(matches!(lost, Err(ClockError::Gone { .. })), "{lost:?}");
     }
     Ok(())
@@ -416,11 +422,11 @@ pub fn that_is_lost() -> Result<(), Skip> {
 
 /// Nobody else may trace what a debugger does.
 pub fn that_is_traced() -> Result<(), Skip> {
-    must_be_possible()?;
+    require_clock_faults()?;
     let mut program = rust()?;
     let pid = Pid::from_raw(program.pid());
     nix::sys::ptrace::seize(pid, nix::sys::ptrace::Options::empty()).expect("a tracer");
-    match Clock::attach(program.pid()) {
+    match ProcessClock::attach(program.pid()) {
         Err(ClockError::Traced { tracer, .. }) => assert_eq!(tracer, nix::unistd::gettid().as_raw()),
         other => panic!("{:?}", other.map(drop)),
     }
@@ -430,21 +436,22 @@ pub fn that_is_traced() -> Result<(), Skip> {
 
 /// Only the process that is to outlive its controller is ours here; the clock must mend itself.
 pub fn after_the_death_of_the_controller() -> Result<(), Skip> {
-    must_be_possible()?;
+    require_clock_faults()?;
     let mut program = rust()?;
-    let mut controller = Scene::new(Player::Us, "clock-controller", &[&program.pid().to_string()]).start();
-    let is_wrong = |program: &mut Program| agrees(|| program.ask(), HOUR_MS * MS).is_ok();
-    wait_until(LIMIT, || is_wrong(&mut program).then_some(())).expect("the clock goes wrong");
+    let mut controller =
+        Scenario::new(User::Current, "clock-controller", &[&program.pid().to_string()]).start();
+    let has_fault = |program: &mut Program| agrees(|| program.ask(), HOUR_MS * MS).is_ok();
+    wait_until(LIMIT, || has_fault(&mut program).then_some(())).expect("the clock goes wrong");
     controller.child.kill().expect("a signal");
     controller.child.wait().expect("a status");
-    wait_until(LIMIT, || (!is_wrong(&mut program)).then_some(())).expect("the clock is right again");
+    wait_until(LIMIT, || (!has_fault(&mut program)).then_some(())).expect("the clock is right again");
     assert_ahead(&mut program, 0);
     Ok(())
 }
 
-pub fn play_controller(arguments: &[String]) -> ExitCode {
-    let clock = Clock::attach(arguments[0].parse().expect("a pid")).expect("a clock");
-    clock.go_wrong(offset(HOUR_MS)).expect("a wrong clock");
+pub fn run_controller(arguments: &[String]) -> ExitCode {
+    let clock = ProcessClock::attach(arguments[0].parse().expect("a pid")).expect("a clock");
+    clock.inject(offset(HOUR_MS)).expect("a wrong clock");
     loop {
         nix::unistd::pause();
     }

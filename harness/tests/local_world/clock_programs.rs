@@ -10,7 +10,7 @@ use std::time::Duration;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::time::{ClockId, clock_gettime};
 
-use crate::scene::{FLAG, Skip, wait_until};
+use crate::scenario::{FLAG, Skip, wait_until};
 
 /// How long a program may take to answer its first question. Nobody's does, unless it hangs.
 const START_LIMIT: Duration = Duration::from_secs(60);
@@ -22,7 +22,7 @@ pub const MS: i64 = 1_000_000;
 
 /// What a program says.
 #[derive(Debug, Clone, Copy)]
-pub struct Told {
+pub struct ReportedTime {
     /// Its wall clock, ns since 1970.
     pub wall_ns: i64,
     /// Its monotonic clock, ns, if it tells that one too.
@@ -34,7 +34,7 @@ pub struct Told {
 /// A running program, which ends with this.
 pub struct Program {
     pub child: Child,
-    ask: Box<dyn FnMut() -> Option<Told>>,
+    ask: Box<dyn FnMut() -> Option<ReportedTime>>,
     /// Its data.
     _dir: Option<tempfile::TempDir>,
 }
@@ -45,7 +45,7 @@ impl Program {
     }
 
     /// Asks it for the time.
-    pub fn ask(&mut self) -> Told {
+    pub fn ask(&mut self) -> ReportedTime {
         (self.ask)().unwrap_or_else(|| panic!("no answer; the process is {:?}", self.child.try_wait()))
     }
 
@@ -62,7 +62,7 @@ impl Program {
             let mut line = String::new();
             answers.read_line(&mut line).ok()?;
             let (wall, monotonic) = line.trim().split_once(' ')?;
-            Some(Told {
+            Some(ReportedTime {
                 wall_ns: wall.parse().ok()?,
                 monotonic_ns: Some(monotonic.parse().ok()?),
                 coarse_ns: 0,
@@ -75,7 +75,7 @@ impl Program {
     fn server(
         program: &str,
         arguments: impl FnOnce(u16, &Path) -> Vec<String>,
-        ask: fn(TcpStream) -> Option<Told>,
+        ask: fn(TcpStream) -> Option<ReportedTime>,
     ) -> Result<Program, Skip> {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
@@ -108,11 +108,11 @@ fn free_port() -> u16 {
 
 /// Written in Rust, on tokio's many threads: a scene of ours.
 pub fn rust() -> Result<Program, Skip> {
-    Ok(Program::with_pipes(scene("clock-teller")))
+    Ok(Program::with_pipes(scenario("clock-printer")))
 }
 
 /// One of the scenes below.
-pub fn scene(name: &str) -> Command {
+pub fn scenario(name: &str) -> Command {
     let mut command = Command::new(std::env::current_exe().expect("our own program"));
     command.arg(FLAG).arg(name);
     command
@@ -129,7 +129,7 @@ pub fn redis() -> Result<Program, Skip> {
         let lines: Vec<String> = BufReader::new(stream).lines().take(5).collect::<Result<_, _>>().ok()?;
         let number = |n: usize| lines.get(n)?.parse::<i64>().ok();
         let wall_ns = number(2)? * SECOND + number(4)? * 1000;
-        Some(Told { wall_ns, monotonic_ns: None, coarse_ns: 1000 })
+        Some(ReportedTime { wall_ns, monotonic_ns: None, coarse_ns: 1000 })
     })
 }
 
@@ -154,7 +154,7 @@ pub fn etcd() -> Result<Program, Skip> {
         let mut answer = String::new();
         stream.read_to_string(&mut answer).ok()?;
         let date = answer.lines().find_map(|line| line.strip_prefix("Date: "))?;
-        Some(Told { wall_ns: http_date(date)? * SECOND, monotonic_ns: None, coarse_ns: SECOND })
+        Some(ReportedTime { wall_ns: http_date(date)? * SECOND, monotonic_ns: None, coarse_ns: SECOND })
     })
 }
 
@@ -178,7 +178,7 @@ pub fn java() -> Result<Program, Skip> {
     const SOURCE: &str = r#"
         import java.time.Instant;
 
-        class Teller {
+        class Printer {
             public static void main(String[] arguments) throws Exception {
                 while (System.in.read() != -1) {
                     Instant now = Instant.now();
@@ -189,7 +189,7 @@ pub fn java() -> Result<Program, Skip> {
         }
     "#;
     let dir = tempfile::tempdir().expect("a temporary folder");
-    let source = dir.path().join("Teller.java");
+    let source = dir.path().join("Printer.java");
     std::fs::write(&source, SOURCE).expect("a file");
     let version = Command::new("java").arg("-version").stderr(Stdio::null()).status();
     version.map_err(|error| Skip(format!("java does not start: {error}")))?;
@@ -240,7 +240,7 @@ pub fn zookeeper() -> Result<Program, Skip> {
         // Number, transaction and error; then the node's two transactions, and when it was made and changed.
         let answer = zookeeper_call(&mut stream, &write)?;
         let changed_ms = i64::from_be_bytes(answer.get(40..48)?.try_into().ok()?);
-        Some(Told { wall_ns: changed_ms * MS, monotonic_ns: None, coarse_ns: MS })
+        Some(ReportedTime { wall_ns: changed_ms * MS, monotonic_ns: None, coarse_ns: MS })
     })
 }
 
@@ -266,29 +266,29 @@ pub fn clocks() -> (i64, i64) {
 }
 
 /// The scenes of programs of our own.
-pub fn play(name: &str) -> Option<ExitCode> {
+pub fn run(name: &str) -> Option<ExitCode> {
     match name {
-        "clock-teller" => play_teller(),
-        "clock-sleeper" => play_sleeper(),
-        "clock-crowd" => play_crowd(),
-        "clock-parent" => play_parent(),
-        "clock-stuck" => play_stuck(),
-        "clock-changeling" => play_changeling(),
-        "clock-filtered" => play_filtered(),
+        "clock-printer" => run_time_printer(),
+        "clock-sleeper" => run_sleeper(),
+        "clock-busy" => run_busy_threads(),
+        "clock-parent" => run_parent(),
+        "clock-stuck" => run_stuck(),
+        "clock-exec" => run_exec(),
+        "clock-filtered" => run_filtered(),
         #[cfg(target_arch = "x86_64")]
-        "clock-handler" => play_handler(),
+        "clock-handler" => run_handler(),
         _ => return None,
     }
     Some(ExitCode::SUCCESS)
 }
 
-fn tell() {
+fn print_time() {
     let (wall, monotonic) = clocks();
     println!("{wall} {monotonic}");
 }
 
 /// Tells the time when asked.
-fn play_teller() {
+fn run_time_printer() {
     use tokio::io::{AsyncBufReadExt, BufReader};
     use tokio::net::unix::pipe::Receiver;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
@@ -304,22 +304,22 @@ fn play_teller() {
         let stdin = std::io::stdin().as_fd().try_clone_to_owned().expect("a pipe");
         let mut lines = BufReader::new(Receiver::from_owned_fd(stdin).expect("a pipe")).lines();
         while let Ok(Some(_)) = lines.next_line().await {
-            tokio::spawn(async { tell() }).await.expect("no panic");
+            tokio::spawn(async { print_time() }).await.expect("no panic");
         }
     });
 }
 
 /// Waits for events without an end, and takes any other answer than an event for a disaster.
-fn play_sleeper() {
+fn run_sleeper() {
     use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
     let epoll = Epoll::new(EpollCreateFlags::empty()).expect("an epoll");
     epoll.add(std::io::stdin(), EpollEvent::new(EpollFlags::EPOLLIN, 0)).expect("an event");
-    for patience in [EpollTimeout::NONE, EpollTimeout::from(900_u16)].into_iter().cycle() {
+    for timeout in [EpollTimeout::NONE, EpollTimeout::from(900_u16)].into_iter().cycle() {
         let mut events = [EpollEvent::empty()];
-        match epoll.wait(&mut events, patience) {
+        match epoll.wait(&mut events, timeout) {
             Ok(0) => {}
             Ok(_) if std::io::stdin().read(&mut [0]).expect("a question") == 0 => return,
-            Ok(_) => tell(),
+            Ok(_) => print_time(),
             Err(error) => panic!("epoll_wait: {error}"),
         }
     }
@@ -328,15 +328,15 @@ fn play_sleeper() {
 /// Four threads that read the clocks as fast as they can, while a timer interrupts them. The wall
 /// clock may be right or a thousand seconds ahead; anything else, and a monotonic clock that goes
 /// backwards, is a disaster.
-fn play_crowd() {
-    extern "C" fn look(_: i32) {
+fn run_busy_threads() {
+    extern "C" fn on_alarm(_: i32) {
         clocks();
     }
     // SAFETY: reading a clock is allowed in a handler.
     unsafe {
         nix::sys::signal::signal(
             nix::sys::signal::Signal::SIGALRM,
-            nix::sys::signal::SigHandler::Handler(look),
+            nix::sys::signal::SigHandler::Handler(on_alarm),
         )
     }
     .expect("a handler");
@@ -363,17 +363,17 @@ fn play_crowd() {
         });
     }
     for _ in std::io::stdin().lines() {
-        tell();
+        print_time();
     }
 }
 
 /// Has a child tell the time in its place, started by fork alone.
-fn play_parent() {
+fn run_parent() {
     for _ in std::io::stdin().lines() {
         // SAFETY: this process has one thread.
         match unsafe { nix::unistd::fork() }.expect("a child") {
             nix::unistd::ForkResult::Child => {
-                tell();
+                print_time();
                 std::process::exit(0);
             }
             nix::unistd::ForkResult::Parent { child } => {
@@ -384,7 +384,7 @@ fn play_parent() {
 }
 
 /// One thread tells the time, another waits in the kernel and cannot be interrupted.
-fn play_stuck() {
+fn run_stuck() {
     std::thread::spawn(|| {
         // SAFETY: the child shares nothing with us and makes one system call; it dies with us.
         let child = unsafe { libc::syscall(libc::SYS_clone, libc::CLONE_VFORK | libc::SIGCHLD, 0, 0, 0, 0) };
@@ -396,23 +396,23 @@ fn play_stuck() {
         }
     });
     for _ in std::io::stdin().lines() {
-        tell();
+        print_time();
     }
 }
 
 /// Tells the time once, and becomes another program.
-fn play_changeling() {
+fn run_exec() {
     use std::os::unix::process::CommandExt;
     let _ = std::io::stdin().read(&mut [0]);
-    tell();
-    let error = scene("clock-teller").exec();
+    print_time();
+    let error = scenario("clock-printer").exec();
     panic!("{error}");
 }
 
 /// Tells the time, once from within a handler that has interrupted the first instructions of the function
 /// that tells it, and that does not return before it was asked again.
 #[cfg(target_arch = "x86_64")]
-fn play_handler() {
+fn run_handler() {
     use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
     static VDSO: AtomicU64 = AtomicU64::new(0);
     static STEPS: AtomicUsize = AtomicUsize::new(0);
@@ -428,7 +428,7 @@ fn play_handler() {
             registers[libc::REG_EFL as usize] &= !SINGLE_STEPS;
             for _ in 0..2 {
                 let _ = std::io::stdin().read_line(&mut String::new());
-                tell();
+                print_time();
             }
         }
     }
@@ -446,12 +446,12 @@ fn play_handler() {
     unsafe { std::arch::asm!("pushfq", "or qword ptr [rsp], 0x100", "popfq") };
     clocks();
     for _ in std::io::stdin().lines() {
-        tell();
+        print_time();
     }
 }
 
 /// Tells the time, and dies if it makes a file in memory.
-fn play_filtered() {
+fn run_filtered() {
     let statement = |code: u32, jt, jf, k| libc::sock_filter { code: code as u16, jt, jf, k };
     let mut filter = [
         // The number of the system call comes first in what a filter sees.
@@ -467,6 +467,6 @@ fn play_filtered() {
         unsafe { libc::prctl(libc::PR_SET_SECCOMP, libc::SECCOMP_MODE_FILTER, &raw const program) };
     assert_eq!(installed, 0, "{}", std::io::Error::last_os_error());
     for _ in std::io::stdin().lines() {
-        tell();
+        print_time();
     }
 }

@@ -8,16 +8,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness::clock::ClockFault;
-use harness::nodes::{Answer, LocalNode, Node, Place, Task};
+use harness::nodes::{Answer, LocalNode, LocalNodeConfig, Node, Task};
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{ForkResult, Pid, fork, getpid, setsid};
 use serde_json::Value as Json;
 use targets::{ProcessSpec, Program};
 
-use crate::clock::must_be_possible;
+use crate::clock::require_clock_faults;
 use crate::clock_programs::{MS, clocks};
-use crate::scene::{FLAG, Skip, wait_until};
+use crate::scenario::{FLAG, Skip, wait_until};
 
 const LIMIT: Duration = Duration::from_secs(60);
 const HOUR_MS: i64 = 3_600_000;
@@ -34,8 +34,8 @@ impl Server {
     fn new() -> Server {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
         let dir = tempfile::tempdir().expect("a temporary folder");
-        let place = Place { name: "n1".to_owned(), dir: dir.path().to_owned(), netns: None };
-        Server { node: LocalNode::new(place, Arc::new(|_, _, _| {})), runtime, dir }
+        let config = LocalNodeConfig { name: "n1".to_owned(), dir: dir.path().to_owned(), netns: None };
+        Server { node: LocalNode::new(config, Arc::new(|_, _, _| {})), runtime, dir }
     }
 
     fn answer(&self, task: Task) -> Answer {
@@ -50,28 +50,29 @@ impl Server {
         }
     }
 
-    /// Starts a shell with this script, whose `$0` and arguments are the program that plays `scene`.
-    fn start(&self, script: &str, scene: &str) -> i32 {
+    /// Starts a shell with this script, whose `$0` and arguments are the program that plays `scenario`.
+    fn start(&self, script: &str, scenario: &str) -> i32 {
         let own = std::env::current_exe().expect("our own program").display().to_string();
-        let arguments = ["-c", script, &own, FLAG, scene].map(str::to_owned).to_vec();
+        let arguments = ["-c", script, &own, FLAG, scenario].map(str::to_owned).to_vec();
         let seen = self.done(Task::Start(ProcessSpec::new(Program::Path(PathBuf::from("sh")), arguments)));
         i32::try_from(seen["pid"].as_i64().expect("a pid")).expect("a pid")
     }
 
     /// How far ahead both processes of the server are, ms, by what they say from now on.
-    fn told(&self) -> [i64; 2] {
+    fn reported(&self) -> [i64; 2] {
         let log = self.dir.path().join("server.log");
         let from = std::fs::metadata(&log).expect("a log").len() as usize;
         let both: Option<[i64; 2]> = wait_until(LIMIT, || {
             let text = std::fs::read_to_string(&log).expect("a log");
-            let mut told: BTreeMap<&str, Vec<i64>> = BTreeMap::new();
+            let mut reported: BTreeMap<&str, Vec<i64>> = BTreeMap::new();
             for line in text[from..].lines() {
                 let (pid, since) = line.split_once(' ')?;
-                told.entry(pid).or_default().push(since.parse().ok()?);
+                reported.entry(pid).or_default().push(since.parse().ok()?);
             }
             // Their first lines may be older than the question.
-            let told: Vec<i64> = told.values().filter_map(|told| told.get(1)).copied().collect();
-            told.try_into().ok()
+            let reported: Vec<i64> =
+                reported.values().filter_map(|reported| reported.get(1)).copied().collect();
+            reported.try_into().ok()
         });
         let (wall, monotonic) = clocks();
         let ahead = |since: i64| (since - (wall - monotonic) + MS / 2).div_euclid(MS);
@@ -79,9 +80,9 @@ impl Server {
             .map(ahead)
     }
 
-    fn await_told(&self, ahead_ms: i64) {
-        let told = || (self.told() == [ahead_ms; 2]).then_some(());
-        wait_until(LIMIT, told).unwrap_or_else(|| panic!("{ahead_ms} ms ahead? {:?}", self.told()));
+    fn await_offset(&self, ahead_ms: i64) {
+        let reported = || (self.reported() == [ahead_ms; 2]).then_some(());
+        wait_until(LIMIT, reported).unwrap_or_else(|| panic!("{ahead_ms} ms ahead? {:?}", self.reported()));
     }
 }
 
@@ -93,7 +94,7 @@ impl Drop for Server {
 
 /// Two processes, each in a session of its own, that say again and again how long their machine had been
 /// off when it was 1970.
-pub fn play_writers() -> ExitCode {
+pub fn run_writers() -> ExitCode {
     // SAFETY: this process has one thread.
     if let ForkResult::Child = unsafe { fork() }.expect("a child") {
         setsid().expect("a session");
@@ -110,10 +111,10 @@ pub fn play_writers() -> ExitCode {
 /// Each kind of wrong clock is seen in a server, in all of its processes, and what cannot be seen does not
 /// count.
 pub fn all_processes() -> Result<(), Skip> {
-    must_be_possible()?;
+    require_clock_faults()?;
     let server = Server::new();
     server.start("exec \"$0\" \"$@\"", "clock-writers");
-    server.await_told(0);
+    server.await_offset(0);
     for fault in [
         HOUR,
         ClockFault::Offset { offset_ms: 1 },
@@ -127,7 +128,7 @@ pub fn all_processes() -> Result<(), Skip> {
         assert!(seen["offset_ms"].as_f64().expect("a number").abs() > 0.0, "{fault:?}: {seen}");
     }
     server.done(Task::Clock(Some(HOUR)));
-    server.await_told(HOUR_MS);
+    server.await_offset(HOUR_MS);
     assert_eq!(server.done(Task::ClockOffset)["offset_ms"], HOUR_MS as f64);
     for nothing in [ClockFault::Offset { offset_ms: 0 }, ClockFault::Drift { ppm: 0 }] {
         let answer = server.answer(Task::Clock(Some(nothing)));
@@ -135,23 +136,23 @@ pub fn all_processes() -> Result<(), Skip> {
             matches!(&answer, Answer::Cannot(why) if why.contains("told from a right one")),
             "{answer:?}"
         );
-        server.await_told(0);
+        server.await_offset(0);
     }
     server.done(Task::Clock(Some(HOUR)));
     assert_eq!(server.done(Task::Clock(None))["offset_ms"].as_f64().map(f64::round), Some(0.0));
-    server.await_told(0);
+    server.await_offset(0);
     Ok(())
 }
 
 /// A wrong clock is found again behind a wrapper that executes the server, and does not outlive its fault.
 pub fn behind_a_wrapper() -> Result<(), Skip> {
-    must_be_possible()?;
+    require_clock_faults()?;
     let server = Server::new();
     server.start("exec \"$0\" \"$@\"", "clock-writers");
     server.done(Task::Clock(Some(HOUR)));
     server.done(Task::Kill);
     let pid = server.start("sleep 0.1; exec \"$0\" \"$@\"", "clock-writers");
-    server.await_told(HOUR_MS);
+    server.await_offset(HOUR_MS);
     assert_eq!(server.done(Task::ClockOffset)["offset_ms"], HOUR_MS as f64);
 
     // It is gone when its clock is to be mended.
@@ -160,7 +161,7 @@ pub fn behind_a_wrapper() -> Result<(), Skip> {
     let ended = || (server.done(Task::Look)["running"] == false).then_some(());
     wait_until(LIMIT, ended).expect("its end");
     server.start("exec \"$0\" \"$@\"", "clock-writers");
-    server.await_told(0);
+    server.await_offset(0);
     assert_eq!(server.done(Task::ClockOffset)["offset_ms"], 0.0);
     Ok(())
 }

@@ -15,42 +15,42 @@ use nix::sys::stat::{Mode, SFlag, makedev, mknod};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-use crate::scene::{Player, Scene, Skip, wait_until};
+use crate::scenario::{Scenario, Skip, User, wait_until};
 use crate::{disk_conformance, disk_crash, disk_databases, disk_server};
 
 /// How long a killed process, or a whole sandbox, may still be there.
-const AFTERLIFE: Duration = Duration::from_secs(5);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// So often a controller dies at a moment that cannot be chosen.
-const DEATHS: usize = 10;
+const KILL_ROUNDS: usize = 10;
 
 pub fn faults() -> Result<(), Skip> {
-    act(Player::Us, "faults")
+    run_case(User::Current, "faults")
 }
 
 pub fn server() -> Result<(), Skip> {
-    act(Player::Us, "server")
+    run_case(User::Current, "server")
 }
 
 pub fn conformance() -> Result<(), Skip> {
-    act(Player::Us, "conformance")
+    run_case(User::Current, "conformance")
 }
 
 pub fn power_failures() -> Result<(), Skip> {
-    act(Player::Us, "crash")
+    run_case(User::Current, "crash")
 }
 
 pub fn redis() -> Result<(), Skip> {
-    act(Player::Us, "redis")
+    run_case(User::Current, "redis")
 }
 
 pub fn etcd() -> Result<(), Skip> {
-    act(Player::Us, "etcd")
+    run_case(User::Current, "etcd")
 }
 
-fn act(player: Player, act: &str) -> Result<(), Skip> {
+fn run_case(user: User, case: &str) -> Result<(), Skip> {
     let directory = open_directory();
     let path = directory.path().to_str().expect("a path of ours");
-    let (status, text) = Scene::new(player, "disk", &[act, path]).finish()?;
+    let (status, text) = Scenario::new(user, "disk", &[case, path]).finish()?;
     assert!(status.success(), "{status}\n{text}");
     print!("{text}");
     Ok(())
@@ -66,47 +66,47 @@ fn open_directory() -> TempDir {
 
 /// An ordinary user needs the device and nothing else; without it he is told so.
 pub fn as_a_user() -> Result<(), Skip> {
-    act(Player::OrdinaryUser, "refused")?;
+    run_case(User::Unprivileged, "refused")?;
     let directory = open_directory();
     let device = directory.path().join("fuse");
-    let anybody = Mode::from_bits_truncate(0o666);
-    mknod(&device, SFlag::S_IFCHR, anybody, makedev(10, 229))
+    let mode = Mode::from_bits_truncate(0o666);
+    mknod(&device, SFlag::S_IFCHR, mode, makedev(10, 229))
         .map_err(|error| Skip(format!("only root can make a device that everybody may open: {error}")))?;
     fs::set_permissions(&device, fs::Permissions::from_mode(0o666)).expect("our own device");
     let path = directory.path().to_str().expect("a path of ours");
-    let (status, text) = Scene::new(Player::OrdinaryUser, "disk", &["with-device", path]).finish()?;
+    let (status, text) = Scenario::new(User::Unprivileged, "disk", &["with-device", path]).finish()?;
     assert!(status.success(), "{status}\n{text}");
     Ok(())
 }
 
 /// A controller that is killed while a thread of its own, and a program, wait for a disk that hangs.
 pub fn death() -> Result<(), Skip> {
-    die_in("hang")
+    kill_during("hang")
 }
 
 /// The same while the kernel forgets pages that are being read: it waits for each of them.
 pub fn death_while_pages_are_forgotten() -> Result<(), Skip> {
-    (0..DEATHS).try_for_each(|_| die_in("forget"))
+    (0..KILL_ROUNDS).try_for_each(|_| kill_during("invalidate"))
 }
 
-fn die_in(act: &str) -> Result<(), Skip> {
+fn kill_during(case: &str) -> Result<(), Skip> {
     let directory = open_directory();
     let path = directory.path().to_str().expect("a path of ours");
-    let mut playing = Scene::new(Player::Us, "disk", &[act, path]).start();
+    let mut running = Scenario::new(User::Current, "disk", &[case, path]).start();
     let mut line = String::new();
-    let mut stdout = BufReader::new(playing.child.stdout.take().expect("a pipe"));
+    let mut stdout = BufReader::new(running.child.stdout.take().expect("a pipe"));
     stdout.read_line(&mut line).expect("text");
     if line != "ready\n" {
-        let (status, text) = playing.finish().map_err(|_| Skip(line.trim().to_owned()))?;
+        let (status, text) = running.finish().map_err(|_| Skip(line.trim().to_owned()))?;
         panic!("{status}: {line}{text}");
     }
-    let stub = Pid::from_raw(playing.child.id() as i32);
+    let stub = Pid::from_raw(running.child.id() as i32);
     kill(stub, Signal::SIGKILL).expect("a process of ours");
     // The pipe has an end once all that hold it are gone.
     let (ended, end) = std::sync::mpsc::channel();
     std::thread::spawn(move || ended.send(stdout.read_to_end(&mut Vec::new())));
-    end.recv_timeout(AFTERLIFE).expect("nobody waits for the disk any more").expect("a pipe");
-    let (status, _) = playing.finish()?;
+    end.recv_timeout(EXIT_TIMEOUT).expect("nobody waits for the disk any more").expect("a pipe");
+    let (status, _) = running.finish()?;
     assert!(!status.success());
     let left = fs::read_to_string(directory.path().join("data/file")).expect("what was written");
     assert_eq!(left, "as the node saw it");
@@ -114,7 +114,7 @@ fn die_in(act: &str) -> Result<(), Skip> {
 }
 
 /// Programs read a file while its pages are forgotten again and again.
-fn forget(directory: &Path) {
+fn invalidate_forever(directory: &Path) {
     let (disk, data) = new_disk(directory);
     fs::write(data.join("file"), "as the node saw it").expect("a file");
     fs::write(data.join("read"), vec![1; 4 << 20]).expect("a file");
@@ -136,23 +136,23 @@ fn forget(directory: &Path) {
 }
 
 /// Plays one act in the sandbox.
-pub fn play(act: &str, directory: &Path) -> Result<(), Skip> {
-    match act {
+pub fn run(case: &str, directory: &Path) -> Result<(), Skip> {
+    match case {
         "refused" => return refused(directory),
-        "with-device" => lend_device(&directory.join("fuse")),
+        "with-device" => bind_device(&directory.join("fuse")),
         _ => {}
     }
     probe().map_err(|error| Skip(error.to_string()))?;
-    match act {
-        "server" => disk_server::play(directory),
-        "conformance" => disk_conformance::play(directory),
-        "crash" => disk_crash::play(directory),
-        "redis" => return disk_databases::play_redis(directory),
-        "etcd" => return disk_databases::play_etcd(directory),
+    match case {
+        "server" => disk_server::run(directory),
+        "conformance" => disk_conformance::run(directory),
+        "crash" => disk_crash::run(directory),
+        "redis" => return disk_databases::run_redis(directory),
+        "etcd" => return disk_databases::run_etcd(directory),
         "hang" => hang(directory),
-        "forget" => forget(directory),
+        "invalidate" => invalidate_forever(directory),
         "faults" | "with-device" => all_faults(directory),
-        _ => panic!("no act {act:?}"),
+        _ => panic!("no act {case:?}"),
     }
     Ok(())
 }
@@ -168,7 +168,7 @@ fn refused(directory: &Path) -> Result<(), Skip> {
     }
 }
 
-fn lend_device(device: &Path) {
+fn bind_device(device: &Path) {
     let none = None::<&str>;
     mount(Some(device), "/dev/fuse", none, MsFlags::MS_BIND, none).expect("a device in its place");
 }
@@ -181,7 +181,7 @@ fn hang(directory: &Path) {
     let mut program = fsync_in_another_process(&data.join("other"));
     let file = File::open(data.join("file")).expect("the file");
     std::thread::spawn(move || file.sync_all());
-    wait_until(AFTERLIFE, || (disk.counts().delayed_fsyncs == 2).then_some(())).expect("both wait");
+    wait_until(EXIT_TIMEOUT, || (disk.counts().delayed_fsyncs == 2).then_some(())).expect("both wait");
     println!("ready");
     // It does not end before we do.
     let _ = program.wait();
@@ -195,9 +195,9 @@ fn new_disk(directory: &Path) -> (Disk, std::path::PathBuf) {
 
 fn all_faults(directory: &Path) {
     let (disk, data) = new_disk(directory);
-    each_fault_is_seen(&disk);
-    a_failed_fsync_forgets(&disk, &data);
-    a_full_disk_overwrites(&disk, &data);
+    each_fault_is_observed(&disk);
+    failed_fsync_discards_data(&disk, &data);
+    full_disk_allows_overwrites(&disk, &data);
     a_full_disk_keeps_the_room_it_has_given(&disk, &data);
     any_fsync_makes_names_durable(&disk, &data);
     a_flipped_bit_is_not_stored(&disk, &data);
@@ -211,7 +211,7 @@ fn all_faults(directory: &Path) {
     assert_eq!(fs::read_dir(&data).expect("a directory").count(), 0);
 }
 
-fn each_fault_is_seen(disk: &Disk) {
+fn each_fault_is_observed(disk: &Disk) {
     let good = DiskConditions::default();
     let faults = [
         DiskConditions { read_error: 0.9, ..good },
@@ -250,7 +250,7 @@ fn each_fault_is_seen(disk: &Disk) {
     assert_eq!(disk.counts(), Default::default(), "what we do ourselves does not count");
 }
 
-fn a_failed_fsync_forgets(disk: &Disk, data: &Path) {
+fn failed_fsync_discards_data(disk: &Disk, data: &Path) {
     let path = data.join("fsyncgate");
     fs::write(&path, "old data").expect("a file");
     let file = OpenOptions::new().read(true).write(true).open(&path).expect("the file");
@@ -264,7 +264,7 @@ fn a_failed_fsync_forgets(disk: &Disk, data: &Path) {
     disk.set(&DiskConditions::default());
 }
 
-fn a_full_disk_overwrites(disk: &Disk, data: &Path) {
+fn full_disk_allows_overwrites(disk: &Disk, data: &Path) {
     let path = data.join("full");
     fs::write(&path, "something").expect("a file");
     disk.set(&DiskConditions { full: true, ..DiskConditions::default() });
@@ -336,7 +336,9 @@ fn any_fsync_makes_names_durable(disk: &Disk, data: &Path) {
     fs::create_dir(data.join("checkpoint.tmp")).expect("a directory");
     write("checkpoint.tmp/CURRENT", "1");
     rename("checkpoint.tmp", "checkpoint");
-    File::open(data.join("checkpoint")).and_then(|made| made.sync_all()).expect("a good disk");
+    File::open(data.join("checkpoint"))
+        .and_then(|create_network| create_network.sync_all())
+        .expect("a good disk");
     lose();
     assert_eq!(read("checkpoint/CURRENT").as_deref(), Some("1"));
 
@@ -370,17 +372,17 @@ fn only_the_killed_leave_a_hanging_disk(disk: &Disk, data: &Path) {
     let before = disk.counts().delayed_fsyncs;
     paths.iter().for_each(|path| fs::write(path, "something").expect("a file"));
     disk.set(&DiskConditions { fsync_hangs: true, ..DiskConditions::default() });
-    let [mut killed, mut patient] = paths.each_ref().map(|path| fsync_in_another_process(path));
+    let [mut killed, mut survivor] = paths.each_ref().map(|path| fsync_in_another_process(path));
     let both_wait = || (disk.counts().delayed_fsyncs == before + 2).then_some(());
-    wait_until(AFTERLIFE, both_wait).expect("two that wait");
+    wait_until(EXIT_TIMEOUT, both_wait).expect("two that wait");
     fs::write(data.join("other"), "goes on").expect("others need not wait");
     assert_eq!(fs::read(&paths[0]).expect("the file"), b"something");
 
     killed.kill().expect("a child of ours");
     end_of(&mut killed);
-    assert_eq!(patient.try_wait().expect("a child of ours"), None);
+    assert_eq!(survivor.try_wait().expect("a child of ours"), None);
     disk.set(&DiskConditions::default());
-    assert!(end_of(&mut patient).success(), "it returns when the fault ends");
+    assert!(end_of(&mut survivor).success(), "it returns when the fault ends");
 }
 
 /// The kernel lets nobody look for names in a directory while it is fsynced.
@@ -390,7 +392,7 @@ fn a_directory_that_hangs_can_be_looked_at(disk: &Disk, data: &Path) {
     disk.set(&hangs);
     let mut waiting = fsync_in_another_process(data);
     let waits = || (disk.counts().delayed_fsyncs == before + 1).then_some(());
-    wait_until(AFTERLIFE, waits).expect("an fsync that waits");
+    wait_until(EXIT_TIMEOUT, waits).expect("an fsync that waits");
     let seen = disk.observe(&hangs).expect("a look at the disk");
     assert!(seen.holds(), "{seen:?}");
     disk.set(&DiskConditions::default());
@@ -402,7 +404,7 @@ fn fsync_in_another_process(path: &Path) -> Child {
 }
 
 fn end_of(child: &mut Child) -> ExitStatus {
-    wait_until(AFTERLIFE, || child.try_wait().expect("a child of ours")).expect("it ends")
+    wait_until(EXIT_TIMEOUT, || child.try_wait().expect("a child of ours")).expect("it ends")
 }
 
 fn files_are_damaged_at_rest(disk: &Disk, data: &Path) {
@@ -473,7 +475,7 @@ fn few_files_are_held_open(disk: &Disk, data: &Path) {
     let directory = data.join("many");
     fs::create_dir(&directory).expect("a directory");
     (0..FILES).for_each(|file| fs::write(directory.join(file.to_string()), "lost").expect("a file"));
-    wait_until(AFTERLIFE, || (most_descriptors() < FEW).then_some(()))
+    wait_until(EXIT_TIMEOUT, || (most_descriptors() < FEW).then_some(()))
         .unwrap_or_else(|| panic!("{} descriptors for {FILES} files", most_descriptors()));
 
     let lost = disk.power_failure(PowerFailure::LoseUnsynced).expect("a power failure").files;

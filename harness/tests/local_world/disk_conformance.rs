@@ -18,7 +18,7 @@ use nix::sys::stat::Mode;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
-use crate::scene::sequences;
+use crate::scenario::sequences;
 
 /// So many sequences in the suite; the night asks for more.
 const SEQUENCES: u32 = 200;
@@ -375,7 +375,7 @@ fn everything(root: &Path) -> String {
 }
 
 /// Makes the same calls on the layer and beside it, many times over.
-pub fn play(directory: &Path) {
+pub fn run(directory: &Path) {
     let (layered, plain) = (directory.join("layered"), directory.join("plain"));
     for root in [&layered, &plain] {
         fs::create_dir(root).expect("a directory");

@@ -12,8 +12,8 @@ use harness::disk::{Disk, NameRule, PowerFailure};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
-use crate::disk_model::{Entry, Id, Step, Tree, World, allowed, durable};
-use crate::scene::sequences;
+use crate::disk_model::{Entry, FileSystem, Id, Step, Tree, allowed, durable};
+use crate::scenario::sequences;
 
 /// So many sequences in the suite, for each kind of failure; the night asks for more.
 const SEQUENCES: u32 = 50;
@@ -22,25 +22,25 @@ const NAMES: [&str; 3] = ["a", "b", "c"];
 
 /// Numbers that proptest can make smaller, turned into steps that are possible.
 fn program(choices: &[(u8, u8, u8, u16, u16)]) -> Vec<Step> {
-    let mut world = World::new();
+    let mut model = FileSystem::new();
     let mut steps = Vec::new();
     for (number, &(kind, one, other, at, length)) in choices.iter().enumerate() {
-        let entry = |choice: u8, world: &World| {
-            let directories: Vec<Id> = world
+        let entry = |choice: u8, model: &FileSystem| {
+            let directories: Vec<Id> = model
                 .paths()
                 .iter()
                 .map(|(_, id)| *id)
-                .filter(|id| world.directories.contains_key(id))
+                .filter(|id| model.directories.contains_key(id))
                 .collect();
             (
                 directories[choice as usize / NAMES.len() % directories.len()],
                 NAMES[choice as usize % NAMES.len()],
             )
         };
-        let (first, second) = (entry(one, &world), entry(other, &world));
-        let found = |entry: Entry| world.directories[&entry.0].get(entry.1).copied();
-        let is_directory = |id: Id| world.directories.contains_key(&id);
-        let is_empty = |id: Id| world.directories.get(&id).is_none_or(BTreeMap::is_empty);
+        let (first, second) = (entry(one, &model), entry(other, &model));
+        let found = |entry: Entry| model.directories[&entry.0].get(entry.1).copied();
+        let is_directory = |id: Id| model.directories.contains_key(&id);
+        let is_empty = |id: Id| model.directories.get(&id).is_none_or(BTreeMap::is_empty);
         let id = number + 1;
         let step = match (kind % 16, found(first), found(second)) {
             (0 | 1, None, _) => Step::Create { at: first, id, directory: kind % 16 == 1 },
@@ -49,12 +49,12 @@ fn program(choices: &[(u8, u8, u8, u16, u16)]) -> Vec<Step> {
             (4..=6, Some(id), replaced)
                 if replaced.is_none_or(|old| {
                     old != id && is_directory(old) == is_directory(id) && is_empty(old)
-                }) && !world.contains(id, second.0) =>
+                }) && !model.contains(id, second.0) =>
             {
                 Step::Rename { from: first, to: second, id, replaced }
             }
             (7, Some(a), Some(b))
-                if a != b && !world.contains(a, second.0) && !world.contains(b, first.0) =>
+                if a != b && !model.contains(a, second.0) && !model.contains(b, first.0) =>
             {
                 Step::Exchange { first, second }
             }
@@ -68,7 +68,7 @@ fn program(choices: &[(u8, u8, u8, u16, u16)]) -> Vec<Step> {
                 // Behind the end, as a log is written.
                 Step::Write {
                     id,
-                    at: world.files[&id].len(),
+                    at: model.files[&id].len(),
                     length: length as usize % 700 + 1,
                     byte: number as u8 + 1,
                 }
@@ -80,7 +80,7 @@ fn program(choices: &[(u8, u8, u8, u16, u16)]) -> Vec<Step> {
             (_, None, _) => Step::Create { at: first, id, directory: false },
             _ => continue,
         };
-        world.take(&step);
+        model.apply(&step);
         steps.push(step);
     }
     steps
@@ -113,24 +113,24 @@ fn hard_cases() -> Vec<Vec<Step>> {
 }
 
 /// Takes the steps on a real disk.
-fn run(steps: &[Step], root: &Path) {
-    let mut world = World::new();
+fn apply_steps(steps: &[Step], root: &Path) {
+    let mut model = FileSystem::new();
     for step in steps {
-        let place = |entry: Entry| {
+        let path_of = |entry: Entry| {
             let (directory, _) =
-                world.paths().into_iter().find(|(_, id)| *id == entry.0).expect("a directory that is there");
+                model.paths().into_iter().find(|(_, id)| *id == entry.0).expect("a directory that is there");
             root.join(directory).join(entry.1)
         };
         let path =
-            |file: Id| world.paths().into_iter().find(|(_, id)| *id == file).map(|(path, _)| root.join(path));
+            |file: Id| model.paths().into_iter().find(|(_, id)| *id == file).map(|(path, _)| root.join(path));
         let done = match *step {
-            Step::Create { at, directory: true, .. } => fs::create_dir(place(at)),
-            Step::Create { at, .. } => File::create_new(place(at)).map(drop),
-            Step::Link { at, id } => fs::hard_link(path(id).expect("a name"), place(at)),
-            Step::Remove { at, id } if world.directories.contains_key(&id) => fs::remove_dir(place(at)),
-            Step::Remove { at, .. } => fs::remove_file(place(at)),
-            Step::Rename { from, to, .. } => fs::rename(place(from), place(to)),
-            Step::Exchange { first, second } => exchange(&place(first), &place(second)),
+            Step::Create { at, directory: true, .. } => fs::create_dir(path_of(at)),
+            Step::Create { at, .. } => File::create_new(path_of(at)).map(drop),
+            Step::Link { at, id } => fs::hard_link(path(id).expect("a name"), path_of(at)),
+            Step::Remove { at, id } if model.directories.contains_key(&id) => fs::remove_dir(path_of(at)),
+            Step::Remove { at, .. } => fs::remove_file(path_of(at)),
+            Step::Rename { from, to, .. } => fs::rename(path_of(from), path_of(to)),
+            Step::Exchange { first, second } => exchange(&path_of(first), &path_of(second)),
             Step::Write { id, at, length, byte } => OpenOptions::new()
                 .write(true)
                 .open(path(id).expect("a name"))
@@ -143,7 +143,7 @@ fn run(steps: &[Step], root: &Path) {
             Step::Fdatasync { id } => File::open(path(id).expect("a name")).and_then(|file| file.sync_data()),
         };
         done.unwrap_or_else(|error| panic!("{step:?}: {error}"));
-        world.take(step);
+        model.apply(step);
     }
 }
 
@@ -182,7 +182,7 @@ fn found(root: &Path) -> Tree {
 }
 
 /// Runs programs, takes the power away, and looks at what is left.
-pub fn play(directory: &Path) {
+pub fn run(directory: &Path) {
     let data = directory.join("data");
     fs::create_dir(&data).expect("a directory");
     let disk = Disk::mount(&data, 2).expect("a disk");
@@ -193,26 +193,26 @@ pub fn play(directory: &Path) {
         disk.set_name_rule(rule);
         for failure in [PowerFailure::LoseUnsynced, PowerFailure::Torn, PowerFailure::Reordered] {
             for steps in hard_cases() {
-                hold(&disk, rule, failure, &steps).unwrap_or_else(|broken| panic!("{broken}"));
+                check_failure(&disk, rule, failure, &steps).unwrap_or_else(|error| panic!("{error}"));
             }
             let config = Config { cases: sequences, failure_persistence: None, ..Config::default() };
             let random = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
-            let held = TestRunner::new_with_rng(config, random).run(&choices, |choices| {
-                hold(&disk, rule, failure, &program(&choices)).map_err(TestCaseError::fail)
+            let result = TestRunner::new_with_rng(config, random).run(&choices, |choices| {
+                check_failure(&disk, rule, failure, &program(&choices)).map_err(TestCaseError::fail)
             });
-            held.unwrap_or_else(|broken| panic!("{broken}"));
+            result.unwrap_or_else(|error| panic!("{error}"));
         }
     }
     println!("  after 6 × {sequences} power failures everything was as it must or may be");
 }
 
 /// Runs one program in a directory of its own, and takes the power away.
-fn hold(disk: &Disk, rule: NameRule, failure: PowerFailure, steps: &[Step]) -> Result<(), String> {
+fn check_failure(disk: &Disk, rule: NameRule, failure: PowerFailure, steps: &[Step]) -> Result<(), String> {
     let root =
         tempfile::Builder::new().disable_cleanup(true).tempdir_in(disk.directory()).expect("a directory");
     let root = root.path();
     File::open(disk.directory()).and_then(|data| data.sync_all()).expect("a durable directory");
-    run(steps, root);
+    apply_steps(steps, root);
     let lost = disk.power_failure(failure).expect("a power failure");
     let (durable, found) = (durable(steps, rule), found(root));
     if allowed(failure, steps, &durable, &found) {
@@ -227,6 +227,8 @@ fn hold(disk: &Disk, rule: NameRule, failure: PowerFailure, steps: &[Step]) -> R
 
 /// The same for people: bytes as their runs.
 fn runs(tree: &Tree) -> BTreeMap<&PathBuf, Vec<(u8, usize)>> {
-    let runs = |bytes: &Vec<u8>| bytes.chunk_by(|a, b| a == b).map(|run| (run[0], run.len())).collect();
+    let runs = |bytes: &Vec<u8>| {
+        bytes.chunk_by(|a, b| a == b).map(|apply_steps| (apply_steps[0], apply_steps.len())).collect()
+    };
     tree.iter().map(|(path, content)| (path, content.as_ref().map(runs).unwrap_or_default())).collect()
 }

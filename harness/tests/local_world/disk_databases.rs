@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use harness::disk::{Disk, PowerFailure};
 
-use crate::scene::{Skip, wait_until};
+use crate::scenario::{Skip, wait_until};
 
 /// Databases take seconds to start on a machine with much to do.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const REDIS_PORT: u16 = 6379;
 const ETCD_PORT: u16 = 2379;
 
@@ -44,7 +44,7 @@ impl Database {
     }
 
     fn await_port(&self) {
-        let open = wait_until(PATIENCE, || TcpStream::connect(("127.0.0.1", self.port)).ok());
+        let open = wait_until(TIMEOUT, || TcpStream::connect(("127.0.0.1", self.port)).ok());
         open.unwrap_or_else(|| panic!("{} does not start:\n{}", self.program, self.log()));
     }
 
@@ -79,7 +79,7 @@ fn spawn(program: &str, arguments: &[String], log: &Path) -> std::io::Result<Chi
 }
 
 /// With `everysec` redis answers before it fsyncs, with `always` afterwards.
-pub fn play_redis(directory: &Path) -> Result<(), Skip> {
+pub fn run_redis(directory: &Path) -> Result<(), Skip> {
     let start = |policy: &str| {
         let data = directory.join(policy);
         let options = ["--appendonly", "yes", "--appendfsync", policy, "--save", "", "--dir"];
@@ -135,11 +135,11 @@ fn redis_size(redis: &Database) -> usize {
         // It says something else while it reads its log.
         answer.strip_prefix(':')?.trim().parse().ok()
     };
-    wait_until(PATIENCE, ask).unwrap_or_else(|| panic!("redis does not answer:\n{}", redis.log()))
+    wait_until(TIMEOUT, ask).unwrap_or_else(|| panic!("redis does not answer:\n{}", redis.log()))
 }
 
 /// etcd fsyncs its log before it answers.
-pub fn play_etcd(directory: &Path) -> Result<(), Skip> {
+pub fn run_etcd(directory: &Path) -> Result<(), Skip> {
     let data = directory.join("etcd");
     let arguments = vec!["--data-dir".to_owned(), data.join("member").display().to_string()];
     let mut etcd = Database::start("etcd", arguments, ETCD_PORT, &data)?;
@@ -149,7 +149,7 @@ pub fn play_etcd(directory: &Path) -> Result<(), Skip> {
             let key = format!("{written:08}");
             let done = |answer: String| answer.contains("revision").then_some(());
             let put = format!(r#"{{"key":"{key}","value":"AAAA"}}"#);
-            let acknowledged = wait_until(PATIENCE, || ask_etcd("put", &put).and_then(done));
+            let acknowledged = wait_until(TIMEOUT, || ask_etcd("put", &put).and_then(done));
             acknowledged.unwrap_or_else(|| panic!("etcd does not write:\n{}", etcd.log()));
             written += 1;
         }
@@ -159,7 +159,7 @@ pub fn play_etcd(directory: &Path) -> Result<(), Skip> {
             let count = answer.split_once(r#""count":""#)?.1.split_once('"')?.0;
             count.parse::<usize>().ok()
         };
-        let left = wait_until(PATIENCE, || ask_etcd("range", all).and_then(count));
+        let left = wait_until(TIMEOUT, || ask_etcd("range", all).and_then(count));
         let left = left.unwrap_or_else(|| panic!("etcd does not read:\n{}", etcd.log()));
         assert_eq!(left, written, "{failure:?}:\n{}", etcd.log());
         println!("  etcd: {written} keys acknowledged, {left} left");

@@ -48,7 +48,7 @@ impl Step {
 
 /// Directories and files as they would be after some steps.
 #[derive(Clone, Debug, Default)]
-pub struct World {
+pub struct FileSystem {
     pub directories: BTreeMap<Id, BTreeMap<&'static str, Id>>,
     pub files: BTreeMap<Id, Vec<u8>>,
 }
@@ -56,22 +56,22 @@ pub struct World {
 /// What a person finds: a directory, or a file with its bytes.
 pub type Tree = BTreeMap<PathBuf, Option<Vec<u8>>>;
 
-impl World {
+impl FileSystem {
     pub fn new() -> Self {
-        World { directories: BTreeMap::from([(0, BTreeMap::new())]), files: BTreeMap::new() }
+        FileSystem { directories: BTreeMap::from([(0, BTreeMap::new())]), files: BTreeMap::new() }
     }
 
     fn after<'a>(steps: impl IntoIterator<Item = &'a Step>) -> Self {
-        let mut world = World::new();
-        steps.into_iter().for_each(|step| world.take(step));
-        world
+        let mut model = FileSystem::new();
+        steps.into_iter().for_each(|step| model.apply(step));
+        model
     }
 
     fn names(&mut self, directory: Id) -> &mut BTreeMap<&'static str, Id> {
         self.directories.get_mut(&directory).expect("steps on nothing never survive")
     }
 
-    pub fn take(&mut self, step: &Step) {
+    pub fn apply(&mut self, step: &Step) {
         match *step {
             Step::Create { at: (directory, name), id, directory: is_directory } => {
                 self.names(directory).insert(name, id);
@@ -155,7 +155,7 @@ pub fn durable(steps: &[Step], rule: NameRule) -> Durable {
         if let Step::Create { id, directory: true, .. } = step {
             directories.insert(*id);
         }
-        blocks.take(step);
+        blocks.apply(step);
         let (synced, whole) = match step {
             Step::Fsync { id } => (id, true),
             Step::Fdatasync { id } => (id, false),
@@ -200,7 +200,7 @@ struct Blocks {
 }
 
 impl Blocks {
-    fn take(&mut self, step: &Step) {
+    fn apply(&mut self, step: &Step) {
         match *step {
             Step::Create { id, .. } => {
                 self.uncommitted.insert(id);
@@ -229,21 +229,21 @@ impl Blocks {
 /// Whether a change of names cannot have happened without an earlier one.
 fn needs(steps: &[Step], later: usize, earlier: usize) -> bool {
     let (later_step, earlier_step) = (&steps[later], &steps[earlier]);
-    let (mine, its) = (later_step.entries(), earlier_step.entries());
-    if mine.is_empty() || its.is_empty() {
+    let (later_entries, earlier_entries) = (later_step.entries(), earlier_step.entries());
+    if later_entries.is_empty() || earlier_entries.is_empty() {
         return false;
     }
-    let same_name = mine.iter().any(|entry| its.contains(entry));
+    let same_name = later_entries.iter().any(|entry| earlier_entries.contains(entry));
     let made_my_directory =
-        matches!(earlier_step, Step::Create { id, .. } if mine.iter().any(|entry| entry.0 == *id));
+        matches!(earlier_step, Step::Create { id, .. } if later_entries.iter().any(|entry| entry.0 == *id));
     let gone = match later_step {
         Step::Remove { id, .. } => Some(*id),
         Step::Rename { replaced, .. } => *replaced,
         _ => None,
     };
-    let inside_what_is_gone = gone.is_some_and(|gone| its.iter().any(|entry| entry.0 == gone));
+    let inside_what_is_gone = gone.is_some_and(|gone| earlier_entries.iter().any(|entry| entry.0 == gone));
     let moves_a_directory = |step: usize| match &steps[step] {
-        Step::Rename { id, .. } => World::after(&steps[..step]).directories.contains_key(id),
+        Step::Rename { id, .. } => FileSystem::after(&steps[..step]).directories.contains_key(id),
         Step::Exchange { .. } => true,
         _ => false,
     };
@@ -258,13 +258,13 @@ pub fn allowed(failure: PowerFailure, steps: &[Step], durable: &Durable, found: 
     let surviving =
         |until: usize| steps[..].iter().enumerate().filter(move |(at, _)| durable.has(*at) || *at < until);
     match failure {
-        PowerFailure::LoseUnsynced => World::after(surviving(0).map(|(_, step)| step)).tree() == *found,
+        PowerFailure::LoseUnsynced => FileSystem::after(surviving(0).map(|(_, step)| step)).tree() == *found,
         PowerFailure::Torn => (0..=steps.len()).any(|end| {
-            let whole = World::after(surviving(end).map(|(_, step)| step)).tree() == *found;
+            let whole = FileSystem::after(surviving(end).map(|(_, step)| step)).tree() == *found;
             whole
                 || torn(steps.get(end).filter(|_| !durable.has(end))).into_iter().any(|part| {
                     let steps = surviving(end + 1).map(|(at, step)| if at == end { &part } else { step });
-                    World::after(steps).tree() == *found
+                    FileSystem::after(steps).tree() == *found
                 })
         }),
         PowerFailure::Reordered => (0..=steps.len()).any(|end| reordered(steps, durable, end, found)),
@@ -284,10 +284,10 @@ fn reordered(steps: &[Step], durable: &Durable, end: usize, found: &Tree) -> boo
     let end = end.max(durable.journal);
     let survives = |at: usize| durable.has(at) || at < end;
     let names = steps.iter().enumerate().filter(|(at, step)| !step.entries().is_empty() && survives(*at));
-    let world = World::after(names.map(|(_, step)| step));
-    let paths = world.paths();
+    let model = FileSystem::after(names.map(|(_, step)| step));
+    let paths = model.paths();
     paths.len() == found.len()
-        && paths.iter().all(|(path, id)| match (found.get(path), world.directories.contains_key(id)) {
+        && paths.iter().all(|(path, id)| match (found.get(path), model.directories.contains_key(id)) {
             (Some(None), true) => true,
             (Some(Some(content)), false) => content_fits(steps, durable, end, *id, content),
             _ => false,

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness::disk::{Damage, DiskConditions, NameRule, PowerFailure};
-use harness::nodes::{Answer, DiskOptions, LocalNode, Node, Place, Task};
+use harness::nodes::{Answer, DiskOptions, LocalNode, LocalNodeConfig, Node, Task};
 use serde_json::Value as Json;
 use targets::{ProcessSpec, Program};
 
-use crate::scene::wait_until;
+use crate::scenario::wait_until;
 
 /// How long a shell may take for its next step.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Has something durable, and writes more when the disk has gone bad.
 const SERVER: &str = "echo kept > data/log && sync data/log && echo > up
@@ -20,14 +20,14 @@ while [ ! -e bad ]; do sleep 0.01; done
 echo lost >> data/log || echo > failed
 exec sleep 1000";
 
-pub fn play(directory: &Path) {
+pub fn run(directory: &Path) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
-    runtime.expect("a runtime").block_on(suffer(directory));
+    runtime.expect("a runtime").block_on(inject_faults(directory));
 }
 
-async fn suffer(directory: &Path) {
-    let place = Place { name: "n1".to_owned(), dir: directory.to_owned(), netns: None };
-    let node = LocalNode::new(place, Arc::new(|_, _, _| {})).with_disk(DiskOptions {
+async fn inject_faults(directory: &Path) {
+    let config = LocalNodeConfig { name: "n1".to_owned(), dir: directory.to_owned(), netns: None };
+    let node = LocalNode::new(config, Arc::new(|_, _, _| {})).with_disk(DiskOptions {
         seed: 1,
         keeps_copies: false,
         names: NameRule::Journaled,
@@ -39,7 +39,7 @@ async fn suffer(directory: &Path) {
     };
     let fails = DiskConditions { write_error: 1.0, ..DiskConditions::default() };
     let await_file = |name: &str| {
-        wait_until(PATIENCE, || directory.join(name).exists().then_some(())).expect("the server's next step");
+        wait_until(TIMEOUT, || directory.join(name).exists().then_some(())).expect("the server's next step");
     };
 
     done(perform(shell("exec sleep 1000")).await);

@@ -5,28 +5,28 @@ use std::process::ExitCode;
 use harness::doctor;
 
 use crate::sandbox::{interfaces, mounts};
-use crate::scene::{Player, Scene, Skip};
+use crate::scenario::{Scenario, Skip, User};
 
 pub fn leaves_nothing_behind() -> Result<(), Skip> {
     let before = (mounts(), interfaces());
-    examined(Player::Us)?;
+    examined(User::Current)?;
     assert_eq!((mounts(), interfaces()), before);
     Ok(())
 }
 
 pub fn as_a_user() -> Result<(), Skip> {
-    examined(Player::OrdinaryUser)
+    examined(User::Unprivileged)
 }
 
-fn examined(player: Player) -> Result<(), Skip> {
-    let (status, text) = Scene::new(player, "doctor", &[]).finish()?;
+fn examined(user: User) -> Result<(), Skip> {
+    let (status, text) = Scenario::new(user, "doctor", &[]).finish()?;
     assert!(status.success(), "{text}");
     print!("{text}");
     Ok(())
 }
 
 /// Examines, and checks that what can be said on every machine was said.
-pub fn play() -> ExitCode {
+pub fn run() -> ExitCode {
     let findings = doctor::examine();
     let table = doctor::render(&findings);
     print!("{table}");

@@ -17,12 +17,12 @@ mod doctor;
 mod network;
 mod network_conditions;
 mod sandbox;
-mod scene;
+mod scenario;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
 
-use scene::Skip;
+use scenario::Skip;
 
 type Test = fn() -> Result<(), Skip>;
 
@@ -58,7 +58,7 @@ const TESTS: &[(&str, Test)] = &[
     ("the_clock_of_a_stopped_process", clock::of_a_stopped_process),
     ("a_clock_behind_a_filter", clock::behind_a_filter),
     ("a_clock_without_an_interruption", clock::without_an_interruption),
-    ("the_clock_of_a_busy_crowd", clock::of_a_busy_crowd),
+    ("the_clock_of_a_busy_crowd", clock::of_busy_threads),
     ("the_clock_of_an_interrupted_reader", clock::of_an_interrupted_reader),
     ("the_clock_of_children", clock::of_children),
     ("the_clock_of_a_stuck_thread", clock::of_a_stuck_thread),
@@ -81,10 +81,10 @@ const TESTS: &[(&str, Test)] = &[
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    if let [flag, scene, rest @ ..] = arguments.as_slice()
-        && flag == scene::FLAG
+    if let [flag, scenario, rest @ ..] = arguments.as_slice()
+        && flag == scenario::FLAG
     {
-        return scene::play(scene, rest);
+        return scenario::run(scenario, rest);
     }
     run_tests(&arguments)
 }

@@ -13,52 +13,52 @@ use harness::sandbox::Sandbox;
 use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 
-use crate::scene::{Player, Scene, Skip};
+use crate::scenario::{Scenario, Skip, User};
 
 /// Long against a healthy round trip, short against a test.
 const SILENCE: Duration = Duration::from_millis(300);
 /// After a cut of that length TCP has long tried again.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub fn tap() -> Result<(), Skip> {
-    play(Player::Us, "tap")
+    run_scenario(User::Current, "tap")
 }
 
 pub fn packet() -> Result<(), Skip> {
-    play(Player::Us, "packet")
+    run_scenario(User::Current, "packet")
 }
 
 pub fn bridge() -> Result<(), Skip> {
-    play(Player::Us, "bridge")
+    run_scenario(User::Current, "bridge")
 }
 
 pub fn fall_backs() -> Result<(), Skip> {
-    let (status, text) = Scene::new(Player::Us, "fall-backs", &[]).finish()?;
+    let (status, text) = Scenario::new(User::Current, "fall-backs", &[]).finish()?;
     assert!(status.success(), "{status}\n{text}");
     Ok(())
 }
 
 pub fn lone_clients() -> Result<(), Skip> {
-    let (status, text) = Scene::new(Player::Us, "lone-clients", &[]).finish()?;
+    let (status, text) = Scenario::new(User::Current, "lone-clients", &[]).finish()?;
     assert!(status.success(), "{status}\n{text}");
     Ok(())
 }
 
 pub fn as_a_user() -> Result<(), Skip> {
-    play(Player::OrdinaryUser, "auto")
+    run_scenario(User::Unprivileged, "auto")
 }
 
-fn play(player: Player, backend: &str) -> Result<(), Skip> {
-    let (status, text) = Scene::new(player, "faults", &[backend]).finish()?;
+fn run_scenario(user: User, backend: &str) -> Result<(), Skip> {
+    let (status, text) = Scenario::new(user, "faults", &[backend]).finish()?;
     assert!(status.success(), "{status}\n{text}");
     print!("{text}");
     Ok(())
 }
 
 /// Every claim about the network, one after the other, in one sandbox.
-pub fn play_faults(sandbox: &Sandbox, backend: &str) -> Result<(), Skip> {
+pub fn run_faults(sandbox: &Sandbox, backend: &str) -> Result<(), Skip> {
     let options = NetworkOptions { backend: backend_named(backend), ..NetworkOptions::default() };
-    let network = made(5, &options)?;
+    let network = create_network(5, &options)?;
     println!("  sandbox in {:?}, 5 nodes in {:?}: {}", sandbox.set_up, network.set_up(), network.backend());
 
     all_links_open(&network);
@@ -69,7 +69,7 @@ pub fn play_faults(sandbox: &Sandbox, backend: &str) -> Result<(), Skip> {
     single_probes(&network);
     a_cut_connection_resumes(&network);
     a_cut_client_connection_resumes(&network);
-    strangers_are_refused(&network);
+    rejects_unknown_nodes(&network);
     all_links_open(&network);
     round_trips(&network);
 
@@ -79,15 +79,15 @@ pub fn play_faults(sandbox: &Sandbox, backend: &str) -> Result<(), Skip> {
 }
 
 /// Three clients as any program has them: they connect where they are told to, and know nothing else.
-pub fn play_lone_clients() -> Result<(), Skip> {
+pub fn run_lone_clients() -> Result<(), Skip> {
     let options = NetworkOptions { lone_clients: Some([1, 2].into()), ..NetworkOptions::default() };
-    let network = made(3, &options)?;
+    let network = create_network(3, &options)?;
     if let Err(NetworkError::NoLane { reason, .. }) = network.block(Client(1), Node(0)) {
         return Err(Skip(reason));
     }
     network.heal().expect("a healed network");
     // 3 × 2 between nodes, and each way with 3 nodes: clients 1 and 2, and all others.
-    assert_eq!(imposed(&network, &Partition::default()).summary().reached, 6 + 2 * 3 * 3);
+    assert_eq!(set_and_verify(&network, &Partition::default()).summary().reached, 6 + 2 * 3 * 3);
 
     let listener = |node: usize| {
         let node = network.node(node);
@@ -97,12 +97,12 @@ pub fn play_lone_clients() -> Result<(), Skip> {
     let listeners: Vec<TcpListener> = (0..3).map(listener).collect();
     let connected = |client: u32, node: usize| {
         let port = listeners[node].local_addr().expect("an address").port();
-        let near = TcpStream::connect_timeout(&(network.client_addr(client, node), port).into(), PATIENCE);
+        let near = TcpStream::connect_timeout(&(network.client_addr(client, node), port).into(), TIMEOUT);
         (near.expect("a connection"), listeners[node].accept().expect("a connection").0)
     };
     let control = || {
         let address = listeners[0].local_addr().expect("an address");
-        let near = TcpStream::connect_timeout(&address, PATIENCE).expect("a connection");
+        let near = TcpStream::connect_timeout(&address, TIMEOUT).expect("a connection");
         (near, listeners[0].accept().expect("a connection").0)
     };
 
@@ -115,8 +115,8 @@ pub fn play_lone_clients() -> Result<(), Skip> {
         resumes_while(&network, &alone, from, to, || {
             passes(&mut other, &mut there);
             passes(&mut there_too, &mut third);
-            let (mut ours, mut theirs) = control();
-            passes(&mut ours, &mut theirs);
+            let (mut client, mut server) = control();
+            passes(&mut client, &mut server);
         });
     }
     let answers_lost = [(Node(0), Client(2))].into_iter().collect();
@@ -127,8 +127,8 @@ pub fn play_lone_clients() -> Result<(), Skip> {
     let all = Partition::between(&["clients"], &nodes);
     let (from, to) = connected(1, 0);
     let (from, to) = resumes_while(&network, &all, from, to, || {
-        let (mut ours, mut theirs) = control();
-        passes(&mut ours, &mut theirs);
+        let (mut client, mut server) = control();
+        passes(&mut client, &mut server);
     });
     drop((from, to));
     let (from, to) = connected(7, 2);
@@ -145,13 +145,14 @@ pub fn play_lone_clients() -> Result<(), Skip> {
 fn passes(from: &mut TcpStream, to: &mut TcpStream) {
     let mut word = [0; 4];
     from.write_all(b"word").expect("an open connection");
-    to.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    to.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     to.read_exact(&mut word).expect("the word");
 }
 
 /// What is best is taken, and when it is gone the next.
-pub fn play_fall_backs() -> Result<(), Skip> {
-    let backend = || made(2, &NetworkOptions::default()).map(|network| network.backend().to_owned());
+pub fn run_fall_backs() -> Result<(), Skip> {
+    let backend =
+        || create_network(2, &NetworkOptions::default()).map(|network| network.backend().to_owned());
     let no_tun = "could not make a TAP device: ENOTTY: Not a typewriter";
     let is_there = backend()? == "user-space switch, TAP ports";
     if is_there {
@@ -160,7 +161,7 @@ pub fn play_fall_backs() -> Result<(), Skip> {
         mount(Some("/dev/null"), "/dev/net/tun", None::<&str>, nothing, None::<&str>).expect("a mount");
         assert_eq!(backend()?, format!("user-space switch, AF_PACKET ports ({no_tun})"));
     }
-    give_up_raw_sockets();
+    drop_cap_net_raw();
     let backend = backend()?;
     assert!(backend.starts_with("kernel bridge, partitions only (could not "), "{backend}");
     assert!(
@@ -171,7 +172,7 @@ pub fn play_fall_backs() -> Result<(), Skip> {
 }
 
 /// Drops CAP_NET_RAW, for this thread and those that it starts.
-fn give_up_raw_sockets() {
+fn drop_cap_net_raw() {
     const CAP_NET_RAW: u32 = 13;
     // Version 3, ourselves; effective, permitted and inheritable, each in two halves.
     let header = [0x2008_0522_u32, 0];
@@ -195,7 +196,7 @@ pub fn backend_named(name: &str) -> PortBackend {
 }
 
 /// A network, unless this machine has no such ports.
-pub fn made(nodes: usize, options: &NetworkOptions) -> Result<Network, Skip> {
+pub fn create_network(nodes: usize, options: &NetworkOptions) -> Result<Network, Skip> {
     match Network::create(nodes, options) {
         Err(error @ NetworkError::Port(_)) => Err(Skip(error.to_string())),
         // No bridges, or no packet filter, in this kernel.
@@ -220,7 +221,7 @@ fn all_links_open(network: &Network) {
 fn halves(network: &Network) {
     let before = network.counts(0, 4);
     let partition = Partition::between(&["n1", "n2"], &["n3", "n4", "n5"]);
-    let evidence = imposed(network, &partition);
+    let evidence = set_and_verify(network, &partition);
     assert_eq!(evidence.summary().not_arrived, 12);
     assert_eq!(evidence.summary().reached, 18);
     assert!(network.counts(0, 4).dropped_frames > before.dropped_frames);
@@ -230,19 +231,19 @@ fn halves(network: &Network) {
 
 fn one_way(network: &Network) {
     let partition = [(Node(1), Node(3))].into_iter().collect();
-    let evidence = imposed(network, &partition);
+    let evidence = set_and_verify(network, &partition);
     assert_eq!(evidence.summary().not_arrived, 1);
     all_links_open(network);
 }
 
 fn clients(network: &Network) {
-    let unheard: Partition = [(Clients, Node(0)), (Node(1), Clients)].into_iter().collect();
-    let evidence = imposed(network, &unheard);
+    let partition: Partition = [(Clients, Node(0)), (Node(1), Clients)].into_iter().collect();
+    let evidence = set_and_verify(network, &partition);
     assert_eq!(evidence.summary().not_arrived, 2);
     // From one grudge to the next without healing, overlapping with node links.
     let mut more = Partition::between(&["clients", "n3"], &["n4"]);
     more.cut(Clients, Node(0));
-    let evidence = imposed(network, &more);
+    let evidence = set_and_verify(network, &more);
     assert_eq!(evidence.summary().not_arrived, 5);
     println!("  client cuts verified in {} us", evidence.took_us);
     all_links_open(network);
@@ -267,14 +268,14 @@ fn single_probes(network: &Network) {
     network.block(Node(2), Clients).expect("a second cut");
     assert_eq!(network.partition().links().count(), 2);
     let probe = |source, destination| network.probe(source, destination).expect("a probe");
-    let vanished = Finding::NotArrived { seen_dropped: Some(true) };
-    assert_eq!(probe(Node(0), Node(1)), vanished);
+    let dropped = Finding::NotArrived { seen_dropped: Some(true) };
+    assert_eq!(probe(Node(0), Node(1)), dropped);
     assert!(matches!(probe(Node(1), Node(0)), Finding::Reached { .. }));
     assert!(matches!(probe(Node(2), Clients), Finding::NotArrived { .. }));
     assert!(matches!(probe(Clients, Node(2)), Finding::Reached { .. }));
 }
 
-fn imposed(network: &Network, partition: &Partition) -> Evidence {
+fn set_and_verify(network: &Network, partition: &Partition) -> Evidence {
     network.set_partition(partition).expect("a grudge");
     let evidence = network.verify_partition(partition);
     assert!(evidence.holds(), "{:?}", evidence.summary());
@@ -320,16 +321,16 @@ fn resumes_while(
 ) -> (TcpStream, TcpStream) {
     let mut word = [0; 5];
     from.write_all(b"first").expect("an open connection");
-    to.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    to.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     to.read_exact(&mut word).expect("the first word");
-    imposed(network, partition);
+    set_and_verify(network, partition);
     from.write_all(b"later").expect("room in the buffer");
     to.set_read_timeout(Some(SILENCE)).expect("a timeout");
     let silence = to.read(&mut word).expect_err("nothing arrives");
     assert!(matches!(silence.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut), "{silence}");
     meanwhile();
     network.heal().expect("a healed network");
-    to.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    to.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     to.read_exact(&mut word).expect("the word is sent again");
     assert_eq!(&word, b"later");
     (from, to)
@@ -344,7 +345,7 @@ pub fn connection(
     let listener = to.run(|| TcpListener::bind((address, 0)));
     let listener = listener.expect("a namespace").expect("a listener");
     let address: SocketAddr = listener.local_addr().expect("an address");
-    let connect = || TcpStream::connect_timeout(&address, PATIENCE);
+    let connect = || TcpStream::connect_timeout(&address, TIMEOUT);
     let near = match from {
         Some(namespace) => namespace.run(connect).expect("a namespace"),
         None => connect(),
@@ -355,15 +356,15 @@ pub fn connection(
 
 /// Not how fast they are, nor that none is lost: both depend on the machine.
 fn round_trips(network: &Network) {
-    let trips = bench::round_trips(&bench::Way::between(network, 0, 1), 2000).expect("round trips");
+    let trips = bench::round_trips(&bench::Route::between(network, 0, 1), 2000).expect("round trips");
     assert_eq!(trips.returned + trips.lost, 2000);
     println!("  round trip p50 {:.1} us, p99 {:.1} us", trips.p50_us, trips.p99_us);
     network.block(Node(1), Node(0)).expect("a cut");
-    let error = bench::round_trips(&bench::Way::between(network, 0, 1), 1).expect_err("nothing comes back");
+    let error = bench::round_trips(&bench::Route::between(network, 0, 1), 1).expect_err("nothing comes back");
     assert_eq!(error.kind(), ErrorKind::TimedOut);
 }
 
-fn strangers_are_refused(network: &Network) {
+fn rejects_unknown_nodes(network: &Network) {
     let error = network.set_partition(&Partition::between(&["n1"], &["db1"])).expect_err("an invalid name");
     assert!(matches!(error, NetworkError::Endpoint(_)), "{error}");
     let error = network.block(Node(0), Node(5)).expect_err("no such node");

@@ -11,54 +11,54 @@ use harness::net::{
     PortBackend, Symptom,
 };
 
-use crate::network::{connection, made};
-use crate::scene::{Player, Scene, Skip, wait_until};
+use crate::network::{connection, create_network};
+use crate::scenario::{Scenario, Skip, User, wait_until};
 
 /// After that long nothing more comes.
 const SILENCE: Duration = Duration::from_millis(300);
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// Longer than any test: whoever waits for that has failed.
 const NEVER: Delay = Delay { mean_us: 60_000_000, jitter_us: 0, distribution: Distribution::Uniform };
 
 type Links = BTreeMap<(usize, usize), Conditions>;
 
 pub fn on_tap() -> Result<(), Skip> {
-    play("conditions", "tap")
+    run_scenario("conditions", "tap")
 }
 
 pub fn on_packet() -> Result<(), Skip> {
-    play("conditions", "packet")
+    run_scenario("conditions", "packet")
 }
 
 pub fn on_a_bridge() -> Result<(), Skip> {
-    play("no-conditions", "bridge")
+    run_scenario("no-conditions", "bridge")
 }
 
-fn play(scene: &str, backend: &str) -> Result<(), Skip> {
-    let (status, text) = Scene::new(Player::Us, scene, &[backend]).finish()?;
+fn run_scenario(scenario: &str, backend: &str) -> Result<(), Skip> {
+    let (status, text) = Scenario::new(User::Current, scenario, &[backend]).finish()?;
     assert!(status.success(), "{status}\n{text}");
     print!("{text}");
     Ok(())
 }
 
 /// Every claim about conditions, one after the other, in one sandbox.
-pub fn play_conditions(backend: PortBackend) -> Result<(), Skip> {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+pub fn run_conditions(backend: PortBackend) -> Result<(), Skip> {
+    let directory = tempfile::tempdir().expect("a temporary folder");
     let options = NetworkOptions {
         backend,
         seed: 3,
         mtu: Some(9000),
-        capture: Some(folder.path().join("frames")),
+        capture: Some(directory.path().join("frames")),
         ..NetworkOptions::default()
     };
-    let network = made(5, &options)?;
+    let network = create_network(5, &options)?;
 
     everything_is_seen_and_goes_again(&network);
     a_wrong_expectation_is_noticed(&network);
     nothing_comes_before_its_time(&network);
     corrupt_payloads_never_reach_the_program(&network);
-    tampered_payloads_do(&network);
-    a_stream_carries_on(&network);
+    tampered_payloads_reach_the_program(&network);
+    tcp_survives_a_lossy_link(&network);
     a_healed_link_lets_go_of_what_it_held(&network);
     a_cut_catches_what_is_in_flight(&network);
     a_slow_link_drops_what_does_not_fit(&network);
@@ -69,7 +69,7 @@ pub fn play_conditions(backend: PortBackend) -> Result<(), Skip> {
     impossible_conditions_change_nothing(&network);
 
     drop(network);
-    every_node_has_its_capture(&folder.path().join("frames"));
+    every_node_has_its_capture(&directory.path().join("frames"));
     the_seed_fixes_who_is_lost(&NetworkOptions { mtu: None, capture: None, ..options });
     Ok(())
 }
@@ -143,16 +143,16 @@ fn sent_under(network: &Network, conditions: Conditions, datagrams: u64) -> (Vec
     network.set_conditions(&Links::from([((0, 1), conditions)])).expect("conditions");
     let (near, far) = sockets(network, 0, 1);
     let mut arrived = Vec::new();
-    let mut room = [0; 2000];
+    let mut buffer = [0; 2000];
     far.set_nonblocking(true).expect("a socket");
     for number in 0..datagrams {
         near.send(&datagram(number)).expect("a datagram");
         // Read meanwhile, so that none is lost to a full queue.
-        arrived.extend(far.recv(&mut room).map(|length| room[..length].to_vec()));
+        arrived.extend(far.recv(&mut buffer).map(|length| buffer[..length].to_vec()));
     }
     far.set_nonblocking(false).expect("a socket");
-    while let Ok(length) = far.recv(&mut room) {
-        arrived.push(room[..length].to_vec());
+    while let Ok(length) = far.recv(&mut buffer) {
+        arrived.push(buffer[..length].to_vec());
     }
     let counts = network.counts(0, 1);
     network.set_conditions(&Links::new()).expect("calm");
@@ -163,7 +163,7 @@ fn datagram(number: u64) -> Vec<u8> {
     number.to_be_bytes().repeat(50)
 }
 
-fn is_whole(datagram: &[u8]) -> bool {
+fn is_intact(datagram: &[u8]) -> bool {
     datagram.len() == 400 && datagram.chunks(8).all(|word| word == &datagram[..8])
 }
 
@@ -172,12 +172,12 @@ fn nothing_comes_before_its_time(network: &Network) {
     let links = Links::from([((0, 1), Conditions { delay: Some(delay), ..Conditions::default() })]);
     network.set_conditions(&links).expect("conditions");
     let (near, far) = sockets(network, 0, 1);
-    far.set_read_timeout(Some(PATIENCE)).expect("a timeout");
-    let mut room = [0; 2000];
+    far.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+    let mut buffer = [0; 2000];
     for number in 0..5 {
         let sent = Instant::now();
         near.send(&datagram(number)).expect("a datagram");
-        far.recv(&mut room).expect("a late datagram");
+        far.recv(&mut buffer).expect("a late datagram");
         assert!(sent.elapsed() >= Duration::from_micros(delay.mean_us), "{:?}", sent.elapsed());
     }
     network.set_conditions(&Links::new()).expect("calm");
@@ -187,18 +187,18 @@ fn corrupt_payloads_never_reach_the_program(network: &Network) {
     let before = network.counts(0, 1).corrupted_frames;
     let half = Conditions { corrupt: 0.5, ..Conditions::default() };
     let (arrived, counts) = sent_under(network, half, 400);
-    assert!(arrived.iter().all(|datagram| is_whole(datagram)));
+    assert!(arrived.iter().all(|datagram| is_intact(datagram)));
     let corrupted = counts.corrupted_frames - before;
     assert!((100..300).contains(&corrupted), "{corrupted}");
     assert!(arrived.len() as u64 <= 400 - corrupted);
     assert!(!arrived.is_empty());
 }
 
-fn tampered_payloads_do(network: &Network) {
+fn tampered_payloads_reach_the_program(network: &Network) {
     let always = Conditions { tamper: 1.0, ..Conditions::default() };
     let (arrived, _) = sent_under(network, always, 100);
     assert!(!arrived.is_empty());
-    assert!(arrived.iter().all(|datagram| datagram.len() == 400 && !is_whole(datagram)));
+    assert!(arrived.iter().all(|datagram| datagram.len() == 400 && !is_intact(datagram)));
 
     let (mut from, mut to) = connection(
         Some(network.node(0).namespace()),
@@ -208,14 +208,14 @@ fn tampered_payloads_do(network: &Network) {
     network.set_conditions(&Links::from([((0, 1), always)])).expect("conditions");
     from.write_all(&[0x55; 64]).expect("room in the buffer");
     let mut stream = [0; 64];
-    to.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    to.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     to.read_exact(&mut stream).expect("a changed stream");
     assert_ne!(stream, [0x55; 64]);
     network.set_conditions(&Links::new()).expect("calm");
 }
 
 /// Loss, duplicates, reordering and corruption are what TCP is made for.
-fn a_stream_carries_on(network: &Network) {
+fn tcp_survives_a_lossy_link(network: &Network) {
     let rough = Conditions {
         loss: Some(Loss { share: 0.02, burst: 1.0 }),
         duplicate: 0.05,
@@ -230,7 +230,7 @@ fn a_stream_carries_on(network: &Network) {
         network.node(1).peer_addr(),
     );
     let text: Vec<u8> = (0..1_000_000_u32).flat_map(|n| (n % 251).to_le_bytes()).take(1_000_000).collect();
-    to.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    to.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     let read = std::thread::scope(|scope| {
         scope.spawn(|| from.write_all(&text).expect("an open connection"));
         let mut read = vec![0; text.len()];
@@ -250,7 +250,7 @@ fn held(network: &Network) -> UdpSocket {
     let (near, far) = sockets(network, 0, 1);
     let before = network.counts(0, 1).delayed_frames;
     near.send(b"held").expect("a datagram");
-    wait_until(PATIENCE, || (network.counts(0, 1).delayed_frames > before).then_some(()))
+    wait_until(TIMEOUT, || (network.counts(0, 1).delayed_frames > before).then_some(()))
         .expect("a held frame");
     far
 }
@@ -258,7 +258,7 @@ fn held(network: &Network) -> UdpSocket {
 fn a_healed_link_lets_go_of_what_it_held(network: &Network) {
     let far = held(network);
     network.set_conditions(&Links::new()).expect("calm");
-    far.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    far.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     assert_eq!(far.recv(&mut [0; 9]).expect("the datagram"), 4);
 }
 
@@ -268,7 +268,7 @@ fn a_cut_catches_what_is_in_flight(network: &Network) {
     network.set_partition(&Partition::from_iter([(Node(0), Node(1))])).expect("a cut");
     network.set_conditions(&Links::new()).expect("calm");
     let is_dropped = || (network.counts(0, 1).dropped_frames > before).then_some(());
-    wait_until(PATIENCE, is_dropped).expect("a dropped frame");
+    wait_until(TIMEOUT, is_dropped).expect("a dropped frame");
     network.heal().expect("a healed network");
     far.recv(&mut [0; 9]).expect_err("it was dropped");
 }
@@ -312,7 +312,7 @@ fn a_long_packet_is_one_frame(network: &Network) {
     assert_eq!(far.recv(&mut [0; 9000]).expect("the datagram"), 8000);
     // What has arrived is counted a moment later.
     let passed = || network.counts(0, 1).passed_frames - before.passed_frames;
-    wait_until(PATIENCE, || (passed() > 0).then_some(())).expect("a counted frame");
+    wait_until(TIMEOUT, || (passed() > 0).then_some(())).expect("a counted frame");
     assert_eq!(passed(), 1);
 }
 
@@ -330,7 +330,7 @@ fn only_the_nodes_own_frames_are_counted(network: &Network) {
         (after.frames - before.frames, after.bytes - before.bytes)
     };
     // What has arrived is counted a moment later.
-    let _ = wait_until(PATIENCE, || (carried() == (10, 10 * 442)).then_some(()));
+    let _ = wait_until(TIMEOUT, || (carried() == (10, 10 * 442)).then_some(()));
     assert_eq!(carried(), (10, 10 * 442));
 }
 
@@ -349,8 +349,8 @@ fn impossible_conditions_change_nothing(network: &Network) {
     observed(network, &Links::new());
 }
 
-fn every_node_has_its_capture(folder: &std::path::Path) {
-    let capture = |node: usize| std::fs::read(folder.join(format!("n{node}.pcapng"))).expect("a capture");
+fn every_node_has_its_capture(directory: &std::path::Path) {
+    let capture = |node: usize| std::fs::read(directory.join(format!("n{node}.pcapng"))).expect("a capture");
     let contains = |capture: &[u8], text: &[u8]| capture.windows(text.len()).any(|part| part == text);
     let (sender, receiver) = (capture(1), capture(2));
     for remark in ["lost", "duplicated", "corrupted", "tampered with", "held back"] {
@@ -378,9 +378,9 @@ fn the_seed_fixes_who_is_lost(options: &NetworkOptions) {
 }
 
 /// A bridge refuses what it cannot do, and says what can.
-pub fn play_refusals() -> Result<(), Skip> {
+pub fn run_unsupported() -> Result<(), Skip> {
     let options = NetworkOptions { backend: PortBackend::Bridge, ..NetworkOptions::default() };
-    let network = made(3, &options)?;
+    let network = create_network(3, &options)?;
     network.set_conditions(&Links::from([((0, 1), Conditions::default())])).expect("calm it is already");
     observed(&network, &Links::new());
     let lossy = Links::from([((0, 1), Conditions { duplicate: 0.5, ..Conditions::default() })]);
@@ -399,8 +399,8 @@ pub fn play_refusals() -> Result<(), Skip> {
     assert_eq!((after.frames - before.frames, after.bytes - before.bytes), (1, 46));
     drop(network);
 
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let capture = Some(folder.path().to_owned());
+    let directory = tempfile::tempdir().expect("a temporary folder");
+    let capture = Some(directory.path().to_owned());
     let error = Network::create(2, &NetworkOptions { capture, ..options.clone() }).expect_err("no frames");
     assert!(matches!(error, NetworkError::NoSwitch { wanted: "capture", .. }), "{error}");
     let error = Network::create(2, &NetworkOptions { mtu: Some(100), ..options }).expect_err("too short");

@@ -13,28 +13,28 @@ use harness::sandbox::{self, Options, SandboxError};
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::unistd::Pid;
 
-use crate::scene::{Player, Scene, Skip, wait_until};
+use crate::scenario::{Scenario, Skip, User, wait_until};
 
 /// Marks every process of one scene, by its environment.
-const MARK: &str = "STORMGLASS_SCENE_MARK";
+const MARK: &str = "STORMGLASS_SCENARIO_MARK";
 /// How long anything may outlive the sandbox.
-const AFTERLIFE: Duration = Duration::from_secs(1);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub fn exit_code() -> Result<(), Skip> {
     for code in ["0", "1", "42", "255"] {
-        let (status, text) = Scene::new(Player::Us, "leave", &[code]).finish()?;
+        let (status, text) = Scenario::new(User::Current, "exit", &[code]).finish()?;
         assert_eq!(status.code().map(|code| code.to_string()).as_deref(), Some(code), "{text}");
     }
     Ok(())
 }
 
 pub fn late_entry() -> Result<(), Skip> {
-    let (status, text) = Scene::new(Player::Us, "late-entry", &[]).finish()?;
+    let (status, text) = Scenario::new(User::Current, "late-entry", &[]).finish()?;
     assert!(status.success(), "{text}");
     Ok(())
 }
 
-pub fn play_late_entry() -> ExitCode {
+pub fn run_late_entry() -> ExitCode {
     let (stop, stopped) = std::sync::mpsc::channel::<()>();
     let thread = std::thread::spawn(move || stopped.recv());
     let answer = sandbox::enter(&Options::default());
@@ -45,7 +45,7 @@ pub fn play_late_entry() -> ExitCode {
 }
 
 /// Writes down each signal it gets, and leaves at SIGTERM.
-pub fn play_signals() -> ExitCode {
+pub fn run_signals() -> ExitCode {
     let mut awaited = SigSet::empty();
     for signal in [Signal::SIGINT, Signal::SIGHUP, Signal::SIGUSR1, Signal::SIGTERM] {
         awaited.add(signal);
@@ -62,48 +62,48 @@ pub fn play_signals() -> ExitCode {
 }
 
 pub fn signals() -> Result<(), Skip> {
-    let mut scene = Scene::new(Player::Us, "signals", &[]);
+    let mut scenario = Scenario::new(User::Current, "signals", &[]);
     // A job of its own, as a shell would start it.
-    scene.command.process_group(0);
-    let mut playing = scene.start();
-    let mut lines = BufReader::new(playing.child.stdout.take().expect("a pipe")).lines();
+    scenario.command.process_group(0);
+    let mut running = scenario.start();
+    let mut lines = BufReader::new(running.child.stdout.take().expect("a pipe")).lines();
     let mut next_line = || lines.next().map(|line| line.expect("text"));
     match next_line().as_deref() {
         Some("ready") => {}
         Some(reason) => return Err(Skip(reason.to_owned())),
         None => panic!("the scene ended early"),
     }
-    let stub = Pid::from_raw(playing.child.id() as i32);
+    let stub = Pid::from_raw(running.child.id() as i32);
     let job = Pid::from_raw(-stub.as_raw());
-    for (whom, signal) in [
+    for (target, signal) in [
         (stub, Signal::SIGINT),
         (job, Signal::SIGINT),
         (stub, Signal::SIGHUP),
         (job, Signal::SIGUSR1),
         (stub, Signal::SIGTERM),
     ] {
-        kill(whom, signal).expect("a process of ours");
+        kill(target, signal).expect("a process of ours");
         assert_eq!(next_line().as_deref(), Some(signal.as_str()));
     }
     assert_eq!(next_line(), None, "some signal came twice");
-    let (status, text) = playing.finish()?;
+    let (status, text) = running.finish()?;
     assert_eq!(status.code(), Some(7), "{text}");
     Ok(())
 }
 
 pub fn stop_and_continue() -> Result<(), Skip> {
-    let mut playing = Scene::new(Player::Us, "signals", &[]).start();
-    let mut lines = BufReader::new(playing.child.stdout.take().expect("a pipe")).lines();
+    let mut running = Scenario::new(User::Current, "signals", &[]).start();
+    let mut lines = BufReader::new(running.child.stdout.take().expect("a pipe")).lines();
     let mut next_line = || lines.next().map(|line| line.expect("text"));
     if let Some(reason) = next_line().filter(|line| line != "ready") {
         return Err(Skip(reason));
     }
-    let stub = playing.child.id();
+    let stub = running.child.id();
     let controller = first_child_of(first_child_of(stub));
     let signal = |signal| kill(Pid::from_raw(stub as i32), signal).expect("a process of ours");
     let both_stopped = |wanted: bool| {
         let as_wanted = || [stub, controller].iter().all(|&pid| is_stopped(pid) == wanted);
-        wait_until(AFTERLIFE, || as_wanted().then_some(())).expect("both follow");
+        wait_until(EXIT_TIMEOUT, || as_wanted().then_some(())).expect("both follow");
     };
     signal(Signal::SIGTSTP);
     both_stopped(true);
@@ -111,7 +111,7 @@ pub fn stop_and_continue() -> Result<(), Skip> {
     both_stopped(false);
     signal(Signal::SIGTERM);
     assert_eq!(next_line().as_deref(), Some("SIGTERM"));
-    let (status, text) = playing.finish()?;
+    let (status, text) = running.finish()?;
     assert_eq!(status.code(), Some(7), "{text}");
     Ok(())
 }
@@ -123,18 +123,18 @@ fn is_stopped(pid: u32) -> bool {
 
 pub fn terminal_interrupt() -> Result<(), Skip> {
     let terminal = nix::pty::openpty(None, None).expect("a terminal");
-    let mut scene = Scene::new(Player::Us, "signals", &[]);
+    let mut scenario = Scenario::new(User::Current, "signals", &[]);
     let side = |fd: &OwnedFd| Stdio::from(fd.try_clone().expect("a descriptor"));
-    scene.command.stdin(side(&terminal.slave)).stdout(side(&terminal.slave));
+    scenario.command.stdin(side(&terminal.slave)).stdout(side(&terminal.slave));
     // SAFETY: both are system calls that allocate nothing.
     unsafe {
-        scene.command.pre_exec(|| {
+        scenario.command.pre_exec(|| {
             nix::unistd::setsid()?;
             nix::errno::Errno::result(libc::ioctl(0, libc::TIOCSCTTY, 0))?;
             Ok(())
         })
     };
-    let playing = scene.start();
+    let running = scenario.start();
     drop(terminal.slave);
     let mut keyboard = fs::File::from(terminal.master.try_clone().expect("a descriptor"));
     let screen = BufReader::new(fs::File::from(terminal.master));
@@ -148,16 +148,16 @@ pub fn terminal_interrupt() -> Result<(), Skip> {
         keyboard.write_all(b"\x03").expect("a terminal");
         assert_eq!(lines.next().as_deref(), Some("SIGINT"));
     }
-    kill(Pid::from_raw(playing.child.id() as i32), Signal::SIGTERM).expect("a process of ours");
+    kill(Pid::from_raw(running.child.id() as i32), Signal::SIGTERM).expect("a process of ours");
     let rest: Vec<_> = lines.collect();
     assert_eq!(rest, ["SIGTERM"]);
-    let (status, text) = playing.finish()?;
+    let (status, text) = running.finish()?;
     assert_eq!(status.code(), Some(7), "{text}");
     Ok(())
 }
 
 /// Makes a network and processes that would rather stay, and waits.
-pub fn play_crowd() -> ExitCode {
+pub fn run_daemons() -> ExitCode {
     let network = Network::create(3, &NetworkOptions::default()).expect("a network");
     for node in network.nodes() {
         let namespace = node.netns_fd().as_raw_fd();
@@ -184,47 +184,47 @@ enum Victim {
 }
 
 pub fn death_of_the_stub() -> Result<(), Skip> {
-    nothing_survives(Player::Us, Victim::Stub)
+    nothing_survives(User::Current, Victim::Stub)
 }
 
 pub fn death_of_init() -> Result<(), Skip> {
-    nothing_survives(Player::Us, Victim::Init)
+    nothing_survives(User::Current, Victim::Init)
 }
 
 pub fn death_of_the_controller() -> Result<(), Skip> {
-    nothing_survives(Player::Us, Victim::Controller)
+    nothing_survives(User::Current, Victim::Controller)
 }
 
 pub fn death_as_a_user() -> Result<(), Skip> {
     for victim in [Victim::Stub, Victim::Init, Victim::Controller] {
-        nothing_survives(Player::OrdinaryUser, victim)?;
+        nothing_survives(User::Unprivileged, victim)?;
     }
     Ok(())
 }
 
-fn nothing_survives(player: Player, victim: Victim) -> Result<(), Skip> {
+fn nothing_survives(user: User, victim: Victim) -> Result<(), Skip> {
     let (mounts, interfaces) = (mounts(), interfaces());
-    let mark = format!("{}-{player:?}-{victim:?}", std::process::id());
-    let mut scene = Scene::new(player, "crowd", &[]);
-    scene.command.env(MARK, &mark);
-    let mut playing = scene.start();
+    let mark = format!("{}-{user:?}-{victim:?}", std::process::id());
+    let mut scenario = Scenario::new(user, "daemons", &[]);
+    scenario.command.env(MARK, &mark);
+    let mut running = scenario.start();
     let mut first_line = String::new();
-    BufReader::new(playing.child.stdout.take().expect("a pipe")).read_line(&mut first_line).expect("text");
+    BufReader::new(running.child.stdout.take().expect("a pipe")).read_line(&mut first_line).expect("text");
     if first_line.starts_with("no sandbox") {
         return Err(Skip(first_line));
     }
     assert_eq!(first_line, "ready\n");
 
-    let stub = playing.child.id();
+    let stub = running.child.id();
     let init = first_child_of(stub);
     let controller = first_child_of(init);
     // Each node's shell and its child, besides the three.
-    let crowd = wait_until(AFTERLIFE, || {
-        let crowd = marked(&mark);
-        (crowd.len() >= 3 + 2 * 3).then_some(crowd)
+    let pids = wait_until(EXIT_TIMEOUT, || {
+        let pids = marked(&mark);
+        (pids.len() >= 3 + 2 * 3).then_some(pids)
     })
     .expect("all processes of the scene");
-    let namespaces: BTreeSet<_> = crowd.iter().filter_map(|&pid| net_namespace(pid)).collect();
+    let namespaces: BTreeSet<_> = pids.iter().filter_map(|&pid| net_namespace(pid)).collect();
     assert!(namespaces.len() >= 4, "ours and three nodes': {namespaces:?}");
 
     let killed = match victim {
@@ -234,28 +234,28 @@ fn nothing_survives(player: Player, victim: Victim) -> Result<(), Skip> {
     };
     let started = Instant::now();
     kill(Pid::from_raw(killed as i32), Signal::SIGKILL).expect("a process of ours");
-    let empty = wait_until(AFTERLIFE, || marked(&mark).is_empty().then_some(()));
+    let empty = wait_until(EXIT_TIMEOUT, || marked(&mark).is_empty().then_some(()));
     let survivors = marked(&mark);
     assert!(empty.is_some(), "{survivors:?} survive the {victim:?} by {:?}", started.elapsed());
-    let ended = wait_until(AFTERLIFE, || playing.child.try_wait().expect("a child of ours"));
+    let ended = wait_until(EXIT_TIMEOUT, || running.child.try_wait().expect("a child of ours"));
     let status = ended.expect("the stub ends");
-    let mut complaint = String::new();
-    let mut stderr = playing.child.stderr.take().expect("a pipe");
-    stderr.read_to_string(&mut complaint).expect("text");
+    let mut message = String::new();
+    let mut stderr = running.child.stderr.take().expect("a pipe");
+    stderr.read_to_string(&mut message).expect("text");
     match victim {
         Victim::Stub => assert_eq!(status.signal(), Some(9)),
         Victim::Init | Victim::Controller => {
-            assert_eq!(status.code(), Some(255), "{complaint}");
+            assert_eq!(status.code(), Some(255), "{message}");
             let who = match victim {
                 Victim::Init => "the sandbox's init",
                 _ => "the controller",
             };
-            assert!(complaint.contains(&format!("{who} was killed by signal 9")), "{complaint}");
+            assert!(message.contains(&format!("{who} was killed by signal 9")), "{message}");
         }
     }
 
-    let inhabited: BTreeSet<_> = processes().filter_map(net_namespace).collect();
-    assert!(inhabited.is_disjoint(&namespaces), "a namespace is still inhabited");
+    let in_use: BTreeSet<_> = processes().filter_map(net_namespace).collect();
+    assert!(in_use.is_disjoint(&namespaces), "a namespace is still inhabited");
     assert_eq!(self::mounts(), mounts, "a mount was left behind");
     assert_eq!(self::interfaces(), interfaces, "an interface was left behind");
     Ok(())

@@ -136,11 +136,11 @@ stormglass_clock_code:
     cmp rax, qword ptr [r8 + {until}]
     jge 3f
     mov r11, rax
-2:  mov r9, qword ptr [r8 + {turns}]
+2:  mov r9, qword ptr [r8 + {sequence}]
     mov r10d, r9d
     and r10d, 1
     shl r10d, 6
-    lea r10, [r8 + r10 + {courses}]
+    lea r10, [r8 + r10 + {skews}]
     mov rax, r11
     xor ecx, ecx
     sub rax, qword ptr [r10]        # since_ns
@@ -160,7 +160,7 @@ stormglass_clock_code:
     lea rax, [rdi + rdx]
     test rax, rax
     cmovs rax, rcx
-    cmp r9, qword ptr [r8 + {turns}]
+    cmp r9, qword ptr [r8 + {sequence}]
     jne 2b
 3:  ret
 
@@ -216,8 +216,8 @@ stormglass_clock_code_end:
     "#,
     page = const PAGE,
     until = const Layout::UNTIL,
-    turns = const Layout::TURNS,
-    courses = const Layout::COURSES,
+    sequence = const Layout::SEQUENCE,
+    skews = const Layout::SKEWS,
     seen = const Layout::SEEN,
     entry = const Layout::ENTRY,
 );
@@ -254,8 +254,8 @@ pub static CODE: LazyLock<Code> = LazyLock::new(|| {
     let bytes = unsafe { std::slice::from_raw_parts(start, end.addr() - start.addr()) };
     let mut table = bytes[SIGNATURE.len().next_multiple_of(8)..].chunks_exact(4);
     let mut next = || {
-        let place = table.next().and_then(|word| word.try_into().ok()).map(u32::from_le_bytes);
-        place.unwrap_or_default() as usize
+        let location = table.next().and_then(|word| word.try_into().ok()).map(u32::from_le_bytes);
+        location.unwrap_or_default() as usize
     };
     Code {
         bytes,
@@ -270,13 +270,13 @@ pub static CODE: LazyLock<Code> = LazyLock::new(|| {
 });
 
 impl Code {
-    /// The instructions for a process in which they will lie at `place`, with the way to the
+    /// The instructions for a process in which they will lie at `location`, with the way to the
     /// original `clock_gettime` made by `original` for the address where it must begin.
-    pub fn at(&self, place: u64, original: impl FnOnce(u64) -> Vec<u8>) -> Vec<u8> {
+    pub fn at(&self, location: u64, original: impl FnOnce(u64) -> Vec<u8>) -> Vec<u8> {
         let mut code = self.bytes.to_vec();
-        let way = original(place + self.original as u64);
-        debug_assert!(way.len() <= code.len() - self.original);
-        code.splice(self.original..self.original + way.len(), way);
+        let trampoline = original(location + self.original as u64);
+        debug_assert!(trampoline.len() <= code.len() - self.original);
+        code.splice(self.original..self.original + trampoline.len(), trampoline);
         code
     }
 

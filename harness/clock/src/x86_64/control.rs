@@ -15,13 +15,13 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Acquire, Ordering::Relax
 use nix::errno::Errno;
 use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
 
-use super::course::Course;
+use super::skew::Skew;
 
 /// Bytes of a page, of which there are two in the process: the instructions, and this one after them.
 pub const PAGE: usize = 4096;
 
 /// Readings of a clock: the original's, the shown one, the original's again.
-pub const SIGHTS: usize = 3;
+pub const READS: usize = 3;
 
 /// What the page holds. The instructions know these places.
 #[repr(C, align(64))]
@@ -29,28 +29,28 @@ pub struct Layout {
     /// Until then the clock may be wrong, ns since 1970.
     until_ns: AtomicI64,
     /// How often it was given another course; the last bit says which of the two holds.
-    turns: AtomicU64,
+    sequence: AtomicU64,
     /// Who holds the clock.
     owner: AtomicU64,
     /// Where the process enters `clock_gettime`.
     entry: AtomicU64,
-    /// [`Course`]s, word by word.
-    courses: [[AtomicU64; 8]; 2],
+    /// [`Skew`]s, word by word.
+    skews: [[AtomicU64; 8]; 2],
     /// What a reading found: seconds and nanoseconds of the wall clock, then of the monotonic one.
-    seen: [[[AtomicI64; 2]; SIGHTS]; 2],
+    seen: [[[AtomicI64; 2]; READS]; 2],
 }
 
 impl Layout {
     pub const UNTIL: usize = offset_of!(Layout, until_ns);
-    pub const TURNS: usize = offset_of!(Layout, turns);
+    pub const SEQUENCE: usize = offset_of!(Layout, sequence);
     pub const OWNER: usize = offset_of!(Layout, owner);
     pub const ENTRY: usize = offset_of!(Layout, entry);
-    pub const COURSES: usize = offset_of!(Layout, courses);
+    pub const SKEWS: usize = offset_of!(Layout, skews);
     pub const SEEN: usize = offset_of!(Layout, seen);
 }
 
 // From one course to the next the instructions shift by 6 bits, and the rest of the page is a stack.
-const _: () = assert!(size_of::<[AtomicU64; 8]>() == 1 << 6 && size_of::<Course>() <= 1 << 6);
+const _: () = assert!(size_of::<[AtomicU64; 8]>() == 1 << 6 && size_of::<Skew>() <= 1 << 6);
 const _: () = assert!(size_of::<Layout>() <= PAGE / 4);
 
 /// Our side of the page.
@@ -76,7 +76,7 @@ impl Control {
         control.layout().entry.store(entry, Relaxed);
         control.layout().owner.store(rand::random(), Relaxed);
         // Not 0, so that whoever was reading the page of a former owner notices the change.
-        control.layout().turns.store(rand::random::<u64>() << 1, Release);
+        control.layout().sequence.store(rand::random::<u64>() << 1, Release);
         Ok(control)
     }
 
@@ -91,21 +91,21 @@ impl Control {
     }
 
     /// Gives the clock another course. One at a time, please.
-    pub fn follow(&self, course: &Course, until_ns: i64) {
+    pub fn set_skew(&self, skew: &Skew, until_ns: i64) {
         let layout = self.layout();
-        let turn = layout.turns.load(Relaxed).wrapping_add(1);
+        let sequence = layout.sequence.load(Relaxed).wrapping_add(1);
         let words = [
-            course.since_ns as u64,
-            course.rate as u64,
-            course.periods_per_ns,
-            course.steps_mask,
-            course.steps_most,
-            course.step_ns as u64,
+            skew.since_ns as u64,
+            skew.rate as u64,
+            skew.periods_per_ns,
+            skew.steps_mask,
+            skew.max_steps,
+            skew.step_ns as u64,
         ];
-        for (place, word) in layout.courses[(turn & 1) as usize].iter().zip(words) {
-            place.store(word, Relaxed);
+        for (slot, word) in layout.skews[(sequence & 1) as usize].iter().zip(words) {
+            slot.store(word, Relaxed);
         }
-        layout.turns.store(turn, Release);
+        layout.sequence.store(sequence, Release);
         layout.until_ns.store(until_ns, Release);
     }
 
@@ -115,7 +115,7 @@ impl Control {
     }
 
     /// Makes the clock right.
-    pub fn mend(&self) {
+    pub fn heal(&self) {
         self.layout().until_ns.store(0, Release);
     }
 
@@ -124,23 +124,23 @@ impl Control {
         if true_ns >= self.layout().until_ns.load(Acquire) {
             return true_ns;
         }
-        self.course().shown_ns(true_ns)
+        self.skew().shown_ns(true_ns)
     }
 
     /// The course that it follows, or followed last.
-    pub fn course(&self) -> Course {
+    pub fn skew(&self) -> Skew {
         let layout = self.layout();
         loop {
-            let turn = layout.turns.load(Acquire);
-            let words = layout.courses[(turn & 1) as usize].each_ref().map(|word| word.load(Acquire));
-            if layout.turns.load(Acquire) == turn {
-                let [since, rate, periods_per_ns, steps_mask, steps_most, step, ..] = words;
-                return Course {
+            let sequence = layout.sequence.load(Acquire);
+            let words = layout.skews[(sequence & 1) as usize].each_ref().map(|word| word.load(Acquire));
+            if layout.sequence.load(Acquire) == sequence {
+                let [since, rate, periods_per_ns, steps_mask, max_steps, step, ..] = words;
+                return Skew {
                     since_ns: since as i64,
                     rate: rate as i64,
                     periods_per_ns,
                     steps_mask,
-                    steps_most,
+                    max_steps,
                     step_ns: step as i64,
                 };
             }
@@ -148,7 +148,7 @@ impl Control {
     }
 
     /// What the last reading found, ns: of the wall clock, and of the monotonic one.
-    pub fn seen(&self) -> [[i64; SIGHTS]; 2] {
+    pub fn seen(&self) -> [[i64; READS]; 2] {
         let ns = |[seconds, rest]: &[AtomicI64; 2]| {
             seconds.load(Acquire).wrapping_mul(1_000_000_000).wrapping_add(rest.load(Acquire))
         };

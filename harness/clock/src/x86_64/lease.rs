@@ -12,12 +12,12 @@ use super::process::Process;
 use super::true_ns;
 
 /// A clock that nobody looks after any more is right again after that time, ns.
-const TERM_NS: i64 = 4_000_000_000;
+const LEASE_NS: i64 = 4_000_000_000;
 const RENEW_EVERY: Duration = Duration::from_secs(1);
 
 /// Until when a clock that goes wrong now may do so, ns since 1970.
-pub fn term_from(now_ns: i64) -> i64 {
-    now_ns.saturating_add(TERM_NS)
+pub fn expiry_from(now_ns: i64) -> i64 {
+    now_ns.saturating_add(LEASE_NS)
 }
 
 /// Puts the end of a fault off, again and again. Ends when dropped, or with the process.
@@ -32,8 +32,8 @@ impl Lease {
     pub fn begin(control: Arc<Control>, process: Arc<Process>) -> Result<Lease, Errno> {
         let (end, ended) = channel();
         let thread = std::thread::Builder::new().name("clock-lease".to_owned()).spawn(move || {
-            while ended.recv_timeout(RENEW_EVERY) == Err(RecvTimeoutError::Timeout) && process.lives() {
-                control.extend(term_from(true_ns()));
+            while ended.recv_timeout(RENEW_EVERY) == Err(RecvTimeoutError::Timeout) && process.is_alive() {
+                control.extend(expiry_from(true_ns()));
             }
         });
         let thread = thread.map_err(|error| error.raw_os_error().map_or(Errno::EAGAIN, Errno::from_raw))?;

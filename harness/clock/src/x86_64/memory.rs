@@ -24,7 +24,7 @@ const BOTTOM: u64 = 0x1_0000;
 /// Jumps reach 2 GiB; this is a little less.
 const REACH: u64 = (1 << 31) - (1 << 24);
 /// Room below a stack that is left to it.
-const STACK_ROOM: u64 = 1 << 30;
+const STACK_RESERVE: u64 = 1 << 30;
 
 /// What is mapped, in order.
 pub fn map(pid: i32) -> Result<Vec<Region>, Errno> {
@@ -43,16 +43,18 @@ fn region(line: &str) -> Option<Region> {
 }
 
 /// The free place of `size` bytes closest to an address, within reach of a jump.
-pub fn room_near(map: &[Region], address: u64, size: u64) -> Option<u64> {
+pub fn gap_near(map: &[Region], address: u64, size: u64) -> Option<u64> {
     let starts = map.iter().map(|next| match next.name.as_str() {
-        "[stack]" => next.start.saturating_sub(STACK_ROOM),
+        "[stack]" => next.start.saturating_sub(STACK_RESERVE),
         _ => next.start,
     });
     let starts = starts.map(|start| start.min(TOP)).chain([TOP]);
     let ends = [BOTTOM].into_iter().chain(map.iter().map(|before| before.end));
     let gaps = ends.zip(starts).filter(|(from, to)| from.saturating_add(size) <= *to);
-    let places = gaps.map(|(from, to)| address.clamp(from, to - size));
-    places.min_by_key(|place| place.abs_diff(address)).filter(|place| place.abs_diff(address) < REACH)
+    let locations = gaps.map(|(from, to)| address.clamp(from, to - size));
+    locations
+        .min_by_key(|location| location.abs_diff(address))
+        .filter(|location| location.abs_diff(address) < REACH)
 }
 
 /// So many bytes from there.
@@ -105,14 +107,14 @@ mod tests {
              ffffffffff600000-ffffffffff601000 --xp 00000000 00:00 0    [vsyscall]",
         );
         assert_eq!(above[3].name, "[vdso]");
-        assert_eq!(room_near(&above, above[3].start, 0x2000), Some(0x7ffc_0002_7000));
+        assert_eq!(gap_near(&above, above[3].start, 0x2000), Some(0x7ffc_0002_7000));
         // The top of the addresses: only the room far below the stack is left.
         let top = regions(
             "7ffffffde000-7ffffffff000 rw-p 00000000 00:00 0    [stack]\n\
              7ffffffff000-7fffffffffff r-xp 00000000 00:00 0    [vdso]",
         );
-        let place = room_near(&top, top[1].start, 0x2000);
-        assert_eq!(place, Some(0x7fff_fffd_e000 - STACK_ROOM - 0x2000));
+        let location = gap_near(&top, top[1].start, 0x2000);
+        assert_eq!(location, Some(0x7fff_fffd_e000 - STACK_RESERVE - 0x2000));
         // As newer ones do: among the libraries.
         let among = regions(
             "7f0c95a00000-7f0c95a18000 r-xp 00000000 fe:00 7    /lib/libc.so\n\
@@ -120,16 +122,16 @@ mod tests {
              7f0c95a1e000-7f0c95a20000 r-xp 00000000 00:00 0    [vdso]\n\
              7f0c95a20000-7f0c95a50000 r-xp 00000000 fe:00 8    /lib/ld.so",
         );
-        assert_eq!(room_near(&among, among[2].start, 0x2000), Some(0x7f0c_95a1_8000));
-        assert_eq!(room_near(&among, among[2].start, 0x3000), Some(0x7f0c_959f_d000));
+        assert_eq!(gap_near(&among, among[2].start, 0x2000), Some(0x7f0c_95a1_8000));
+        assert_eq!(gap_near(&among, among[2].start, 0x3000), Some(0x7f0c_959f_d000));
     }
 
     #[test]
     fn nothing_is_out_of_reach() {
         let full = regions("10000-7fffffffe000 r-xp 00000000 00:00 0    [vdso]");
-        assert_eq!(room_near(&full, 0x10000, 0x2000), None);
+        assert_eq!(gap_near(&full, 0x10000, 0x2000), None);
         let far = regions("10000-7fff00000000 r-xp 00000000 00:00 0    [vdso]");
-        assert_eq!(room_near(&far, 0x10000, 0x2000), None);
+        assert_eq!(gap_near(&far, 0x10000, 0x2000), None);
     }
 
     #[test]

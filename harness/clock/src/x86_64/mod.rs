@@ -2,20 +2,18 @@
 //!
 //! | module | what it owns |
 //! |---|---|
-//! | `course` | what a clock that goes wrong shows at each moment |
+//! | `skew` | what a clock that goes wrong shows at each moment |
 //! | `control` | the page shared with the process, from which its clock is steered |
 //! | `code` | the instructions put before the vDSO's functions |
 //! | `prologue` | the instructions that stood there, moved elsewhere |
 //! | `vdso` | reads the vDSO |
 //! | `memory`, `process`, `ptrace` | another process, looked at and traced |
-//! | `grip` | its threads, stopped for a moment, one of them working for us |
+//! | `session` | its threads, stopped for a moment, one of them working for us |
 //! | `patch` | all of these together |
 //! | `lease` | a clock stays wrong only while somebody wants it so |
 
 mod code;
 mod control;
-mod course;
-mod grip;
 mod lease;
 mod memory;
 mod patch;
@@ -23,6 +21,8 @@ mod probe;
 mod process;
 mod prologue;
 mod ptrace;
+mod session;
+mod skew;
 mod vdso;
 
 use std::os::unix::process::CommandExt;
@@ -36,42 +36,42 @@ use nix::unistd::{Pid, gettid};
 
 use self::code::CODE;
 use self::control::{Control, Layout, PAGE};
-use self::course::Course;
-use self::grip::{Grip, PATIENCE};
-use self::lease::{Lease, term_from};
+use self::lease::{Lease, expiry_from};
 use self::patch::{Prepared, prepare};
 use self::process::Process;
 use self::prologue::{JUMP, destination};
 use self::ptrace::Stop;
+use self::session::{PtraceSession, TIMEOUT};
+use self::skew::Skew;
 use super::{ClockError, ClockFault, Reading};
 
 pub use self::probe::probe;
 
 /// A reading is taken again if it is less sure than this, ns, …
-const SURE_NS: i64 = 20_000;
+const MAX_UNCERTAINTY_NS: i64 = 20_000;
 /// … so many times.
 const READINGS: usize = 8;
 /// How long threads run before the next attempt, if one was in the way.
-const WAY_CLEAR: Duration = Duration::from_micros(200);
+const RETRY_DELAY: Duration = Duration::from_micros(200);
 
 /// Whether a clock can go wrong like this.
 ///
 /// # Errors
 /// A reason, and what would be possible.
 pub fn check(fault: ClockFault) -> Result<(), &'static str> {
-    Course::new(fault, 0).map(drop)
+    Skew::new(fault, 0).map(drop)
 }
 
 /// The clock of one process, in our hands.
 ///
-/// It is right until it is told to [go wrong](Clock::go_wrong), and again when this is dropped. If
+/// It is right until it is told to [go wrong](ProcessClock::inject), and again when this is dropped. If
 /// the controller dies without a word, it is right after four seconds. Children that the process
 /// forks share its clock; a program that it executes has the machine's time, and every call here
 /// says [`ClockError::Replaced`] from then on.
 ///
 /// The calls that stop threads block for about a millisecond, on a loaded machine longer: keep them
 /// off the threads of an async runtime.
-pub struct Clock {
+pub struct ProcessClock {
     process: Arc<Process>,
     control: Arc<Control>,
     /// Where our instructions lie in the process.
@@ -79,56 +79,56 @@ pub struct Clock {
     lease: Mutex<Option<Lease>>,
 }
 
-impl Clock {
+impl ProcessClock {
     /// Takes hold of a running process: all its threads stop for about a millisecond.
     ///
     /// A process that was stopped stays so. Whoever held the clock before loses it, and is told so
     /// when asking for something.
     ///
-    /// While this or [`read`](Clock::read) runs, nobody else in this program may call
+    /// While this or [`read`](ProcessClock::read) runs, nobody else in this program may call
     /// `std::process::Child::wait` or `try_wait` on the process: they would take our stopping it for
     /// its end. The `wait` of `tokio::process::Child` does not.
     ///
     /// # Errors
     /// When the process has ended, may not be traced, or has a vDSO that we do not know.
-    pub fn attach(pid: i32) -> Result<Clock, ClockError> {
+    pub fn attach(pid: i32) -> Result<ProcessClock, ClockError> {
         let process = Process::open(pid)?;
-        let prepared = with_a_grip(&process, Grip::one, |grip| {
-            process.must_live()?;
-            prepare(grip)
+        let prepared = with_session(&process, PtraceSession::one, |session| {
+            process.ensure_alive()?;
+            prepare(session)
         })?;
         let Prepared { control, code, .. } = &prepared;
         if prepared.is_unfinished() {
-            with_a_grip(&process, Grip::all, |grip| {
-                must_have_our_page(&process, control, *code)?;
-                Ok(prepared.finish(grip)?.then_some(()))
+            with_session(&process, PtraceSession::all, |session| {
+                ensure_page_mapped(&process, control, *code)?;
+                Ok(prepared.finish(session)?.then_some(()))
             })?;
         }
         let Prepared { control, code, .. } = prepared;
         let (process, control) = (Arc::new(process), Arc::new(control));
-        Ok(Clock { process, control, code, lease: Mutex::new(None) })
+        Ok(ProcessClock { process, control, code, lease: Mutex::new(None) })
     }
 
-    /// Makes `command` stop at its exec, for [`attach_at_exec`](Clock::attach_at_exec) by the same
+    /// Makes `command` stop at its exec, for [`attach_at_exec`](ProcessClock::attach_at_exec) by the same
     /// thread that spawns it. So the clock is ours before the program's first instruction.
     pub fn stop_at_exec(command: &mut std::process::Command) {
         // SAFETY: between fork and exec only ptrace(2) is called, which is a bare system call.
         unsafe {
-            command.pre_exec(|| ptrace::be_traced().map_err(std::io::Error::from));
+            command.pre_exec(|| ptrace::trace_me().map_err(std::io::Error::from));
         }
     }
 
-    /// The same as [`attach`](Clock::attach) for a process that
-    /// [`stop_at_exec`](Clock::stop_at_exec) has stopped; it runs on afterwards, also on an error.
+    /// The same as [`attach`](ProcessClock::attach) for a process that
+    /// [`stop_at_exec`](ProcessClock::stop_at_exec) has stopped; it runs on afterwards, also on an error.
     ///
     /// # Errors
     /// As for `attach`, and when another thread has spawned the process: that one alone can let it run,
     /// by calling this or by ending.
-    pub fn attach_at_exec(pid: i32) -> Result<Clock, ClockError> {
+    pub fn attach_at_exec(pid: i32) -> Result<ProcessClock, ClockError> {
         if process::tracer(pid) != gettid().as_raw() {
             return Err(ClockError::NotAtExec { pid });
         }
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             match ptrace::stop(pid) {
                 // The stop at the exec looks like this signal. It is stopped by another one instead,
@@ -138,13 +138,13 @@ impl Clock {
                     break;
                 }
                 Ok(Some(Stop::Signal(signal))) => {
-                    let _ = ptrace::go_on(pid, signal);
+                    let _ = ptrace::resume(pid, signal);
                 }
                 Ok(_) if Instant::now() < deadline => std::thread::yield_now(),
                 _ => return Err(ClockError::NotAtExec { pid }),
             }
         }
-        let clock = Clock::attach(pid);
+        let clock = ProcessClock::attach(pid);
         let _ = kill(Pid::from_raw(pid), Signal::SIGCONT);
         clock
     }
@@ -154,9 +154,9 @@ impl Clock {
     ///
     /// # Errors
     /// When the clock is no longer in our hands, or cannot go wrong like that.
-    pub fn go_wrong(&self, fault: ClockFault) -> Result<(), ClockError> {
-        let course = Course::new(fault, true_ns()).map_err(|reason| ClockError::Fault { reason })?;
-        self.take(&course)
+    pub fn inject(&self, fault: ClockFault) -> Result<(), ClockError> {
+        let skew = Skew::new(fault, true_ns()).map_err(|reason| ClockError::Fault { reason })?;
+        self.take(&skew)
     }
 
     /// From now on the clock shows what `other` shows, until either is told something else: for the
@@ -164,18 +164,18 @@ impl Clock {
     ///
     /// # Errors
     /// When the clock is no longer in our hands.
-    pub fn follow(&self, other: &Clock) -> Result<(), ClockError> {
-        self.take(&other.control.course())
+    pub fn follow(&self, other: &ProcessClock) -> Result<(), ClockError> {
+        self.take(&other.control.skew())
     }
 
-    fn take(&self, course: &Course) -> Result<(), ClockError> {
+    fn take(&self, skew: &Skew) -> Result<(), ClockError> {
         let mut lease = self.lease.lock().unwrap_or_else(PoisonError::into_inner);
-        self.must_be_ours()?;
+        self.ensure_attached()?;
         if lease.is_none() {
             let begun = Lease::begin(Arc::clone(&self.control), Arc::clone(&self.process));
             *lease = Some(begun.map_err(ClockError::system("start a thread"))?);
         }
-        self.control.follow(course, term_from(true_ns()));
+        self.control.set_skew(skew, expiry_from(true_ns()));
         Ok(())
     }
 
@@ -183,9 +183,9 @@ impl Clock {
     ///
     /// # Errors
     /// When the process has ended, or its clock is in other hands.
-    pub fn mend(&self) -> Result<(), ClockError> {
-        self.let_it_be_right();
-        match self.must_be_ours() {
+    pub fn heal(&self) -> Result<(), ClockError> {
+        self.clear_fault();
+        match self.ensure_attached() {
             // The new program has the right time, which is all that was asked for.
             Err(ClockError::Replaced { .. }) => Ok(()),
             result => result,
@@ -198,12 +198,12 @@ impl Clock {
     /// # Errors
     /// When the clock is no longer in our hands, or no thread can be stopped.
     pub fn read(&self) -> Result<Reading, ClockError> {
-        with_a_grip(&self.process, Grip::one, |grip| {
+        with_session(&self.process, PtraceSession::one, |session| {
             // The number may have changed hands before we held it, the program as well.
-            self.must_be_ours()?;
-            let Some(mut worker) = grip.borrow()? else { return Ok(None) };
+            self.ensure_attached()?;
+            let Some(mut worker) = session.borrow()? else { return Ok(None) };
             let mut readings = Vec::new();
-            while readings.len() < READINGS && readings.last().is_none_or(is_unsure) {
+            while readings.len() < READINGS && readings.last().is_none_or(is_imprecise) {
                 let (start, end) = (self.code + CODE.observe as u64, self.code + CODE.observed as u64);
                 worker.run_code(start, self.code + 2 * PAGE as u64, end)?;
                 readings.push(self.compare());
@@ -215,19 +215,19 @@ impl Clock {
     /// What the process is being shown now minus the machine's time, ns, without touching it: for
     /// drawing. It is 0 once the clock is out of our hands.
     pub fn offset_ns(&self) -> i64 {
-        if self.is_held() { self.ahead_ns(true_ns()) } else { 0 }
+        if self.is_attached() { self.ahead_ns(true_ns()) } else { 0 }
     }
 
     /// Whether the process lives, and is shown this clock.
-    pub fn is_held(&self) -> bool {
-        self.must_be_ours().is_ok()
+    pub fn is_attached(&self) -> bool {
+        self.ensure_attached().is_ok()
     }
 
     /// Whether this other process is shown the same clock: it was forked by ours since we took hold of
     /// that, and has executed nothing.
-    pub fn is_shown_to(&self, pid: i32) -> bool {
+    pub fn applies_to(&self, pid: i32) -> bool {
         let owner = memory::read_word(pid, self.code + (PAGE + Layout::OWNER) as u64);
-        owner == Ok(self.control.owner()) && self.is_entered_by(pid)
+        owner == Ok(self.control.owner()) && self.is_hooked_in(pid)
     }
 
     fn ahead_ns(&self, true_ns: i64) -> i64 {
@@ -238,48 +238,48 @@ impl Clock {
         let [wall, monotonic] = self.control.seen();
         // In the middle between its two neighbours is the best guess for the moment of a reading.
         let offset = |[before, shown, after]: [i64; 3]| shown - before - (after - before) / 2;
-        let doubt = |[before, _, after]: [i64; 3]| (after - before) / 2 + 1;
+        let uncertainty = |[before, _, after]: [i64; 3]| (after - before) / 2 + 1;
         Reading {
             offset_ns: offset(wall),
             monotonic_offset_ns: offset(monotonic),
-            uncertainty_ns: doubt(wall).max(doubt(monotonic)),
+            uncertainty_ns: uncertainty(wall).max(uncertainty(monotonic)),
             expected_ns: [wall[0], wall[2]].map(|true_ns| self.ahead_ns(true_ns)),
         }
     }
 
     /// Whether the functions of this process' vDSO lead to our instructions.
-    fn is_entered_by(&self, pid: i32) -> bool {
+    fn is_hooked_in(&self, pid: i32) -> bool {
         let entry = self.control.entry();
         let function = memory::read(pid, entry, JUMP).unwrap_or_default();
         destination(entry, &function) == Some(self.code + CODE.clock_gettime as u64)
     }
 
     /// Whether the process still asks our instructions, and they our page.
-    fn must_be_ours(&self) -> Result<(), ClockError> {
-        must_have_our_page(&self.process, &self.control, self.code)?;
-        if self.is_entered_by(self.process.pid) {
+    fn ensure_attached(&self) -> Result<(), ClockError> {
+        ensure_page_mapped(&self.process, &self.control, self.code)?;
+        if self.is_hooked_in(self.process.pid) {
             return Ok(());
         }
         // Of two that attached at the same moment, the other one was last.
-        Err(self.process.blame(ClockError::TakenOver { pid: self.process.pid }))
+        Err(self.process.gone_or(ClockError::TakenOver { pid: self.process.pid }))
     }
 
-    fn let_it_be_right(&self) {
+    fn clear_fault(&self) {
         let mut lease = self.lease.lock().unwrap_or_else(PoisonError::into_inner);
         // First: it would put the end off once more.
         *lease = None;
-        self.control.mend();
+        self.control.heal();
     }
 }
 
-impl Drop for Clock {
+impl Drop for ProcessClock {
     fn drop(&mut self) {
-        self.let_it_be_right();
+        self.clear_fault();
     }
 }
 
-fn is_unsure(reading: &Reading) -> bool {
-    reading.uncertainty_ns > SURE_NS
+fn is_imprecise(reading: &Reading) -> bool {
+    reading.uncertainty_ns > MAX_UNCERTAINTY_NS
 }
 
 /// The machine's wall clock, ns since 1970.
@@ -289,11 +289,11 @@ fn true_ns() -> i64 {
 }
 
 /// Whether the process still has the page that we steer.
-fn must_have_our_page(process: &Process, control: &Control, code: u64) -> Result<(), ClockError> {
+fn ensure_page_mapped(process: &Process, control: &Control, code: u64) -> Result<(), ClockError> {
     let pid = process.pid;
     let constant = CODE.constant();
     let error = match memory::read_word(pid, code + (PAGE + Layout::OWNER) as u64) {
-        Ok(owner) if owner == control.owner() => return process.must_live(),
+        Ok(owner) if owner == control.owner() => return process.ensure_alive(),
         Err(source) if source != Errno::EFAULT => {
             ClockError::System { action: "look at the memory of the process", source }
         }
@@ -302,35 +302,35 @@ fn must_have_our_page(process: &Process, control: &Control, code: u64) -> Result
         }
         _ => ClockError::Replaced { pid },
     };
-    Err(process.blame(error))
+    Err(process.gone_or(error))
 }
 
 /// Takes hold of threads and works on them, again if the moment was bad.
 ///
 /// It happens on a thread of its own, since tracing belongs to a thread and ends with it: whatever
 /// happens to `work`, no process stays stopped.
-fn with_a_grip<T: Send>(
+fn with_session<T: Send>(
     process: &Process,
-    take: fn(i32) -> Result<Option<Grip>, ClockError>,
-    work: impl Fn(&Grip) -> Result<Option<T>, ClockError> + Sync,
+    take: fn(i32) -> Result<Option<PtraceSession>, ClockError>,
+    work: impl Fn(&PtraceSession) -> Result<Option<T>, ClockError> + Sync,
 ) -> Result<T, ClockError> {
-    let (pid, deadline) = (process.pid, Instant::now() + PATIENCE);
+    let (pid, deadline) = (process.pid, Instant::now() + TIMEOUT);
     let trace = || {
         while Instant::now() < deadline {
-            process.must_live()?;
-            if let Some(grip) = take(pid)?
-                && let Some(result) = work(&grip)?
+            process.ensure_alive()?;
+            if let Some(session) = take(pid)?
+                && let Some(result) = work(&session)?
             {
                 return Ok(result);
             }
-            std::thread::sleep(WAY_CLEAR);
+            std::thread::sleep(RETRY_DELAY);
         }
-        Err(ClockError::Unresponsive { pid, seconds: PATIENCE.as_secs() })
+        Err(ClockError::Unresponsive { pid, seconds: TIMEOUT.as_secs() })
     };
     let no_thread = ClockError::system("start a thread that traces");
     std::thread::scope(|scope| {
         let tracer = std::thread::Builder::new().name("clock-tracer".to_owned()).spawn_scoped(scope, trace);
         tracer.map_err(|_| no_thread(Errno::EAGAIN))?.join().unwrap_or_else(|_| Err(no_thread(Errno::EIO)))
     })
-    .map_err(|error| process.blame(error))
+    .map_err(|error| process.gone_or(error))
 }

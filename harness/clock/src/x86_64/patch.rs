@@ -10,9 +10,9 @@ use nix::errno::Errno;
 use super::super::ClockError;
 use super::code::{CODE, SIGNATURE};
 use super::control::{Control, PAGE};
-use super::grip::{Borrowed, Grip};
 use super::memory::{self, Region};
-use super::prologue::{JUMP, destination, jump, way_to_clock_gettime};
+use super::prologue::{JUMP, clock_gettime_trampoline, destination, jump};
+use super::session::{BorrowedThread, PtraceSession};
 use super::vdso::{Function, Vdso};
 
 /// A process that has our instructions, and a page from which they are steered.
@@ -41,8 +41,8 @@ fn functions() -> [(&'static str, usize); 3] {
 ///
 /// # Errors
 /// When the process has another kind of vDSO, or may not do what is needed.
-pub fn prepare(grip: &Grip) -> Result<Option<Prepared>, ClockError> {
-    let pid = grip.pid();
+pub fn prepare(session: &PtraceSession) -> Result<Option<Prepared>, ClockError> {
+    let pid = session.pid();
     let unusable = |reason| ClockError::Vdso { pid, reason };
     let map = memory::map(pid).map_err(ClockError::system("read what the process has mapped"))?;
     let region = map.iter().find(|region| region.name == "[vdso]");
@@ -53,36 +53,37 @@ pub fn prepare(grip: &Grip) -> Result<Option<Prepared>, ClockError> {
     let instruction = region.start + vdso.system_call().ok_or(unusable("it makes no system call"))? as u64;
 
     let mut entries = Vec::new();
-    for (name, ours) in functions() {
+    for (name, hook) in functions() {
         let Function { offset, size } = vdso.function(name).ok_or(unusable("it lacks a function"))?;
         if size < JUMP {
             return Err(unusable("a function is too short for a jump"));
         }
-        entries.push((region.start + offset as u64, ours as u64, &image[offset..]));
+        entries.push((region.start + offset as u64, hook as u64, &image[offset..]));
     }
     let (entry, _, function) = entries[0];
 
-    let Some(mut worker) = grip.borrow()? else { return Ok(None) };
+    let Some(mut worker) = session.borrow()? else { return Ok(None) };
     if let Some(code) = patched_before(pid, entry, function)? {
         let control = share_page(&mut worker, instruction, code, entry)?;
         return Ok(Some(Prepared { control, code, jumps: Vec::new() }));
     }
-    let code = match make_room(&mut worker, instruction, &map, region) {
+    let code = match map_pages(&mut worker, instruction, &map, region) {
         // Another thread was faster there.
         Err(ClockError::Refused { source: Errno::EEXIST, .. }) => return Ok(None),
         code => code?,
     };
     let mut install = || {
-        grip.write(code, &CODE.at(code, |place| way_to_clock_gettime(place, entry, function)))?;
-        let jumps = entries.iter().map(|(entry, ours, _)| Some((*entry, jump(*entry, code + ours)?)));
+        session
+            .write(code, &CODE.at(code, |location| clock_gettime_trampoline(location, entry, function)))?;
+        let jumps = entries.iter().map(|(entry, hook, _)| Some((*entry, jump(*entry, code + hook)?)));
         let jumps = jumps.collect::<Option<_>>().ok_or(unusable("there is no room near it"))?;
         let control = share_page(&mut worker, instruction, code, entry)?;
         Ok(Prepared { control, code, jumps })
     };
     let installed = install();
     if installed.is_err() {
-        let room = [code, 2 * PAGE as u64, 0, 0, 0, 0];
-        let _ = worker.system_call("unmap memory", instruction, libc::SYS_munmap, room);
+        let arguments = [code, 2 * PAGE as u64, 0, 0, 0, 0];
+        let _ = worker.system_call("unmap memory", instruction, libc::SYS_munmap, arguments);
     }
     installed.map(Some)
 }
@@ -98,14 +99,14 @@ impl Prepared {
     ///
     /// # Errors
     /// When the process has died, or executed another program meanwhile.
-    pub fn finish(&self, grip: &Grip) -> Result<bool, ClockError> {
+    pub fn finish(&self, session: &PtraceSession) -> Result<bool, ClockError> {
         // Whoever goes on at the first byte will take the jump.
         let insides: Vec<_> = self.jumps.iter().map(|(entry, _)| entry + 1..entry + JUMP as u64).collect();
-        if grip.is_in_the_way(&insides)? {
+        if session.would_resume_in(&insides)? {
             return Ok(false);
         }
         for (entry, jump) in &self.jumps {
-            grip.write(*entry, jump)?;
+            session.write(*entry, jump)?;
         }
         Ok(true)
     }
@@ -131,24 +132,30 @@ fn patched_before(pid: i32, entry: u64, function: &[u8]) -> Result<Option<u64>, 
 }
 
 /// Maps two pages near the vDSO, which may be executed and read.
-fn make_room(
-    worker: &mut Borrowed,
+fn map_pages(
+    worker: &mut BorrowedThread,
     instruction: u64,
     map: &[Region],
     vdso: &Region,
 ) -> Result<u64, ClockError> {
     let size = 2 * PAGE as u64;
-    let place = memory::room_near(map, vdso.start, size);
-    let place = place.ok_or(ClockError::Vdso { pid: worker.pid(), reason: "there is no room near it" })?;
+    let location = memory::gap_near(map, vdso.start, size);
+    let location =
+        location.ok_or(ClockError::Vdso { pid: worker.pid(), reason: "there is no room near it" })?;
     // Never writable: many a service may not execute what it could write. We can, by tracing.
     let protection = (libc::PROT_READ | libc::PROT_EXEC) as u64;
     let flags = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED_NOREPLACE) as u64;
-    let arguments = [place, size, protection, flags, u64::MAX, 0];
+    let arguments = [location, size, protection, flags, u64::MAX, 0];
     worker.system_call("map memory for instructions", instruction, libc::SYS_mmap, arguments)
 }
 
 /// Makes a page that the process and we share, behind the instructions at `code`.
-fn share_page(worker: &mut Borrowed, instruction: u64, code: u64, entry: u64) -> Result<Control, ClockError> {
+fn share_page(
+    worker: &mut BorrowedThread,
+    instruction: u64,
+    code: u64,
+    entry: u64,
+) -> Result<Control, ClockError> {
     let mut create = |flags| {
         let arguments = [code, u64::from(flags), 0, 0, 0, 0];
         worker.system_call("make shared memory", instruction, libc::SYS_memfd_create, arguments)
@@ -166,8 +173,8 @@ fn share_page(worker: &mut Borrowed, instruction: u64, code: u64, entry: u64) ->
         let control = control.map_err(ClockError::system("share memory with the process"))?;
         let protection = (libc::PROT_READ | libc::PROT_WRITE) as u64;
         let flags = (libc::MAP_SHARED | libc::MAP_FIXED) as u64;
-        let place = [code + PAGE as u64, PAGE as u64, protection, flags, descriptor, 0];
-        worker.system_call("map shared memory", instruction, libc::SYS_mmap, place)?;
+        let location = [code + PAGE as u64, PAGE as u64, protection, flags, descriptor, 0];
+        worker.system_call("map shared memory", instruction, libc::SYS_mmap, location)?;
         Ok(control)
     };
     let control = share();

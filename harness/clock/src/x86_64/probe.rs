@@ -5,7 +5,7 @@ use nix::sys::wait::waitpid;
 use nix::unistd::{ForkResult, Pid, fork};
 
 use super::super::{ClockError, ClockFault};
-use super::Clock;
+use super::ProcessClock;
 
 const HOUR_MS: i64 = 3_600_000;
 const MS: i64 = 1_000_000;
@@ -16,8 +16,8 @@ const MS: i64 = 1_000_000;
 /// What is missing, and what helps.
 pub fn probe() -> Result<(), ClockError> {
     let child = Child::start()?;
-    let clock = Clock::attach(child.0.as_raw())?;
-    clock.go_wrong(ClockFault::Offset { offset_ms: HOUR_MS })?;
+    let clock = ProcessClock::attach(child.0.as_raw())?;
+    clock.inject(ClockFault::Offset { offset_ms: HOUR_MS })?;
     let reading = clock.read()?;
     let expected_ns = HOUR_MS * MS;
     if reading.offset_ns.abs_diff(expected_ns) > (MS + reading.uncertainty_ns).unsigned_abs() {

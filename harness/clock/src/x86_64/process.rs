@@ -27,56 +27,56 @@ impl Process {
         // SAFETY: a new descriptor that nobody else knows.
         let handle = unsafe { OwnedFd::from_raw_fd(handle as i32) };
         let process = Process { pid, handle };
-        process.must_live()?;
+        process.ensure_alive()?;
         Ok(process)
     }
 
     /// Whether it has not ended.
-    pub fn lives(&self) -> bool {
+    pub fn is_alive(&self) -> bool {
         let mut end = [PollFd::new(self.handle.as_fd(), PollFlags::POLLIN)];
         poll(&mut end, PollTimeout::ZERO) == Ok(0)
     }
 
     /// The true cause of an error: what fails on a process that is about to end fails for that reason.
-    pub fn blame(&self, error: ClockError) -> ClockError {
+    pub fn gone_or(&self, error: ClockError) -> ClockError {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid)).unwrap_or_default();
         // It gives its memory back some time before it counts as ended.
         let has_memory = status.contains("\nVmSize:");
-        if self.lives() && has_memory { error } else { ClockError::Gone { pid: self.pid } }
+        if self.is_alive() && has_memory { error } else { ClockError::Gone { pid: self.pid } }
     }
 
     /// # Errors
     /// [`ClockError::Gone`] if it has ended.
-    pub fn must_live(&self) -> Result<(), ClockError> {
-        if self.lives() { Ok(()) } else { Err(ClockError::Gone { pid: self.pid }) }
+    pub fn ensure_alive(&self) -> Result<(), ClockError> {
+        if self.is_alive() { Ok(()) } else { Err(ClockError::Gone { pid: self.pid }) }
     }
 }
 
 /// What a thread does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Doing {
+pub enum ThreadState {
     /// It has ended; or it works for the kernel, and never comes back to the program.
-    Nothing,
+    Gone,
     /// It runs, waits for a processor or for memory, or is stopped.
     Running,
     /// It sleeps in the system call of this number, and can be interrupted.
     Sleeping(i64),
     /// It sleeps in a system call and cannot be interrupted: it will not stop before that is over,
     /// but will not get out of it either without stopping.
-    Stuck,
+    Uninterruptible,
 }
 
 /// What a thread does at this moment.
-pub fn doing(pid: i32, tid: i32) -> Doing {
+pub fn thread_state(pid: i32, tid: i32) -> ThreadState {
     let read = |file| std::fs::read_to_string(format!("/proc/{pid}/task/{tid}/{file}")).unwrap_or_default();
     // The name in parentheses may hold anything, a parenthesis too; the state follows it.
     let stat = read("stat");
     let state = stat.rsplit_once(") ").and_then(|(_, rest)| rest.chars().next());
     let is_stuck = match state {
-        None | Some('Z' | 'X' | 'x') => return Doing::Nothing,
+        None | Some('Z' | 'X' | 'x') => return ThreadState::Gone,
         Some('S') => false,
         Some('D') => true,
-        Some(_) => return Doing::Running,
+        Some(_) => return ThreadState::Running,
     };
     // A number, which is -1 outside of system calls, its arguments, the stack, and where it will go
     // on; or `running`.
@@ -84,16 +84,16 @@ pub fn doing(pid: i32, tid: i32) -> Doing {
     let words: Vec<&str> = call.split_whitespace().collect();
     match (words.first().and_then(|number| number.parse().ok()), words.last()) {
         // Threads of io_uring look like that.
-        (Some(_), Some(&"0x0")) => Doing::Nothing,
-        (Some(0..), _) if is_stuck => Doing::Stuck,
-        (Some(number @ 0..), _) => Doing::Sleeping(number),
-        _ => Doing::Running,
+        (Some(_), Some(&"0x0")) => ThreadState::Gone,
+        (Some(0..), _) if is_stuck => ThreadState::Uninterruptible,
+        (Some(number @ 0..), _) => ThreadState::Sleeping(number),
+        _ => ThreadState::Running,
     }
 }
 
 /// Where the stack of a thread ends that does not run.
 pub fn stack_pointer(pid: i32, tid: i32) -> Option<u64> {
-    // As in `doing`: the last but one is the stack.
+    // As in `thread_state`: the last but one is the stack.
     let call = std::fs::read_to_string(format!("/proc/{pid}/task/{tid}/syscall")).ok()?;
     let stack = call.split_whitespace().rev().nth(1)?.strip_prefix("0x")?;
     u64::from_str_radix(stack, 16).ok()

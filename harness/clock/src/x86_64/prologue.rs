@@ -21,14 +21,14 @@ pub fn destination(from: u64, code: &[u8]) -> Option<u64> {
     Some(from.wrapping_add(JUMP as u64).wrapping_add_signed(distance.into()))
 }
 
-/// A way to `clock_gettime` as it was, for instructions that will lie at `place`. `function` is
+/// A way to `clock_gettime` as it was, for instructions that will lie at `location`. `function` is
 /// how it begins at `entry`, without our jump.
 ///
 /// If its beginning cannot be moved, the way leads through the kernel: ten times slower, and as
 /// right.
-pub fn way_to_clock_gettime(place: u64, entry: u64, function: &[u8]) -> Vec<u8> {
+pub fn clock_gettime_trampoline(location: u64, entry: u64, function: &[u8]) -> Vec<u8> {
     let moved = movable(function).and_then(|length| {
-        let back = jump(place + length as u64, entry + length as u64)?;
+        let back = jump(location + length as u64, entry + length as u64)?;
         Some([&function[..length], &back].concat())
     });
     // mov eax, SYS_clock_gettime; syscall; ret
@@ -79,7 +79,7 @@ mod tests {
         let branch = [0x83, 0xff, 0x17, 0x0f, 0x87, 1, 2, 3, 4];
         for code in [&relative_load[..], &branch, &[0x55], &[]] {
             assert_eq!(movable(code), None, "{code:x?}");
-            let through_the_kernel = way_to_clock_gettime(0x1000, 0x2000, code);
+            let through_the_kernel = clock_gettime_trampoline(0x1000, 0x2000, code);
             assert_eq!(through_the_kernel[5..7], [0x0f, 0x05]);
         }
     }

@@ -14,7 +14,7 @@ pub type Registers = libc::user_regs_struct;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stop {
     /// As we asked, or with its whole process. It will go on as if nothing had been.
-    Rest,
+    Interrupt,
     /// Before or after a system call.
     SystemCall,
     /// Before a signal is delivered: this one.
@@ -40,7 +40,7 @@ pub enum Filter {
     /// It is suspended for as long as the thread is traced.
     Suspended,
     /// It stays in force: only root may suspend it.
-    InForce,
+    Active,
 }
 
 /// Becomes the tracer of a thread, which runs on.
@@ -48,7 +48,7 @@ pub fn seize(tid: i32) -> Result<Filter, Errno> {
     let seize = |options| ptrace(libc::PTRACE_SEIZE as i32, tid, 0, options);
     match seize(SYSTEM_CALLS_MARKED | FILTER_SUSPENDED) {
         Ok(_) => Ok(Filter::Suspended),
-        Err(_) => seize(SYSTEM_CALLS_MARKED).map(|_| Filter::InForce),
+        Err(_) => seize(SYSTEM_CALLS_MARKED).map(|_| Filter::Active),
     }
 }
 
@@ -58,12 +58,12 @@ pub fn interrupt(tid: i32) -> Result<(), Errno> {
 }
 
 /// Lets a stopped thread go on, with a signal if not 0.
-pub fn go_on(tid: i32, signal: i32) -> Result<(), Errno> {
+pub fn resume(tid: i32, signal: i32) -> Result<(), Errno> {
     ptrace(libc::PTRACE_CONT as i32, tid, 0, signal as usize).map(drop)
 }
 
 /// The same up to the next system call.
-pub fn go_on_to_system_call(tid: i32, signal: i32) -> Result<(), Errno> {
+pub fn resume_until_syscall(tid: i32, signal: i32) -> Result<(), Errno> {
     ptrace(libc::PTRACE_SYSCALL as i32, tid, 0, signal as usize).map(drop)
 }
 
@@ -112,7 +112,7 @@ pub fn restartable_sequences(tid: i32) -> Result<u64, Errno> {
 }
 
 /// Lets the calling process be traced by the thread that forked it.
-pub fn be_traced() -> Result<(), Errno> {
+pub fn trace_me() -> Result<(), Errno> {
     ptrace(libc::PTRACE_TRACEME as i32, 0, 0, 0).map(drop)
 }
 
@@ -127,7 +127,7 @@ pub fn stop(tid: i32) -> Result<Option<Stop>, Errno> {
     // SAFETY: waitid fills these fields, or leaves them 0 if there is nothing to tell.
     let (pid, status) = unsafe { (info.si_pid(), info.si_status()) };
     let stop = match (status >> 8, status & 0xff) {
-        (EVENT_STOP, _) => Stop::Rest,
+        (EVENT_STOP, _) => Stop::Interrupt,
         (_, signal) if signal == libc::SIGTRAP | 0x80 => Stop::SystemCall,
         (_, signal) => Stop::Signal(signal),
     };
@@ -136,7 +136,7 @@ pub fn stop(tid: i32) -> Result<Option<Stop>, Errno> {
 
 /// Takes note of the end of a thread that we trace and that is not the first of its process. Until somebody
 /// does, its whole process cannot end.
-pub fn bury(tid: i32) {
+pub fn reap(tid: i32) {
     let options = libc::WEXITED | libc::WNOHANG | libc::__WALL | libc::__WNOTHREAD;
     // SAFETY: waitid may be given nowhere to write to.
     unsafe { libc::waitid(libc::P_PID, tid as libc::id_t, std::ptr::null_mut(), options) };

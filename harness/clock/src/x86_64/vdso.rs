@@ -32,7 +32,7 @@ const DT_STRTAB: u64 = 5;
 const DT_SYMTAB: u64 = 6;
 const DT_GNU_HASH: u64 = 0x6fff_fef5;
 /// No table of a vDSO has more entries; a broken one may claim anything.
-const MOST: usize = 4096;
+const MAX_ENTRIES: usize = 4096;
 
 impl<'a> Vdso<'a> {
     /// # Errors
@@ -47,44 +47,45 @@ impl<'a> Vdso<'a> {
     }
 
     fn read_headers(image: &'a [u8]) -> Option<Vdso<'a>> {
-        let headers = place(image, 32)?;
+        let headers = offset_at(image, 32)?;
         let number = usize::from(u16::from_le_bytes(bytes(image, 56)?));
         let (mut base, mut dynamic) = (None, None);
         for header in (0..number).map(|n| headers + n * PROGRAM_HEADER) {
-            match half(image, header)? {
+            match u32_at(image, header)? {
                 PT_LOAD if base.is_none() => {
-                    base = Some(word(image, header + 16)?.checked_sub(word(image, header + 8)?)?);
+                    base = Some(usize_at(image, header + 16)?.checked_sub(usize_at(image, header + 8)?)?);
                 }
-                PT_DYNAMIC => dynamic = Some(place(image, header + 8)?),
+                PT_DYNAMIC => dynamic = Some(offset_at(image, header + 8)?),
                 _ => {}
             }
         }
         let (base, dynamic) = (base?, dynamic?);
         let table = |tag: u64| {
-            let entries = (0..MOST).map(|n| dynamic + n * 16);
-            let entries = entries.map_while(|at| Some((word(image, at)? as u64, word(image, at + 8)?)));
+            let entries = (0..MAX_ENTRIES).map(|n| dynamic + n * 16);
+            let entries =
+                entries.map_while(|at| Some((usize_at(image, at)? as u64, usize_at(image, at + 8)?)));
             let (_, address) =
                 entries.take_while(|(found, _)| *found != DT_NULL).find(|(found, _)| *found == tag)?;
             address.checked_sub(base).filter(|at| *at < image.len())
         };
         let count = match (table(DT_HASH), table(DT_GNU_HASH)) {
             // Its second word is the number of chains, one per symbol.
-            (Some(hash), _) => half(image, hash + 4)? as usize,
+            (Some(hash), _) => u32_at(image, hash + 4)? as usize,
             (None, hash) => count_hashed(image, hash?)?,
         };
         let (symbols, names) = (table(DT_SYMTAB)?, table(DT_STRTAB)?);
-        Some(Vdso { image, base, symbols, names, count: count.min(MOST) })
+        Some(Vdso { image, base, symbols, names, count: count.min(MAX_ENTRIES) })
     }
 
     /// The function of that name.
     pub fn function(&self, name: &str) -> Option<Function> {
         (1..self.count).map(|n| self.symbols + n * SYMBOL).find_map(|symbol| {
-            let called = self.image.get(self.names + half(self.image, symbol)? as usize..)?;
+            let called = self.image.get(self.names + u32_at(self.image, symbol)? as usize..)?;
             if called.strip_prefix(name.as_bytes())?.first() != Some(&0) {
                 return None;
             }
-            let offset = word(self.image, symbol + 8)?.checked_sub(self.base)?;
-            let size = word(self.image, symbol + 16)?;
+            let offset = usize_at(self.image, symbol + 8)?.checked_sub(self.base)?;
+            let size = usize_at(self.image, symbol + 16)?;
             (offset.checked_add(size)? <= self.image.len()).then_some(Function { offset, size })
         })
     }
@@ -97,32 +98,33 @@ impl<'a> Vdso<'a> {
 
 /// The number of symbols by the newer hash table, which tells it by the end of its last chain only.
 fn count_hashed(image: &[u8], hash: usize) -> Option<usize> {
-    let [buckets, first, bloom] = [0, 4, 8].map(|at| half(image, hash + at).unwrap_or(0) as usize);
-    if buckets.max(first).max(bloom) > MOST {
+    let [buckets, first, bloom] = [0, 4, 8].map(|at| u32_at(image, hash + at).unwrap_or(0) as usize);
+    if buckets.max(first).max(bloom) > MAX_ENTRIES {
         return None;
     }
     let bucket = |n: usize| hash + 16 + bloom * 8 + n * 4;
-    let last = (0..buckets).filter_map(|n| half(image, bucket(n))).max()? as usize;
+    let last = (0..buckets).filter_map(|n| u32_at(image, bucket(n))).max()? as usize;
     // The last link of a chain is odd.
-    let is_end = |n: &usize| half(image, bucket(buckets) + (n - first) * 4).is_none_or(|link| link & 1 == 1);
-    (last.max(first)..MOST).find(is_end).map(|end| end + 1)
+    let is_end =
+        |n: &usize| u32_at(image, bucket(buckets) + (n - first) * 4).is_none_or(|link| link & 1 == 1);
+    (last.max(first)..MAX_ENTRIES).find(is_end).map(|end| end + 1)
 }
 
 fn bytes<const N: usize>(image: &[u8], at: usize) -> Option<[u8; N]> {
     image.get(at..at + N)?.try_into().ok()
 }
 
-fn half(image: &[u8], at: usize) -> Option<u32> {
+fn u32_at(image: &[u8], at: usize) -> Option<u32> {
     bytes(image, at).map(u32::from_le_bytes)
 }
 
-fn word(image: &[u8], at: usize) -> Option<usize> {
+fn usize_at(image: &[u8], at: usize) -> Option<usize> {
     bytes(image, at).map(usize::from_le_bytes)
 }
 
 /// A word that says where something else is in the image.
-fn place(image: &[u8], at: usize) -> Option<usize> {
-    word(image, at).filter(|place| *place < image.len())
+fn offset_at(image: &[u8], at: usize) -> Option<usize> {
+    usize_at(image, at).filter(|offset_at| *offset_at < image.len())
 }
 
 #[cfg(test)]
@@ -130,7 +132,7 @@ mod tests {
     use super::*;
 
     /// The vDSO of this very process.
-    fn own() -> Vec<u8> {
+    fn own_image() -> Vec<u8> {
         let pid = i32::try_from(std::process::id()).expect("a pid");
         let map = super::super::memory::map(pid).expect("our own memory");
         let region = map.into_iter().find(|region| region.name == "[vdso]").expect("a vDSO");
@@ -139,7 +141,7 @@ mod tests {
 
     #[test]
     fn functions_are_found_where_the_c_library_finds_them() {
-        let image = own();
+        let image = own_image();
         let vdso = Vdso::read(&image).expect("a vDSO");
         let plain = vdso.function("clock_gettime").expect("a function");
         assert_eq!(vdso.function("__vdso_clock_gettime"), Some(plain), "two names of one function");
@@ -153,7 +155,7 @@ mod tests {
 
     #[test]
     fn both_hash_tables_count_the_same_symbols() {
-        let mut image = own();
+        let mut image = own_image();
         let count = Vdso::read(&image).expect("a vDSO").count;
         let old_table = image.windows(16).position(|entry| entry[..8] == DT_HASH.to_le_bytes());
         let Some(old_table) = old_table.filter(|at| at % 8 == 0) else { return };
@@ -163,7 +165,7 @@ mod tests {
 
     #[test]
     fn a_damaged_image_is_refused_and_never_left() {
-        let image = own();
+        let image = own_image();
         for length in (0..image.len()).step_by(7) {
             let _ = Vdso::read(&image[..length]).map(|vdso| vdso.function("clock_gettime"));
         }

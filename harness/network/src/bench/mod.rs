@@ -4,12 +4,12 @@
 //! * [`round_trips`]: ping-pong of small datagrams
 //! * [`requests`]: many small requests at once, over TCP
 //! * [`one_way`]: how late datagrams come, and how many do not
-//! * [`Wires`]: the same without anything between the nodes, to compare with
+//! * [`DirectLinks`]: the same without anything between the nodes, to compare with
 
+mod direct_links;
 mod one_way;
 mod requests;
 mod round_trips;
-mod wires;
 
 use std::io;
 use std::net::{Ipv4Addr, UdpSocket};
@@ -17,14 +17,17 @@ use std::net::{Ipv4Addr, UdpSocket};
 use crate::namespace::NetNamespace;
 use crate::network::Network;
 
-pub use one_way::{Journey, one_way};
+pub use direct_links::DirectLinks;
+pub use one_way::{OneWayLatency, one_way};
 pub use requests::{Load, requests};
 pub use round_trips::{RoundTrips, round_trips};
-pub use wires::Wires;
+
+#[doc(hidden)]
+pub use crate::compat::bench::*;
 
 /// A way from one node to another.
 #[derive(Debug, Clone, Copy)]
-pub struct Way<'a> {
+pub struct Route<'a> {
     from: End<'a>,
     to: End<'a>,
 }
@@ -36,7 +39,7 @@ struct End<'a> {
     address: Ipv4Addr,
 }
 
-impl<'a> Way<'a> {
+impl<'a> Route<'a> {
     /// The way from node `source` to node `destination` that servers use.
     ///
     /// # Panics

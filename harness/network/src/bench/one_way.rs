@@ -11,18 +11,18 @@ use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg, setsockopt, socko
 use nix::sys::time::TimeSpec;
 use serde::Serialize;
 
-use super::{Way, quantile};
+use super::{Route, quantile};
 
 /// Nothing that is still on its way comes later than that.
-const SILENCE: Duration = Duration::from_millis(500);
+const RECEIVE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Room for what arrives while the machine is busy with others: it is not to
 /// count as lost.
-const RECEIVE_ROOM: usize = 8 << 20;
+const RECEIVE_BUFFER_BYTES: usize = 8 << 20;
 
 /// What became of datagrams that went one way.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 #[non_exhaustive]
-pub struct Journey {
+pub struct OneWayLatency {
     /// How many were sent.
     pub sent: usize,
     /// The share that did not arrive.
@@ -39,13 +39,13 @@ pub struct Journey {
 /// # Errors
 ///
 /// When a socket is refused, or nothing arrives at all.
-pub fn one_way(way: &Way<'_>, datagrams: usize, pause: Duration) -> io::Result<Journey> {
-    let (near, far) = (way.from.datagram_socket()?, way.to.datagram_socket()?);
+pub fn one_way(route: &Route<'_>, datagrams: usize, pause: Duration) -> io::Result<OneWayLatency> {
+    let (near, far) = (route.from.datagram_socket()?, route.to.datagram_socket()?);
     near.connect(far.local_addr()?)?;
-    far.set_read_timeout(Some(SILENCE))?;
+    far.set_read_timeout(Some(RECEIVE_TIMEOUT))?;
     // Of an ordinary user the kernel takes less than asked for, and says nothing.
-    let _ = setsockopt(&far, sockopt::RcvBufForce, &RECEIVE_ROOM)
-        .or_else(|_| setsockopt(&far, sockopt::RcvBuf, &RECEIVE_ROOM));
+    let _ = setsockopt(&far, sockopt::RcvBufForce, &RECEIVE_BUFFER_BYTES)
+        .or_else(|_| setsockopt(&far, sockopt::RcvBuf, &RECEIVE_BUFFER_BYTES));
     setsockopt(&far, sockopt::ReceiveTimestampns, &true)?;
     let all_are_sent = AtomicBool::new(false);
     let mut times = std::thread::scope(|scope| {
@@ -77,7 +77,7 @@ pub fn one_way(way: &Way<'_>, datagrams: usize, pause: Duration) -> io::Result<J
         ));
     }
     times.sort_by(f64::total_cmp);
-    Ok(Journey {
+    Ok(OneWayLatency {
         sent: datagrams,
         lost: 1.0 - times.len() as f64 / datagrams as f64,
         p50_ms: quantile(&times, 0.5),
@@ -90,9 +90,10 @@ pub fn one_way(way: &Way<'_>, datagrams: usize, pause: Duration) -> io::Result<J
 /// The kernel says the latter: how soon this thread has its turn does not matter.
 fn receive(socket: &UdpSocket) -> Option<(i64, i64)> {
     let mut datagram = [0; 64];
-    let mut notes = cmsg_space!(TimeSpec);
-    let mut room = [IoSliceMut::new(&mut datagram)];
-    let message = recvmsg::<()>(socket.as_raw_fd(), &mut room, Some(&mut notes), MsgFlags::empty()).ok()?;
+    let mut control = cmsg_space!(TimeSpec);
+    let mut buffer = [IoSliceMut::new(&mut datagram)];
+    let message =
+        recvmsg::<()>(socket.as_raw_fd(), &mut buffer, Some(&mut control), MsgFlags::empty()).ok()?;
     let arrived = message.cmsgs().ok()?.find_map(|note| match note {
         ControlMessageOwned::ScmTimestampns(time) => Some(time.tv_sec() * 1_000_000_000 + time.tv_nsec()),
         _ => None,

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
 
-use super::Way;
+use super::Route;
 
 const REQUEST_BYTES: usize = 64;
 /// Not measured: connections are finding their speed.
 const WARM_UP: Duration = Duration::from_millis(300);
-const LOOK_AT_CLOCK_EVERY_MS: u8 = 50;
+const POLL_TIMEOUT_MS: u8 = 50;
 
 /// How much is asked at once, and for how long.
 #[derive(Debug, Clone, Copy)]
@@ -33,37 +33,37 @@ pub struct Load {
 /// # Errors
 ///
 /// When a connection is refused or ends.
-pub fn requests(ways: &[Way<'_>], load: Load) -> io::Result<f64> {
+pub fn requests(routes: &[Route<'_>], load: Load) -> io::Result<f64> {
     let mut near = Vec::new();
     let mut far = Vec::new();
-    for way in ways {
-        let listener = way.to.namespace.run(|| TcpListener::bind((way.to.address, 0)))??;
+    for route in routes {
+        let listener = route.to.namespace.run(|| TcpListener::bind((route.to.address, 0)))??;
         let address = listener.local_addr()?;
         for _ in 0..load.connections {
-            near.push(way.from.namespace.run(|| TcpStream::connect(address))??);
+            near.push(route.from.namespace.run(|| TcpStream::connect(address))??);
             far.push(listener.accept()?.0);
         }
     }
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| answer(far, &is_over));
-        let asked = ask(near, load);
+        let rate = send_requests(near, load);
         is_over.store(true, Relaxed);
-        asked
+        rate
     })
 }
 
 /// Keeps requests in flight and counts the answers, per second.
-fn ask(connections: Vec<TcpStream>, load: Load) -> io::Result<f64> {
-    let mut crowd = Crowd::new(connections)?;
-    for connection in &mut crowd.connections {
+fn send_requests(connections: Vec<TcpStream>, load: Load) -> io::Result<f64> {
+    let mut pool = EchoPool::new(connections)?;
+    for connection in &mut pool.connections {
         connection.write_all(&vec![1; load.in_flight * REQUEST_BYTES])?;
     }
     let mut begun = Instant::now();
     let mut is_warm = false;
     let mut answered_bytes = 0;
     loop {
-        crowd.serve(|bytes| answered_bytes += bytes)?;
+        pool.serve(|bytes| answered_bytes += bytes)?;
         if !is_warm && begun.elapsed() >= WARM_UP {
             (is_warm, begun, answered_bytes) = (true, Instant::now(), 0);
         }
@@ -75,21 +75,21 @@ fn ask(connections: Vec<TcpStream>, load: Load) -> io::Result<f64> {
 
 /// Answers until it is over. Should it fail, the other side sees its connections end.
 fn answer(connections: Vec<TcpStream>, is_over: &AtomicBool) {
-    if let Ok(mut crowd) = Crowd::new(connections) {
-        while !is_over.load(Relaxed) && crowd.serve(|_| {}).is_ok() {}
+    if let Ok(mut pool) = EchoPool::new(connections) {
+        while !is_over.load(Relaxed) && pool.serve(|_| {}).is_ok() {}
     }
 }
 
 /// Connections that send back whatever they get: as many bytes of requests as
 /// there were of answers, and the other way round.
-struct Crowd {
+struct EchoPool {
     connections: Vec<TcpStream>,
     epoll: Epoll,
     events: [EpollEvent; 64],
-    room: Vec<u8>,
+    buffer: Vec<u8>,
 }
 
-impl Crowd {
+impl EchoPool {
     fn new(connections: Vec<TcpStream>) -> io::Result<Self> {
         let epoll = Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC)?;
         for (at, connection) in connections.iter().enumerate() {
@@ -97,20 +97,20 @@ impl Crowd {
             connection.set_nonblocking(true)?;
             epoll.add(connection, EpollEvent::new(EpollFlags::EPOLLIN, at as u64))?;
         }
-        Ok(Self { connections, epoll, events: [EpollEvent::empty(); 64], room: vec![0; 1 << 16] })
+        Ok(Self { connections, epoll, events: [EpollEvent::empty(); 64], buffer: vec![0; 1 << 16] })
     }
 
     /// Serves whoever is ready, and says how many bytes each has sent.
     fn serve(&mut self, mut note: impl FnMut(usize)) -> io::Result<()> {
-        let limit = EpollTimeout::from(LOOK_AT_CLOCK_EVERY_MS);
+        let limit = EpollTimeout::from(POLL_TIMEOUT_MS);
         let ready = self.epoll.wait(&mut self.events, limit)?;
         for event in &self.events[..ready] {
             let connection = &mut self.connections[event.data() as usize];
-            match connection.read(&mut self.room) {
+            match connection.read(&mut self.buffer) {
                 Ok(0) => return Err(io::ErrorKind::ConnectionReset.into()),
                 // So little is in flight that it always fits into the buffer.
                 Ok(length) => {
-                    connection.write_all(&self.room[..length])?;
+                    connection.write_all(&self.buffer[..length])?;
                     note(length);
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}

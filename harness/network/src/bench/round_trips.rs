@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
-use super::{Way, quantile};
+use super::{Route, quantile};
 
 /// A round trip that takes longer is lost: a queue was full, or a link is cut.
-const PATIENCE: Duration = Duration::from_millis(500);
+const TIMEOUT: Duration = Duration::from_millis(500);
 /// So many lost in a row are no bad luck.
-const LOST_IN_A_ROW: usize = 3;
+const MAX_CONSECUTIVE_LOSSES: usize = 3;
 /// Not measured: caches are cold and the threads have not met yet.
 const WARM_UP: usize = 100;
 
@@ -37,10 +37,10 @@ pub struct RoundTrips {
 /// # Errors
 ///
 /// When a socket is refused, or several datagrams in a row do not come back.
-pub fn round_trips(way: &Way<'_>, rounds: usize) -> io::Result<RoundTrips> {
-    let (ping, pong) = (way.from.datagram_socket()?, way.to.datagram_socket()?);
+pub fn round_trips(route: &Route<'_>, rounds: usize) -> io::Result<RoundTrips> {
+    let (ping, pong) = (route.from.datagram_socket()?, route.to.datagram_socket()?);
     for socket in [&ping, &pong] {
-        socket.set_read_timeout(Some(PATIENCE))?;
+        socket.set_read_timeout(Some(TIMEOUT))?;
     }
     ping.connect(pong.local_addr()?)?;
     let done = AtomicBool::new(false);
@@ -64,14 +64,14 @@ fn echo(socket: &UdpSocket, done: &AtomicBool) {
 
 fn measure(socket: &UdpSocket, rounds: usize) -> io::Result<RoundTrips> {
     let mut times = Vec::with_capacity(rounds);
-    let mut lost_in_a_row = 0;
+    let mut consecutive_losses = 0;
     for round in 0..rounds + WARM_UP {
         let time = round_trip(socket, round as u64)?;
-        lost_in_a_row = if time.is_some() { 0 } else { lost_in_a_row + 1 };
-        if lost_in_a_row == LOST_IN_A_ROW {
+        consecutive_losses = if time.is_some() { 0 } else { consecutive_losses + 1 };
+        if consecutive_losses == MAX_CONSECUTIVE_LOSSES {
             return Err(io::Error::new(
                 io::ErrorKind::TimedOut,
-                format!("{LOST_IN_A_ROW} datagrams in a row were lost; heal the link and try again"),
+                format!("{MAX_CONSECUTIVE_LOSSES} datagrams in a row were lost; heal the link and try again"),
             ));
         }
         if let Some(time) = time
@@ -104,7 +104,7 @@ fn round_trip(socket: &UdpSocket, round: u64) -> io::Result<Option<Duration>> {
     let started = Instant::now();
     socket.send(&datagram)?;
     let mut answer = [0; 64];
-    while started.elapsed() < PATIENCE {
+    while started.elapsed() < TIMEOUT {
         match socket.recv(&mut answer) {
             Ok(_) if answer[..8] == datagram[..8] => return Ok(Some(started.elapsed())),
             Ok(_) => {}

@@ -5,11 +5,11 @@ use std::os::unix::fs::FileExt;
 
 /// The counters of a network namespace.
 #[derive(Debug)]
-pub(crate) struct Kernel {
+pub(crate) struct KernelCounters {
     counters: Option<File>,
 }
 
-impl Kernel {
+impl KernelCounters {
     /// Of the network namespace of the calling thread.
     pub(crate) fn open() -> Self {
         Self { counters: File::open("/proc/thread-self/net/snmp").ok() }
@@ -45,6 +45,6 @@ mod tests {
                     Udp: 7 0 5 7 0 0 4\nUdpLite: InDatagrams\nUdpLite: 0\n";
         assert_eq!(rejected(text), Some(7));
         assert_eq!(rejected("Ip: InHdrErrors\nIp: 3\n"), None);
-        assert!(Kernel::open().rejected().is_some());
+        assert!(KernelCounters::open().rejected().is_some());
     }
 }

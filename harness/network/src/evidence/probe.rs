@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use super::cuts::{Finding, LinkEvidence};
-use super::post::{self, Post};
 use crate::address;
 use crate::clients::Lane;
+use crate::datagram::{self, ProbeSocket};
 use crate::endpoint::Endpoint;
 use crate::fabric::Fabric;
 use crate::partition::LinkState;
@@ -19,26 +19,26 @@ use crate::partition::LinkState;
 /// How long nothing may be found out before the rest is given up: how long a
 /// probe may take, and a cut to show. On a busy machine a big round takes longer
 /// as a whole.
-const NEWS_LIMIT: Duration = Duration::from_millis(500);
+const IDLE_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a round may take, whatever the news.
 const ROUND_LIMIT: Duration = Duration::from_secs(5);
 /// A datagram may be lost to a full queue of a busy node, so it is sent again.
-const SEND_AGAIN_AFTER: Duration = Duration::from_millis(100);
+const RESEND_INTERVAL: Duration = Duration::from_millis(100);
 /// How long silence must last to count where nothing else can be seen.
-const SILENCE: Duration = Duration::from_millis(100);
+const ASSUME_DROPPED_AFTER: Duration = Duration::from_millis(100);
 /// How often evidence of drops is looked for.
-const LOOK_EVERY_MS: u8 = 1;
+const POLL_INTERVAL_MS: u8 = 1;
 
 /// Sends probes and collects what arrives.
 #[derive(Debug)]
 pub(crate) struct Prober {
     /// By node: on the switch.
-    peers: Vec<Post>,
+    peers: Vec<ProbeSocket>,
     /// By node: its end of the link to the controller.
-    controls: Vec<Post>,
+    controls: Vec<ProbeSocket>,
     /// By node: our end of that link. They have no address of their own: the lane by which a probe is
     /// sent gives it one, as it does for clients.
-    controllers: Vec<Post>,
+    controllers: Vec<ProbeSocket>,
     lanes: Vec<Lane>,
     next_nonce: u64,
 }
@@ -51,7 +51,7 @@ pub(crate) struct NodeSockets {
 }
 
 /// One link under examination.
-struct Trial {
+struct LinkProbe {
     source: Endpoint,
     destination: Endpoint,
     expected: LinkState,
@@ -61,7 +61,7 @@ struct Trial {
     found: Option<Finding>,
 }
 
-impl Trial {
+impl LinkProbe {
     fn to_or_from_clients(&self) -> bool {
         !self.source.is_node() || !self.destination.is_node()
     }
@@ -73,9 +73,9 @@ impl Prober {
         let (peers, controls, controllers) = (Vec::new(), Vec::new(), Vec::new());
         let mut prober = Self { peers, controls, controllers, lanes, next_nonce: 1 };
         for (node, sockets) in nodes.into_iter().enumerate() {
-            prober.peers.push(Post::bind(sockets.peer, address::peer(node))?);
-            prober.controls.push(Post::bind(sockets.control, address::control(node))?);
-            prober.controllers.push(Post::bind(sockets.controller, Ipv4Addr::UNSPECIFIED)?);
+            prober.peers.push(ProbeSocket::bind(sockets.peer, address::peer(node))?);
+            prober.controls.push(ProbeSocket::bind(sockets.control, address::control(node))?);
+            prober.controllers.push(ProbeSocket::bind(sockets.controller, Ipv4Addr::UNSPECIFIED)?);
         }
         Ok(prober)
     }
@@ -90,10 +90,10 @@ impl Prober {
         fabric: &Fabric,
         mut ignored_frames: impl FnMut(Endpoint, Endpoint) -> Option<u64>,
     ) -> Vec<LinkEvidence> {
-        let mut trials = Vec::with_capacity(wanted.len());
+        let mut probes = Vec::with_capacity(wanted.len());
         let mut by_nonce = HashMap::with_capacity(wanted.len());
         for &(source, destination, expected) in wanted {
-            let mut trial = Trial {
+            let mut probe = LinkProbe {
                 source,
                 destination,
                 expected,
@@ -103,43 +103,43 @@ impl Prober {
                 found: None,
             };
             self.next_nonce += 1;
-            if trial.to_or_from_clients() {
-                trial.ignored_before = ignored_frames(source, destination);
-                trial.sent = Instant::now();
+            if probe.to_or_from_clients() {
+                probe.ignored_before = ignored_frames(source, destination);
+                probe.sent = Instant::now();
             }
-            self.send(&mut trial);
-            by_nonce.insert(trial.nonce, trials.len());
-            trials.push(trial);
+            self.send(&mut probe);
+            by_nonce.insert(probe.nonce, probes.len());
+            probes.push(probe);
         }
 
         let begun = Instant::now();
-        let (mut sent, mut last_news, mut open_before) = (begun, begun, trials.len());
+        let (mut sent, mut last_progress, mut open_before) = (begun, begun, probes.len());
         loop {
-            self.collect(&mut trials, &by_nonce);
-            look_for_drops(&mut trials, fabric, &mut ignored_frames);
-            let open = trials.iter().filter(|trial| trial.found.is_none()).count();
+            self.collect(&mut probes, &by_nonce);
+            record_drops(&mut probes, fabric, &mut ignored_frames);
+            let open = probes.iter().filter(|probe| probe.found.is_none()).count();
             if open < open_before {
-                (last_news, open_before) = (Instant::now(), open);
+                (last_progress, open_before) = (Instant::now(), open);
             }
-            if open == 0 || last_news.elapsed() > NEWS_LIMIT || begun.elapsed() > ROUND_LIMIT {
+            if open == 0 || last_progress.elapsed() > IDLE_TIMEOUT || begun.elapsed() > ROUND_LIMIT {
                 break;
             }
-            if sent.elapsed() > SEND_AGAIN_AFTER {
-                for trial in trials.iter_mut().filter(|trial| trial.found.is_none()) {
-                    self.send(trial);
+            if sent.elapsed() > RESEND_INTERVAL {
+                for probe in probes.iter_mut().filter(|probe| probe.found.is_none()) {
+                    self.send(probe);
                 }
                 sent = Instant::now();
             }
             self.wait();
         }
         // A probe that was thought gone may have come after all.
-        self.collect(&mut trials, &by_nonce);
-        trials.into_iter().map(conclude).collect()
+        self.collect(&mut probes, &by_nonce);
+        probes.into_iter().map(conclude).collect()
     }
 
-    fn send(&self, trial: &mut Trial) {
+    fn send(&self, probe: &mut LinkProbe) {
         let lane = |clients| self.lanes.iter().find(|lane| lane.users == clients);
-        let (from, to) = match (trial.source, trial.destination) {
+        let (from, to) = match (probe.source, probe.destination) {
             (Endpoint::Node(source), Endpoint::Node(destination)) => {
                 (&self.peers[source], self.peers[destination].address)
             }
@@ -155,29 +155,29 @@ impl Prober {
             }
             _ => return,
         };
-        match from.socket.send_to(&post::probe(trial.nonce), to) {
+        match from.socket.send_to(&datagram::probe(probe.nonce), to) {
             Ok(_) => {}
             // A full queue; it will be sent again.
             Err(error) if error.kind() == ErrorKind::WouldBlock => {}
             Err(error) => {
-                trial.found = Some(Finding::NotSent { error: error.to_string() });
+                probe.found = Some(Finding::NotSent { error: error.to_string() });
             }
         }
     }
 
     /// Reads everything that has arrived.
-    fn collect(&self, trials: &mut [Trial], by_nonce: &HashMap<u64, usize>) {
+    fn collect(&self, probes: &mut [LinkProbe], by_nonce: &HashMap<u64, usize>) {
         let mut bytes = [0; 32];
-        for post in self.posts() {
-            while let Some(length) = post.receive(&mut bytes) {
-                let trial = post::read_probe(&bytes[..length])
+        for socket in self.sockets() {
+            while let Some(length) = socket.receive(&mut bytes) {
+                let probe = datagram::read_probe(&bytes[..length])
                     .and_then(|nonce| by_nonce.get(&nonce))
-                    .map(|&at| &mut trials[at]);
-                if let Some(trial) = trial
-                    && !matches!(trial.found, Some(Finding::Reached { .. }))
+                    .map(|&at| &mut probes[at]);
+                if let Some(probe) = probe
+                    && !matches!(probe.found, Some(Finding::Reached { .. }))
                 {
-                    let latency_us = trial.sent.elapsed().as_micros() as u64;
-                    trial.found = Some(Finding::Reached { latency_us });
+                    let latency_us = probe.sent.elapsed().as_micros() as u64;
+                    probe.found = Some(Finding::Reached { latency_us });
                 }
             }
         }
@@ -186,55 +186,55 @@ impl Prober {
     /// Waits until something arrives or it is time to look for drops.
     fn wait(&self) {
         let mut sockets: Vec<_> =
-            self.posts().map(|post| PollFd::new(post.socket.as_fd(), PollFlags::POLLIN)).collect();
+            self.sockets().map(|socket| PollFd::new(socket.socket.as_fd(), PollFlags::POLLIN)).collect();
         // Interrupted or not, everything is looked at afterwards.
-        let _ = poll(&mut sockets, PollTimeout::from(LOOK_EVERY_MS));
+        let _ = poll(&mut sockets, PollTimeout::from(POLL_INTERVAL_MS));
     }
 
-    fn posts(&self) -> impl Iterator<Item = &Post> {
+    fn sockets(&self) -> impl Iterator<Item = &ProbeSocket> {
         self.peers.iter().chain(&self.controls).chain(&self.controllers)
     }
 }
 
 /// Settles the trials whose probe was seen to vanish.
-fn look_for_drops(
-    trials: &mut [Trial],
+fn record_drops(
+    probes: &mut [LinkProbe],
     fabric: &Fabric,
     mut ignored_frames: impl FnMut(Endpoint, Endpoint) -> Option<u64>,
 ) {
-    for trial in trials.iter_mut().filter(|trial| trial.found.is_none()) {
-        let seen_dropped = match (trial.source, trial.destination) {
+    for probe in probes.iter_mut().filter(|probe| probe.found.is_none()) {
+        let seen_dropped = match (probe.source, probe.destination) {
             (Endpoint::Node(source), Endpoint::Node(destination)) => {
-                fabric.has_dropped(source, destination, trial.nonce).then_some(true)
+                fabric.has_dropped(source, destination, probe.nonce).then_some(true)
             }
             // Frames that are ignored for another reason must not pass for a
             // cut where none should be, so only the silence counts there.
-            _ if trial.expected == LinkState::Open => None,
-            (source, destination) => match trial.ignored_before {
+            _ if probe.expected == LinkState::Open => None,
+            (source, destination) => match probe.ignored_before {
                 Some(before) => {
                     let now = ignored_frames(source, destination);
                     now.is_some_and(|now| now > before).then_some(true)
                 }
                 None => {
-                    if trial.sent.elapsed() > SILENCE {
-                        trial.found = Some(Finding::NotArrived { seen_dropped: None });
+                    if probe.sent.elapsed() > ASSUME_DROPPED_AFTER {
+                        probe.found = Some(Finding::NotArrived { seen_dropped: None });
                     }
                     None
                 }
             },
         };
         if seen_dropped.is_some() {
-            trial.found = Some(Finding::NotArrived { seen_dropped });
+            probe.found = Some(Finding::NotArrived { seen_dropped });
         }
     }
 }
 
-fn conclude(trial: Trial) -> LinkEvidence {
-    let unseen = (!trial.to_or_from_clients() || trial.ignored_before.is_some()).then_some(false);
+fn conclude(probe: LinkProbe) -> LinkEvidence {
+    let unseen = (!probe.to_or_from_clients() || probe.ignored_before.is_some()).then_some(false);
     LinkEvidence {
-        source: trial.source,
-        destination: trial.destination,
-        expected: trial.expected,
-        found: trial.found.unwrap_or(Finding::NotArrived { seen_dropped: unseen }),
+        source: probe.source,
+        destination: probe.destination,
+        expected: probe.expected,
+        found: probe.found.unwrap_or(Finding::NotArrived { seen_dropped: unseen }),
     }
 }

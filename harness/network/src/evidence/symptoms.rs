@@ -37,7 +37,7 @@ impl Symptom {
         [Self::Delay, Self::Loss, Self::Duplicate, Self::Reorder, Self::Corrupt, Self::Tamper, Self::Rate];
 
     /// Whether these conditions show it, sooner or later.
-    pub fn is_of(self, conditions: &Conditions) -> bool {
+    pub fn is_caused_by(self, conditions: &Conditions) -> bool {
         // What never arrives shows nothing but that.
         let is_lost = conditions.loss.is_some_and(|loss| loss.share >= 1.0);
         let is_corrupt = conditions.corrupt >= 1.0;
@@ -56,7 +56,7 @@ impl Symptom {
 
     /// Whether every link that has it must show it at once: the others are a
     /// matter of luck, and it is enough that somebody had it.
-    pub(super) fn is_certain(self) -> bool {
+    pub(super) fn is_deterministic(self) -> bool {
         matches!(self, Self::Delay | Self::Rate)
     }
 }
@@ -128,10 +128,10 @@ impl LinkSymptoms {
     /// certain, what it should.
     pub fn holds(&self) -> bool {
         let shows = |symptom| self.seen.contains_key(&symptom);
-        let is_silent = self.arrived == 0 && self.expected.is_calm();
+        let is_silent = self.arrived == 0 && self.expected.is_normal();
         !is_silent
-            && Symptom::ALL.into_iter().all(|symptom| match symptom.is_of(&self.expected) {
-                true => !symptom.is_certain() || shows(symptom),
+            && Symptom::ALL.into_iter().all(|symptom| match symptom.is_caused_by(&self.expected) {
+                true => !symptom.is_deterministic() || shows(symptom),
                 false => !shows(symptom),
             })
     }
@@ -145,7 +145,7 @@ impl ConditionEvidence {
 
     /// The same in few words.
     pub fn summary(&self) -> ConditionSummary {
-        let late = self.links.iter().filter(|link| Symptom::Delay.is_of(&link.expected));
+        let late = self.links.iter().filter(|link| Symptom::Delay.is_caused_by(&link.expected));
         let mut seen = BTreeMap::new();
         for (&symptom, datagrams) in self.links.iter().flat_map(|link| &link.seen) {
             *seen.entry(symptom).or_default() += datagrams;
@@ -213,15 +213,15 @@ mod tests {
 
     #[test]
     fn a_calm_link_carries_and_shows_nothing() {
-        let calm = LinkSymptoms { expected: Conditions::default(), ..late(0, &[]) };
-        assert!(evidence(vec![calm.clone()], &[]).holds());
-        assert!(!evidence(vec![LinkSymptoms { arrived: 0, ..calm }], &[]).holds());
+        let normal = LinkSymptoms { expected: Conditions::default(), ..late(0, &[]) };
+        assert!(evidence(vec![normal.clone()], &[]).holds());
+        assert!(!evidence(vec![LinkSymptoms { arrived: 0, ..normal }], &[]).holds());
     }
 
     #[test]
     fn what_never_arrives_is_not_expected_to_be_late() {
         let gone = Conditions { loss: Some(Loss { share: 1.0, burst: 0.0 }), ..late(0, &[]).expected };
-        assert!(Symptom::Loss.is_of(&gone) && !Symptom::Delay.is_of(&gone));
+        assert!(Symptom::Loss.is_caused_by(&gone) && !Symptom::Delay.is_caused_by(&gone));
     }
 
     #[test]

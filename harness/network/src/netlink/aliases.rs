@@ -95,9 +95,9 @@ impl Drop for Aliases {
 fn chain(name: &str, hook: u32) -> Message {
     let mut message = named(NEW_CHAIN, CREATE, &[]);
     message.text(3, name);
-    message.nest(4, |place| {
-        number(place, 1, hook);
-        number(place, 2, BEFORE_OTHERS as u32);
+    message.nest(4, |attributes| {
+        number(attributes, 1, hook);
+        number(attributes, 2, BEFORE_OTHERS as u32);
     });
     number(&mut message, 5, ACCEPT);
     message.text(7, "filter");
@@ -110,7 +110,7 @@ fn rule(chain: &str, like: Pattern, into: Pattern, at: u32) -> Message {
     message.nest(4, |list| {
         expression(list, "payload", |load| {
             number(load, 1, LOADED);
-            place(load, DESTINATION_AT);
+            header_field(load, DESTINATION_AT);
         });
         change(list, Pattern { rest: [0; 4], ..like });
         expression(list, "cmp", |compare| {
@@ -120,7 +120,7 @@ fn rule(chain: &str, like: Pattern, into: Pattern, at: u32) -> Message {
         });
         change(list, into);
         expression(list, "payload", |write| {
-            place(write, at);
+            header_field(write, at);
             number(write, 5, CHANGED);
             number(write, 6, CHECKSUM_OF_HEADER);
             number(write, 7, CHECKSUM_AT);
@@ -131,7 +131,7 @@ fn rule(chain: &str, like: Pattern, into: Pattern, at: u32) -> Message {
 }
 
 /// An address in the header of a packet.
-fn place(payload: &mut Message, at: u32) {
+fn header_field(payload: &mut Message, at: u32) {
     number(payload, 2, NETWORK_HEADER);
     number(payload, 3, at);
     number(payload, 4, Ipv4Addr::BITS / 8);

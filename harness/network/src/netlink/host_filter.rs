@@ -23,7 +23,7 @@ use std::net::{IpAddr, SocketAddr};
 use nix::errno::Errno;
 
 use super::message::Message;
-use super::nftables::{self, Counted, expression, find, number};
+use super::nftables::{self, Counter, expression, find, number};
 use super::{Netlink, NetlinkError};
 
 // From linux/netfilter/nf_tables.h; those that other tables need too are there.
@@ -50,7 +50,7 @@ const TCP: u8 = 6;
 const EQUAL: u32 = 0;
 const LESS: u32 = 2;
 const RANDOM: u32 = 1;
-const PASS_UNHEARD: u16 = 1;
+const QUEUE_BYPASS: u16 = 1;
 const TO_NETWORK_ORDER: u32 = 1;
 const REGISTER: u32 = 1;
 const CREATE: u16 = libc::NLM_F_CREATE as u16;
@@ -62,7 +62,7 @@ const PARTS: u32 = 1 << 16;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Rule {
     /// Whether the rule matches incoming or outgoing packets.
-    pub way: Way,
+    pub direction: Direction,
     /// The address of the other machine.
     pub peer: IpAddr,
     /// What to do with matching packets.
@@ -80,7 +80,7 @@ pub enum Action {
 
 /// Which way a packet goes, as the machine sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum Direction {
     /// Packets that arrive from the peer.
     From,
     /// Packets sent to the peer.
@@ -89,14 +89,14 @@ pub enum Way {
 
 /// A connection that passes whatever is cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Spared {
+pub struct ExemptConnection {
     /// The end elsewhere.
     pub there: SocketAddr,
     /// Our port.
     pub port: u16,
 }
 
-impl Spared {
+impl ExemptConnection {
     /// Reads what sshd has in `SSH_CONNECTION`: address and port there, address and port here.
     pub fn from_ssh(text: &str) -> Option<Self> {
         let words: Vec<&str> = text.split_whitespace().collect();
@@ -112,21 +112,21 @@ impl Spared {
 pub struct HostFilter {
     netlink: Netlink,
     table: String,
-    spared: Option<Spared>,
+    exempt: Option<ExemptConnection>,
     /// Whether the kernel deletes it with our socket.
     is_owned: bool,
     /// Whether packets are queued by a target of iptables: some kernels have that and no expression for it.
-    borrows_queue: bool,
+    uses_xt_queue: bool,
 }
 
 impl HostFilter {
     /// Makes an empty table in the network namespace of the calling thread.
-    pub fn install(table: &str, spared: Option<Spared>) -> Result<Self, NetlinkError> {
+    pub fn install(table: &str, exempt: Option<ExemptConnection>) -> Result<Self, NetlinkError> {
         let netlink = Netlink::open_netfilter()?;
         let mut filter =
-            Self { netlink, table: table.to_owned(), spared, is_owned: true, borrows_queue: false };
+            Self { netlink, table: table.to_owned(), exempt, is_owned: true, uses_xt_queue: false };
         let action = "make a table of nftables";
-        let chains = |table| [table, filter.chain(Way::From), filter.chain(Way::To)];
+        let chains = |table| [table, filter.chain(Direction::From), filter.chain(Direction::To)];
         let (owned, plain) = (chains(filter.new_table(TABLE_HAS_OWNER)), chains(filter.new_table(0)));
         match nftables::commit(&mut filter.netlink, action, owned) {
             // Before Linux 5.12 tables had no owner; the agent's guard deletes those.
@@ -140,7 +140,7 @@ impl HostFilter {
     }
 
     /// Whether nothing of it stays when this process has ended.
-    pub fn goes_with_us(&self) -> bool {
+    pub fn is_deleted_on_exit(&self) -> bool {
         self.is_owned
     }
 
@@ -148,10 +148,10 @@ impl HostFilter {
     pub fn set(&mut self, rules: &[Rule]) -> Result<(), NetlinkError> {
         let queues = rules.iter().any(|rule| matches!(rule.action, Action::Queue(_)));
         match self.commit(rules) {
-            Err(error) if error.errno() == Errno::ENOENT && queues && !self.borrows_queue => {
-                self.borrows_queue = true;
+            Err(error) if error.errno() == Errno::ENOENT && queues && !self.uses_xt_queue => {
+                self.uses_xt_queue = true;
                 self.commit(rules).map_err(|_| {
-                    self.borrows_queue = false;
+                    self.uses_xt_queue = false;
                     error
                 })
             }
@@ -161,13 +161,13 @@ impl HostFilter {
 
     fn commit(&mut self, rules: &[Rule]) -> Result<(), NetlinkError> {
         let mut messages = Vec::new();
-        for way in [Way::From, Way::To] {
+        for direction in [Direction::From, Direction::To] {
             // A request without a rule means all of them.
-            messages.push(self.named(DELETE_RULE, 0, way.chain()));
-            messages.extend(self.spared.map(|spared| self.spare(way, spared)));
+            messages.push(self.named(DELETE_RULE, 0, direction.chain()));
+            messages.extend(self.exempt.map(|exempt| self.exempt_rule(direction, exempt)));
         }
         for rule in rules {
-            let mut counter = self.named(NEW_OBJECT, CREATE, &counter_name(rule.way, rule.peer));
+            let mut counter = self.named(NEW_OBJECT, CREATE, &counter_name(rule.direction, rule.peer));
             number(&mut counter, 3, COUNTER_OBJECT);
             counter.nest(4, |_| {});
             messages.extend([counter, self.write(rule)]);
@@ -176,11 +176,11 @@ impl HostFilter {
     }
 
     /// How many packets were dropped so far; none if there was never a rule for them.
-    pub fn dropped(&mut self, way: Way, peer: IpAddr) -> u64 {
-        let mut request = self.named(GET_OBJECT, 0, &counter_name(way, peer));
+    pub fn dropped(&mut self, direction: Direction, peer: IpAddr) -> u64 {
+        let mut request = self.named(GET_OBJECT, 0, &counter_name(direction, peer));
         number(&mut request, 3, COUNTER_OBJECT);
         let answer = self.netlink.exchange([request]).unwrap_or_default();
-        find(&answer, &[4]).map_or(0, |counter| Counted::parse(counter).frames)
+        find(&answer, &[4]).map_or(0, |counter| Counter::parse(counter).frames)
     }
 
     fn new_table(&self, flags: u32) -> Message {
@@ -190,12 +190,12 @@ impl HostFilter {
         message
     }
 
-    fn chain(&self, way: Way) -> Message {
+    fn chain(&self, direction: Direction) -> Message {
         let mut message = nftables::message(ANY_FAMILY, NEW_CHAIN, CREATE);
         message.text(1, &self.table);
-        message.text(3, way.chain());
+        message.text(3, direction.chain());
         message.nest(4, |hook| {
-            number(hook, 1, if way == Way::From { INPUT_HOOK } else { OUTPUT_HOOK });
+            number(hook, 1, if direction == Direction::From { INPUT_HOOK } else { OUTPUT_HOOK });
             number(hook, 2, BEFORE_OTHERS as u32);
         });
         number(&mut message, 5, nftables::ACCEPT);
@@ -204,14 +204,14 @@ impl HostFilter {
     }
 
     fn write(&self, rule: &Rule) -> Message {
-        self.rule(rule.way, |list| {
-            compare_address(list, rule.way, rule.peer);
+        self.rule(rule.direction, |list| {
+            compare_address(list, rule.direction, rule.peer);
             let share = match rule.action {
                 Action::Drop(share) => share,
-                Action::Queue(queue) if self.borrows_queue => {
+                Action::Queue(queue) if self.uses_xt_queue => {
                     // `struct xt_NFQ_info_v3`: number, how many, flags; as this machine writes them, in whole
                     // words.
-                    let info = [queue, 1, PASS_UNHEARD, 0].map(u16::to_ne_bytes).concat();
+                    let info = [queue, 1, QUEUE_BYPASS, 0].map(u16::to_ne_bytes).concat();
                     expression(list, "target", |target| {
                         target.text(1, "NFQUEUE");
                         number(target, 2, 3);
@@ -223,29 +223,29 @@ impl HostFilter {
                     expression(list, "queue", |expression| {
                         expression.attribute(1, &queue.to_be_bytes());
                         expression.attribute(2, &1_u16.to_be_bytes());
-                        expression.attribute(3, &PASS_UNHEARD.to_be_bytes());
+                        expression.attribute(3, &QUEUE_BYPASS.to_be_bytes());
                     });
                     return;
                 }
             };
             if share < 1.0 {
-                by_chance(list, share);
+                match_probability(list, share);
             }
             expression(list, "objref", |reference| {
                 number(reference, 1, COUNTER_OBJECT);
-                reference.text(2, &counter_name(rule.way, rule.peer));
+                reference.text(2, &counter_name(rule.direction, rule.peer));
             });
             verdict(list, nftables::DROP);
         })
     }
 
-    fn spare(&self, way: Way, spared: Spared) -> Message {
-        let (source, destination) = match way {
-            Way::From => (spared.there.port(), spared.port),
-            Way::To => (spared.port, spared.there.port()),
+    fn exempt_rule(&self, direction: Direction, exempt: ExemptConnection) -> Message {
+        let (source, destination) = match direction {
+            Direction::From => (exempt.there.port(), exempt.port),
+            Direction::To => (exempt.port, exempt.there.port()),
         };
-        self.rule(way, |list| {
-            compare_address(list, way, spared.there.ip());
+        self.rule(direction, |list| {
+            compare_address(list, direction, exempt.there.ip());
             compare_meta(list, TRANSPORT_PROTOCOL, TCP);
             let ports = [source.to_be_bytes(), destination.to_be_bytes()].concat();
             compare_payload(list, TRANSPORT_HEADER, 0, &ports);
@@ -253,8 +253,8 @@ impl HostFilter {
         })
     }
 
-    fn rule(&self, way: Way, expressions: impl FnOnce(&mut Message)) -> Message {
-        let mut message = self.named(NEW_RULE, CREATE | APPEND, way.chain());
+    fn rule(&self, direction: Direction, expressions: impl FnOnce(&mut Message)) -> Message {
+        let mut message = self.named(NEW_RULE, CREATE | APPEND, direction.chain());
         message.nest(4, expressions);
         message
     }
@@ -267,11 +267,11 @@ impl HostFilter {
     }
 }
 
-impl Way {
+impl Direction {
     fn chain(self) -> &'static str {
         match self {
-            Way::From => "in",
-            Way::To => "out",
+            Direction::From => "in",
+            Direction::To => "out",
         }
     }
 }
@@ -287,13 +287,13 @@ pub fn remove_host_filter(table: &str) -> Result<(), NetlinkError> {
     }
 }
 
-fn counter_name(way: Way, peer: IpAddr) -> String {
-    let way = if way == Way::From { "from" } else { "to" };
-    format!("{way}-{peer}")
+fn counter_name(direction: Direction, peer: IpAddr) -> String {
+    let direction = if direction == Direction::From { "from" } else { "to" };
+    format!("{direction}-{peer}")
 }
 
-fn compare_address(list: &mut Message, way: Way, peer: IpAddr) {
-    let is_source = way == Way::From;
+fn compare_address(list: &mut Message, direction: Direction, peer: IpAddr) {
+    let is_source = direction == Direction::From;
     let (family, offset, bytes) = match peer {
         IpAddr::V4(address) => (IPV4, if is_source { 12 } else { 16 }, address.octets().to_vec()),
         IpAddr::V6(address) => (IPV6, if is_source { 8 } else { 24 }, address.octets().to_vec()),
@@ -320,12 +320,12 @@ fn compare_payload(list: &mut Message, header: u32, offset: u32, value: &[u8]) {
     compare(list, EQUAL, value);
 }
 
-fn by_chance(list: &mut Message, share: f64) {
-    expression(list, "numgen", |chance| {
-        number(chance, 1, REGISTER);
-        number(chance, 2, PARTS);
-        number(chance, 3, RANDOM);
-        number(chance, 4, 0);
+fn match_probability(list: &mut Message, share: f64) {
+    expression(list, "numgen", |random| {
+        number(random, 1, REGISTER);
+        number(random, 2, PARTS);
+        number(random, 3, RANDOM);
+        number(random, 4, 0);
     });
     // Drawn as this machine writes numbers, compared byte by byte.
     expression(list, "byteorder", |order| {

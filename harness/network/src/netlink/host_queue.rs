@@ -23,9 +23,9 @@ use serde::{Deserialize, Serialize};
 use super::message::{HEADER_BYTES, Message, attribute, u32_at};
 use super::{Netlink, NetlinkError};
 use crate::conditions::Conditions;
-use crate::switch::alarm::{self, Alarm};
 use crate::switch::damage::{self, ETHERNET_HEADER};
-use crate::switch::fate::{Arrival, Damage, Fate, Memory, Nanos};
+use crate::switch::outcome::{Arrival, Damage, FrameOutcome, LinkModel, Nanos};
+use crate::switch::timer::{self, Timer};
 
 // From linux/netfilter/nfnetlink_queue.h.
 const QUEUE_PACKET: u16 = 3 << 8;
@@ -37,11 +37,11 @@ const FAIL_OPEN: u32 = 1;
 const DROP: u32 = 0;
 const ACCEPT: u32 = 1;
 /// Packets that may wait: more than a fast link has on its way in a second.
-const MOST_PACKETS: u32 = 65_536;
+const MAX_PACKETS: u32 = 65_536;
 /// The kernel says so much at once; a packet is never longer than 64 KiB.
-const ANSWER_ROOM: usize = 128 << 10;
+const READ_BUFFER_BYTES: usize = 128 << 10;
 /// What it may say before we have listened.
-const SOCKET_ROOM: usize = 8 << 20;
+const SOCKET_BUFFER_BYTES: usize = 8 << 20;
 /// Queues of others are theirs; so many numbers are tried.
 const TRIES: u16 = 32;
 
@@ -54,7 +54,7 @@ pub struct HostQueue {
 
 /// What packets of one sender have suffered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Suffered {
+pub struct QueueCounts {
     /// How many there were.
     pub packets: u64,
     /// How many had to wait.
@@ -68,7 +68,7 @@ pub struct Suffered {
 struct Shared {
     /// By sender; what comes from others passes.
     conditions: Mutex<BTreeMap<IpAddr, Conditions>>,
-    suffered: Mutex<BTreeMap<IpAddr, Suffered>>,
+    counts: Mutex<BTreeMap<IpAddr, QueueCounts>>,
     /// Raised after a change, and at the end.
     wake: EventFd,
     ended: AtomicBool,
@@ -78,7 +78,7 @@ impl HostQueue {
     /// Opens a queue in the network namespace of the calling thread. No packet comes there before a
     /// rule sends it. What happens by chance follows from `seed`.
     pub fn open(seed: u64) -> Result<Self, NetlinkError> {
-        let refused = |source| NetlinkError::new("open a queue for packets (NFQUEUE)", source);
+        let failed = |source| NetlinkError::new("open a queue for packets (NFQUEUE)", source);
         let mut netlink = Netlink::open_netfilter()?;
         let first = seed as u16 | 1;
         let number = (0..TRIES).find_map(|at| {
@@ -88,24 +88,24 @@ impl HostQueue {
                 configured => Some(configured.map(|()| number)),
             }
         });
-        let number = number.unwrap_or(Err(Errno::EBUSY)).map_err(refused)?;
+        let number = number.unwrap_or(Err(Errno::EBUSY)).map_err(failed)?;
         // Less room would do; then a burst may be lost that nobody asked to lose.
-        let _ = setsockopt(&netlink, sockopt::RcvBufForce, &SOCKET_ROOM);
-        let wake = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK).map_err(refused)?;
-        let (conditions, suffered, ended) = (Mutex::default(), Mutex::default(), AtomicBool::new(false));
-        let shared = Arc::new(Shared { conditions, suffered, wake, ended });
-        let judge = Judge {
+        let _ = setsockopt(&netlink, sockopt::RcvBufForce, &SOCKET_BUFFER_BYTES);
+        let wake = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK).map_err(failed)?;
+        let (conditions, counts, ended) = (Mutex::default(), Mutex::default(), AtomicBool::new(false));
+        let shared = Arc::new(Shared { conditions, counts, wake, ended });
+        let worker = Worker {
             netlink,
             number,
             shared: Arc::clone(&shared),
             senders: BTreeMap::new(),
             held: BinaryHeap::new(),
             sequence: 0,
-            alarm: Alarm::new().map_err(refused)?,
+            timer: Timer::new().map_err(failed)?,
             rng: ChaCha8Rng::seed_from_u64(seed),
         };
-        let thread = std::thread::Builder::new().name("queue".to_owned()).spawn(move || judge.sit());
-        let thread = thread.map_err(|error| refused(Errno::from_raw(error.raw_os_error().unwrap_or(0))))?;
+        let thread = std::thread::Builder::new().name("queue".to_owned()).spawn(move || worker.run());
+        let thread = thread.map_err(|error| failed(Errno::from_raw(error.raw_os_error().unwrap_or(0))))?;
         Ok(Self { number, shared, thread: Some(thread) })
     }
 
@@ -121,8 +121,8 @@ impl HostQueue {
     }
 
     /// What packets have suffered so far, by sender.
-    pub fn suffered(&self) -> BTreeMap<IpAddr, Suffered> {
-        locked(&self.shared.suffered).clone()
+    pub fn counts(&self) -> BTreeMap<IpAddr, QueueCounts> {
+        locked(&self.shared.counts).clone()
     }
 }
 
@@ -142,9 +142,9 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 fn configure(netlink: &mut Netlink, number: u16) -> Result<(), Errno> {
     let config = |kind, value: &[u8]| {
-        let mut message = about(QUEUE_CONFIG, number);
+        let mut message = queue_message(QUEUE_CONFIG, number);
         message.attribute(kind, value);
-        message.ask_for_answer();
+        message.request_ack();
         message
     };
     // struct nfqnl_msg_config_cmd: command, padding, protocol family.
@@ -153,16 +153,16 @@ fn configure(netlink: &mut Netlink, number: u16) -> Result<(), Errno> {
     let mut copy = u32::from(u16::MAX).to_be_bytes().to_vec();
     copy.push(COPY_PACKET);
     netlink.exchange([config(2, &copy)])?;
-    netlink.exchange([config(3, &MOST_PACKETS.to_be_bytes())])?;
-    let mut flags = about(QUEUE_CONFIG, number);
+    netlink.exchange([config(3, &MAX_PACKETS.to_be_bytes())])?;
+    let mut flags = queue_message(QUEUE_CONFIG, number);
     flags.attribute(4, &FAIL_OPEN.to_be_bytes());
     flags.attribute(5, &FAIL_OPEN.to_be_bytes());
-    flags.ask_for_answer();
+    flags.request_ack();
     netlink.exchange([flags]).map(drop)
 }
 
 /// A message about a queue: struct nfgenmsg has its number where others have a resource.
-fn about(kind: u16, number: u16) -> Message {
+fn queue_message(kind: u16, number: u16) -> Message {
     let mut message = Message::new(kind, libc::NLM_F_REQUEST as u16);
     message.body(&[0, 0]);
     message.body(&number.to_be_bytes());
@@ -170,16 +170,16 @@ fn about(kind: u16, number: u16) -> Message {
 }
 
 /// What the thread works with.
-struct Judge {
+struct Worker {
     netlink: Netlink,
     number: u16,
     shared: Arc<Shared>,
     /// What is remembered of senders with conditions.
-    senders: BTreeMap<IpAddr, (Conditions, Memory)>,
+    senders: BTreeMap<IpAddr, (Conditions, LinkModel)>,
     /// Packets that wait: when they are due, in which order they came, and what they are.
     held: BinaryHeap<Reverse<(Nanos, u64, Held)>>,
     sequence: u64,
-    alarm: Alarm,
+    timer: Timer,
     rng: ChaCha8Rng,
 }
 
@@ -191,21 +191,21 @@ struct Held {
     content: Option<Vec<u8>>,
 }
 
-impl Judge {
-    fn sit(mut self) {
-        let mut room = vec![0; ANSWER_ROOM];
+impl Worker {
+    fn run(mut self) {
+        let mut buffer = vec![0; READ_BUFFER_BYTES];
         loop {
-            self.alarm.set(self.held.peek().map(|Reverse((due, _, _))| *due));
+            self.timer.set(self.held.peek().map(|Reverse((due, _, _))| *due));
             let mut sources = [
                 PollFd::new(self.netlink.as_fd(), PollFlags::POLLIN),
                 PollFd::new(self.shared.wake.as_fd(), PollFlags::POLLIN),
-                PollFd::new(self.alarm.as_fd(), PollFlags::POLLIN),
+                PollFd::new(self.timer.as_fd(), PollFlags::POLLIN),
             ];
             // Interrupted or not, everything is looked at afterwards.
             let _ = poll(&mut sources, PollTimeout::NONE);
-            let [_, woken, rings] = sources.map(|source| source.any().unwrap_or(false));
-            if rings {
-                self.alarm.silence();
+            let [_, woken, fires] = sources.map(|source| source.any().unwrap_or(false));
+            if fires {
+                self.timer.acknowledge();
             }
             if woken {
                 let _ = self.shared.wake.read();
@@ -214,9 +214,9 @@ impl Judge {
                 }
                 self.take_conditions();
             }
-            self.land();
-            match recv(self.netlink.as_fd().as_raw_fd(), &mut room, MsgFlags::MSG_DONTWAIT) {
-                Ok(length) => self.hear(&room[..length]),
+            self.deliver_due();
+            match recv(self.netlink.as_fd().as_raw_fd(), &mut buffer, MsgFlags::MSG_DONTWAIT) {
+                Ok(length) => self.handle_messages(&buffer[..length]),
                 // Said too much at once: the kernel let those packets pass.
                 Err(Errno::EAGAIN | Errno::EINTR | Errno::ENOBUFS) => {}
                 Err(error) => {
@@ -232,7 +232,7 @@ impl Judge {
         let stays = |sender: &IpAddr, old: &Conditions| conditions.get(sender) == Some(old);
         self.senders.retain(|sender, (old, _)| stays(sender, old));
         for (sender, conditions) in conditions {
-            self.senders.entry(sender).or_insert_with(|| (conditions, Memory::default()));
+            self.senders.entry(sender).or_insert_with(|| (conditions, LinkModel::default()));
         }
         // When a link is healed, it is.
         let mut staying = BinaryHeap::new();
@@ -240,65 +240,65 @@ impl Judge {
             if self.senders.contains_key(&held.sender) {
                 staying.push(Reverse((due, sequence, held)));
             } else {
-                self.decide(held.packet, ACCEPT, held.content.as_deref());
+                self.send_verdict(held.packet, ACCEPT, held.content.as_deref());
             }
         }
         self.held = staying;
     }
 
     /// Lets those pass that are due.
-    fn land(&mut self) {
-        let now = alarm::now();
+    fn deliver_due(&mut self) {
+        let now = timer::now();
         while self.held.peek().is_some_and(|Reverse((due, _, _))| *due <= now)
             && let Some(Reverse((_, _, held))) = self.held.pop()
         {
-            self.decide(held.packet, ACCEPT, held.content.as_deref());
+            self.send_verdict(held.packet, ACCEPT, held.content.as_deref());
         }
     }
 
-    fn hear(&mut self, mut messages: &[u8]) {
+    fn handle_messages(&mut self, mut messages: &[u8]) {
         while let Some(length) = u32_at(messages, 0).map(|length| length as usize) {
             let Some(message) = messages.get(..length).filter(|message| message.len() > HEADER_BYTES + 4)
             else {
                 return;
             };
             if message[4..6] == QUEUE_PACKET.to_ne_bytes() {
-                self.judge(&message[HEADER_BYTES + 4..]);
+                self.handle_packet(&message[HEADER_BYTES + 4..]);
             }
             messages = messages.get(length.next_multiple_of(4)..).unwrap_or_default();
         }
     }
 
     /// `attributes` are those of a packet: its header has the number, in big-endian.
-    fn judge(&mut self, attributes: &[u8]) {
+    fn handle_packet(&mut self, attributes: &[u8]) {
         let number = attribute(attributes, 1).and_then(|header| header.first_chunk()).copied();
         let Some(packet) = number.map(u32::from_be_bytes) else { return };
         let content = attribute(attributes, 10).unwrap_or_default();
-        let Some(sender) = sender(content) else { return self.decide(packet, ACCEPT, None) };
-        let Some((conditions, memory)) = self.senders.get_mut(&sender) else {
-            return self.decide(packet, ACCEPT, None);
+        let Some(sender) = sender(content) else { return self.send_verdict(packet, ACCEPT, None) };
+        let Some((conditions, model)) = self.senders.get_mut(&sender) else {
+            return self.send_verdict(packet, ACCEPT, None);
         };
-        let now = alarm::now();
-        let fate = memory.decide(conditions, content.len() + ETHERNET_HEADER, now, &mut self.rng);
-        let count = |what: fn(&mut Suffered) -> &mut u64| {
-            *what(locked(&self.shared.suffered).entry(sender).or_default()) += 1;
+        let now = timer::now();
+        let outcome = model.decide(conditions, content.len() + ETHERNET_HEADER, now, &mut self.rng);
+        let count = |what: fn(&mut QueueCounts) -> &mut u64| {
+            *what(locked(&self.shared.counts).entry(sender).or_default()) += 1;
         };
-        count(|suffered| &mut suffered.packets);
-        match fate {
-            Fate::Lost | Fate::QueueFull => {
-                count(|suffered| &mut suffered.lost);
-                self.decide(packet, DROP, None);
+        count(|counts| &mut counts.packets);
+        match outcome {
+            FrameOutcome::Lost | FrameOutcome::QueueFull => {
+                count(|counts| &mut counts.lost);
+                self.send_verdict(packet, DROP, None);
             }
-            Fate::Arrives(Arrival { due, damage, .. }) => {
+            FrameOutcome::Arrives(Arrival { due, damage, .. }) => {
                 let content = damage.and_then(|damage| damaged(content, damage));
                 if content.is_some() {
-                    count(|suffered| &mut suffered.damaged);
+                    count(|counts| &mut counts.damaged);
                 }
                 if due > now {
-                    count(|suffered| &mut suffered.late);
+                    count(|counts| &mut counts.late);
                 }
                 if due <= now {
-                    self.decide(packet, ACCEPT, content.as_deref());
+                    self.send_verdict(packet, ACCEPT, content.as_deref());
                 } else {
                     self.sequence += 1;
                     self.held.push(Reverse((due, self.sequence, Held { packet, sender, content })));
@@ -307,8 +307,8 @@ impl Judge {
         }
     }
 
-    fn decide(&mut self, packet: u32, verdict: u32, content: Option<&[u8]>) {
-        let mut message = about(QUEUE_VERDICT, self.number);
+    fn send_verdict(&mut self, packet: u32, verdict: u32, content: Option<&[u8]>) {
+        let mut message = queue_message(QUEUE_VERDICT, self.number);
         message.attribute(2, &[verdict.to_be_bytes(), packet.to_be_bytes()].concat());
         if let Some(content) = content {
             message.attribute(10, content);
@@ -341,7 +341,7 @@ fn damaged(packet: &[u8], damage: Damage) -> Option<Vec<u8>> {
 }
 
 /// Why a queue cannot make these conditions, if it cannot.
-pub fn beyond_queues(sender: IpAddr, conditions: &Conditions) -> Option<&'static str> {
+pub fn unsupported_by_queue(sender: IpAddr, conditions: &Conditions) -> Option<&'static str> {
     if conditions.duplicate > 0.0 {
         return Some("packets cannot be doubled on a node that is not on a switch of ours");
     }

@@ -58,7 +58,7 @@ impl Message {
     }
 
     /// Has the kernel answer even if all is well.
-    pub(super) fn ask_for_answer(&mut self) {
+    pub(super) fn request_ack(&mut self) {
         let flags =
             u16::from_ne_bytes([self.bytes[FLAGS_AT], self.bytes[FLAGS_AT + 1]]) | libc::NLM_F_ACK as u16;
         self.bytes[FLAGS_AT..FLAGS_AT + 2].copy_from_slice(&flags.to_ne_bytes());

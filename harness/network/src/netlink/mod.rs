@@ -78,7 +78,7 @@ const VETH_INFO_PEER: u16 = 1;
 const OTHERHOST_DROPPED: usize = 24;
 const LINK_BODY_BYTES: usize = 16;
 /// The description of one link takes about 2 KiB.
-const ANSWER_ROOM: usize = 16 * 1024;
+const READ_BUFFER_BYTES: usize = 16 * 1024;
 
 impl Netlink {
     /// Opens a socket in the network namespace of the calling thread.
@@ -265,12 +265,12 @@ impl Netlink {
         let kernel = NetlinkAddr::new(0, 0);
         sendto(self.socket.as_raw_fd(), &request, &kernel, MsgFlags::empty())?;
         loop {
-            let mut room = [0; ANSWER_ROOM];
-            let length = match recv(self.socket.as_raw_fd(), &mut room, MsgFlags::empty()) {
+            let mut buffer = [0; READ_BUFFER_BYTES];
+            let length = match recv(self.socket.as_raw_fd(), &mut buffer, MsgFlags::empty()) {
                 Err(Errno::EINTR) => continue,
                 received => received?,
             };
-            let answer = &room[..length];
+            let answer = &buffer[..length];
             let sequence = u32_at(answer, 8).ok_or(Errno::EBADMSG)?;
             if sequence != self.sequence {
                 continue;

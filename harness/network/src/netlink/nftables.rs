@@ -7,15 +7,15 @@
 //!   set cut      { type ifname . ifname; }
 //!   set dropped  { type ifname . ifname; counter; elements = every link }
 //!   set passed   { type ifname . ifname; counter; elements = every link }
-//!   set vanished { type nonce; flags dynamic; }
+//!   set nonces   { type nonce; flags dynamic; }
 //!   counter carried {}
-//!   counter ours {}
+//!   counter probes {}
 //!   chain links {
 //!     type filter hook forward priority -300; policy accept;
-//!     iifname . oifname @cut  <begins like a probe>  add @vanished { <its nonce> }
+//!     iifname . oifname @cut  <begins like a probe>  add @nonces { <its nonce> }
 //!     iifname . oifname @cut  iifname . oifname @dropped  drop
 //!     iifname . oifname @passed  counter name carried
-//!     <begins like anything of ours>  counter name ours
+//!     <begins like anything of probes>  counter name probes
 //!   }
 //! }
 //! ```
@@ -27,17 +27,17 @@ use nix::errno::Errno;
 
 use super::message::{HEADER_BYTES, Message, attribute};
 use super::{Netlink, NetlinkError};
-use crate::evidence::post;
+use crate::datagram;
 
 /// Names of interfaces are that long in keys, filled up with zeros.
 const NAME_BYTES: usize = 16;
 /// The length of an attribute is a number of 16 bits.
 const ELEMENTS_PER_MESSAGE: usize = 500;
 /// Probes that the table remembers between two grudges.
-const MOST_VANISHED: u32 = 65_535;
+const MAX_DROPPED_PROBES: u32 = 65_535;
 const TABLE: &str = "stormglass";
 const CARRIED: &str = "carried";
-const OURS: &str = "ours";
+const PROBES: &str = "probes";
 
 // From linux/netfilter/nfnetlink.h and nf_tables.h.
 const BATCH_BEGIN: u16 = 16;
@@ -76,14 +76,14 @@ const INTERFACE_NAME_TYPE: u32 = 41;
 
 /// Frames and bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Counted {
+pub(crate) struct Counter {
     pub(crate) frames: u64,
     pub(crate) bytes: u64,
 }
 
 /// What a counting set counts.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Counting {
+pub(crate) enum CounterSet {
     Dropped,
     Passed,
 }
@@ -113,7 +113,7 @@ impl Filter {
         // What somebody left behind who was killed outside the sandbox.
         let _ = filter.commit("", vec![named(DELETE_TABLE, 0, &[TABLE])]);
         let mut messages = vec![named(NEW_TABLE, CREATE, &[TABLE]), chain()];
-        messages.extend([counter(CARRIED), counter(OURS)]);
+        messages.extend([counter(CARRIED), counter(PROBES)]);
         messages.push(link_set("cut", 1, false));
         messages.push(link_set("dropped", 2, true));
         messages.push(link_set("passed", 3, true));
@@ -131,42 +131,42 @@ impl Filter {
     pub(crate) fn cut(&mut self, links: &[Ports]) -> Result<(), NetlinkError> {
         // A request without elements means all of them.
         let mut messages =
-            vec![named(DELETE_ELEMENTS, 0, &[TABLE, "cut"]), named(DELETE_ELEMENTS, 0, &[TABLE, "vanished"])];
+            vec![named(DELETE_ELEMENTS, 0, &[TABLE, "cut"]), named(DELETE_ELEMENTS, 0, &[TABLE, "nonces"])];
         messages.extend(elements("cut", links));
         self.commit("cut links of the bridge", messages)
     }
 
     /// What a link has carried, or not carried.
-    pub(crate) fn counted(&mut self, ports: &Ports, what: Counting) -> Result<Counted, NetlinkError> {
+    pub(crate) fn counted(&mut self, ports: &Ports, what: CounterSet) -> Result<Counter, NetlinkError> {
         let set = match what {
-            Counting::Dropped => "dropped",
-            Counting::Passed => "passed",
+            CounterSet::Dropped => "dropped",
+            CounterSet::Passed => "passed",
         };
         let answer = self.element(set, &key(ports));
         let answer = answer.map_err(|source| NetlinkError::new("read a counter of nftables", source))?;
         // Nested: the list, the element, its expression, the data of that.
-        Ok(find(&answer, &[3, 1, 7, 2]).map(Counted::parse).unwrap_or_default())
+        Ok(find(&answer, &[3, 1, 7, 2]).map(Counter::parse).unwrap_or_default())
     }
 
     /// What all links have carried, but for probes of ours.
-    pub(crate) fn carried(&mut self) -> Result<Counted, NetlinkError> {
+    pub(crate) fn carried(&mut self) -> Result<Counter, NetlinkError> {
         // Ours first: one that passes meanwhile must not make the difference negative.
-        let ours = self.total(OURS)?;
+        let probes = self.total(PROBES)?;
         let all = self.total(CARRIED)?;
-        Ok(Counted { frames: all.frames - ours.frames, bytes: all.bytes - ours.bytes })
+        Ok(Counter { frames: all.frames - probes.frames, bytes: all.bytes - probes.bytes })
     }
 
-    fn total(&mut self, counter: &str) -> Result<Counted, NetlinkError> {
+    fn total(&mut self, counter: &str) -> Result<Counter, NetlinkError> {
         let mut request = named(GET_OBJECT, 0, &[TABLE, counter]);
         number(&mut request, 3, COUNTER_OBJECT);
         let answer = self.netlink.exchange([request]);
         let answer = answer.map_err(|source| NetlinkError::new("read a counter of nftables", source))?;
-        Ok(find(&answer, &[4]).map(Counted::parse).unwrap_or_default())
+        Ok(find(&answer, &[4]).map(Counter::parse).unwrap_or_default())
     }
 
     /// Whether this very probe was dropped since links were cut last.
     pub(crate) fn has_dropped(&mut self, nonce: u64) -> bool {
-        self.element("vanished", &nonce.to_be_bytes()).is_ok()
+        self.element("nonces", &nonce.to_be_bytes()).is_ok()
     }
 
     /// Looks an element up; `ENOENT` if it is not there.
@@ -189,7 +189,7 @@ pub(super) fn commit(
 ) -> Result<(), NetlinkError> {
     let mut messages = messages.into();
     if let Some(last) = messages.last_mut() {
-        last.ask_for_answer();
+        last.request_ack();
     }
     let frame = |kind| {
         let mut message = Message::new(kind, libc::NLM_F_REQUEST as u16);
@@ -208,7 +208,7 @@ impl Drop for Filter {
     }
 }
 
-impl Counted {
+impl Counter {
     pub(super) fn parse(counter: &[u8]) -> Self {
         let number = |kind| {
             let value: Option<[u8; 8]> = attribute(counter, kind).and_then(|value| value.try_into().ok());
@@ -257,11 +257,11 @@ fn link_set(name: &str, id: u32, is_counting: bool) -> Message {
 }
 
 fn nonce_set() -> Message {
-    let mut message = named(NEW_SET, CREATE, &[TABLE, "vanished"]);
+    let mut message = named(NEW_SET, CREATE, &[TABLE, "nonces"]);
     number(&mut message, 3, DYNAMIC_SET);
     number(&mut message, 4, 0);
     number(&mut message, 5, 8);
-    message.nest(9, |description| number(description, 1, MOST_VANISHED));
+    message.nest(9, |description| number(description, 1, MAX_DROPPED_PROBES));
     number(&mut message, 10, 4);
     message
 }
@@ -303,10 +303,10 @@ fn rules() -> [Message; 4] {
     [
         rule(|list| {
             is_in(list, "cut");
-            begins(list, &post::MAGIC);
-            load(list, post::PROBE_IN_PACKET + post::MAGIC.len(), 8);
+            begins(list, &datagram::MAGIC);
+            load(list, datagram::PROBE_IN_PACKET + datagram::MAGIC.len(), 8);
             expression(list, "dynset", |add| {
-                add.text(1, "vanished");
+                add.text(1, "nonces");
                 number(add, 3, 0);
                 number(add, 4, THIRD);
             });
@@ -324,8 +324,8 @@ fn rules() -> [Message; 4] {
             count(list, CARRIED);
         }),
         rule(|list| {
-            begins(list, &post::OURS);
-            count(list, OURS);
+            begins(list, &datagram::PROBE_PREFIX);
+            count(list, PROBES);
         }),
     ]
 }
@@ -340,7 +340,7 @@ fn is_in(list: &mut Message, set: &str) {
 
 /// Goes on only if a datagram begins like this.
 fn begins(list: &mut Message, like: &[u8]) {
-    load(list, post::PROBE_IN_PACKET, like.len());
+    load(list, datagram::PROBE_IN_PACKET, like.len());
     expression(list, "cmp", |compare| {
         number(compare, 1, THIRD);
         number(compare, 2, EQUAL);

@@ -18,14 +18,14 @@ use crate::address::PEER_INTERFACE;
 use crate::endpoint::Endpoint;
 
 /// The most that waits to be written, over all nodes.
-const MOST_BYTES: usize = 32 << 20;
+const MAX_BYTES: usize = 32 << 20;
 /// For how long frames wait to be written, about: somebody may be reading.
 const WRITE_EVERY: Duration = Duration::from_millis(50);
 
 /// A capture under way. Dropping it writes what is left.
 #[derive(Debug)]
 pub(crate) struct Capture {
-    queue: Sender<Note>,
+    queue: Sender<Record>,
     state: Arc<State>,
     writer: Option<JoinHandle<()>>,
 }
@@ -41,13 +41,13 @@ struct State {
 
 /// A frame as it will stand in the file of a node.
 #[derive(Debug)]
-struct Note {
+struct Record {
     node: usize,
     block: Vec<u8>,
 }
 
 /// The file of a node.
-struct Page {
+struct CaptureFile {
     /// None after it could not be written.
     file: Option<BufWriter<File>>,
     /// Frames that may be lost if it fails now.
@@ -56,48 +56,48 @@ struct Page {
 
 /// What happened to a frame on its way to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Remark {
+pub(super) struct FrameComment {
     pub(crate) destination: usize,
     pub(crate) what: &'static str,
 }
 
 impl Capture {
-    /// Begins a file for each node in `folder`, which is made if it is not there.
-    pub(crate) fn start(folder: &Path, nodes: usize) -> io::Result<Self> {
-        std::fs::create_dir_all(folder)?;
-        let mut pages = Vec::with_capacity(nodes);
+    /// Begins a file for each node in `directory`, which is made if it is not there.
+    pub(crate) fn start(directory: &Path, nodes: usize) -> io::Result<Self> {
+        std::fs::create_dir_all(directory)?;
+        let mut outputs = Vec::with_capacity(nodes);
         for node in (0..nodes).map(Endpoint::Node) {
-            let mut file = File::create(folder.join(format!("{node}.pcapng")))?;
+            let mut file = File::create(directory.join(format!("{node}.pcapng")))?;
             let mut beginning = Vec::new();
             pcapng::begin(&mut beginning, &node.to_string(), PEER_INTERFACE);
             file.write_all(&beginning)?;
-            pages.push(Page { file: Some(BufWriter::with_capacity(1 << 17, file)), unwritten: 0 });
+            outputs.push(CaptureFile { file: Some(BufWriter::with_capacity(1 << 17, file)), unwritten: 0 });
         }
         let state = Arc::new(State {
             waiting_bytes: AtomicUsize::new(0),
             has_ended: AtomicBool::new(false),
             missing: std::iter::repeat_with(AtomicU64::default).take(nodes).collect(),
         });
-        let (queue, notes) = channel();
+        let (queue, records) = channel();
         let for_writer = Arc::clone(&state);
         let thread = std::thread::Builder::new().name("capture".to_owned());
-        let writer = thread.spawn(move || for_writer.write(&notes, pages))?;
+        let writer = thread.spawn(move || for_writer.write(&records, outputs))?;
         Ok(Self { queue, state, writer: Some(writer) })
     }
 
     /// Notes a frame as `node` has sent it, and what became of it.
-    pub(super) fn sent(&self, node: usize, time_ns: u64, frame: &[u8], remarks: &[Remark]) {
-        let comments = remarks
+    pub(super) fn sent(&self, node: usize, time_ns: u64, frame: &[u8], comments: &[FrameComment]) {
+        let comments = comments
             .iter()
-            .map(|remark| format!("{} on the way to {}", remark.what, Endpoint::Node(remark.destination)));
-        self.note(node, frame, |buffer| {
+            .map(|comment| format!("{} on the way to {}", comment.what, Endpoint::Node(comment.destination)));
+        self.enqueue(node, frame, |buffer| {
             pcapng::frame(buffer, time_ns, Direction::Outbound, frame, comments);
         });
     }
 
     /// Notes a frame as it was handed to `node`.
     pub(crate) fn received(&self, node: usize, time_ns: u64, frame: &[u8]) {
-        self.note(node, frame, |buffer| {
+        self.enqueue(node, frame, |buffer| {
             pcapng::frame(buffer, time_ns, Direction::Inbound, frame, [""; 0]);
         });
     }
@@ -107,8 +107,8 @@ impl Capture {
         self.state.missing.iter().map(|missing| missing.load(Relaxed)).sum()
     }
 
-    fn note(&self, node: usize, frame: &[u8], write: impl FnOnce(&mut Vec<u8>)) {
-        if self.state.waiting_bytes.load(Relaxed) + frame.len() > MOST_BYTES {
+    fn enqueue(&self, node: usize, frame: &[u8], write: impl FnOnce(&mut Vec<u8>)) {
+        if self.state.waiting_bytes.load(Relaxed) + frame.len() > MAX_BYTES {
             self.state.missing[node].fetch_add(1, Relaxed);
             return;
         }
@@ -116,7 +116,7 @@ impl Capture {
         write(&mut block);
         self.state.waiting_bytes.fetch_add(block.len(), Relaxed);
         // The writer is there for as long as we are.
-        let _ = self.queue.send(Note { node, block });
+        let _ = self.queue.send(Record { node, block });
     }
 }
 
@@ -137,17 +137,17 @@ pub(crate) fn now() -> u64 {
 
 impl State {
     /// Writes until the end.
-    fn write(&self, notes: &Receiver<Note>, mut pages: Vec<Page>) {
+    fn write(&self, records: &Receiver<Record>, mut outputs: Vec<CaptureFile>) {
         loop {
             // Asked first, so that what comes before the end is not forgotten.
             let has_ended = self.has_ended.load(SeqCst);
-            for Note { node, block } in notes.try_iter() {
+            for Record { node, block } in records.try_iter() {
                 self.waiting_bytes.fetch_sub(block.len(), Relaxed);
-                pages[node].unwritten += 1;
-                self.try_to(node, &mut pages[node], |file| file.write_all(&block));
+                outputs[node].unwritten += 1;
+                self.try_write(node, &mut outputs[node], |file| file.write_all(&block));
             }
-            for (node, page) in pages.iter_mut().enumerate() {
-                self.try_to(node, page, |file| {
+            for (node, output) in outputs.iter_mut().enumerate() {
+                self.try_write(node, output, |file| {
                     if has_ended {
                         let mut end = Vec::new();
                         pcapng::end(&mut end, now(), self.missing[node].load(Relaxed));
@@ -155,8 +155,9 @@ impl State {
                     }
                     file.flush()
                 });
-                self.missing[node].fetch_add(if page.file.is_none() { page.unwritten } else { 0 }, Relaxed);
-                page.unwritten = 0;
+                self.missing[node]
+                    .fetch_add(if output.file.is_none() { output.unwritten } else { 0 }, Relaxed);
+                output.unwritten = 0;
             }
             if has_ended {
                 return;
@@ -167,18 +168,18 @@ impl State {
     }
 
     /// Gives a file up that cannot be written.
-    fn try_to(
+    fn try_write(
         &self,
         node: usize,
-        page: &mut Page,
+        output: &mut CaptureFile,
         write: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
     ) {
-        if let Some(file) = &mut page.file
+        if let Some(file) = &mut output.file
             && let Err(error) = write(file)
         {
             let node = Endpoint::Node(node);
             tracing::warn!(%node, %error, "a capture cannot be written; it ends here");
-            page.file = None;
+            output.file = None;
         }
     }
 }

@@ -52,12 +52,12 @@ pub(crate) fn tamper(frame: &mut [u8], draw: u64) -> bool {
     let checksum = [frame[checksum_at], frame[checksum_at + 1]];
     let sender_checks = packet.protocol == TCP || checksum != [0, 0];
     if sender_checks {
-        let mut mended = mend(checksum, before, after);
-        if packet.protocol == UDP && mended == [0, 0] {
+        let mut updated = update_checksum(checksum, before, after);
+        if packet.protocol == UDP && updated == [0, 0] {
             // Zero would say that there is none.
-            mended = [0xff, 0xff];
+            updated = [0xff, 0xff];
         }
-        frame[checksum_at..checksum_at + 2].copy_from_slice(&mended);
+        frame[checksum_at..checksum_at + 2].copy_from_slice(&updated);
     }
     true
 }
@@ -125,7 +125,7 @@ fn flipped_byte(bytes: usize, draw: u64) -> usize {
 /// The checksum after one word has changed, without adding up the others.
 ///
 /// RFC 1624, equation 3.
-fn mend(checksum: [u8; 2], before: [u8; 2], after: [u8; 2]) -> [u8; 2] {
+fn update_checksum(checksum: [u8; 2], before: [u8; 2], after: [u8; 2]) -> [u8; 2] {
     let [checksum, before, after] = [checksum, before, after].map(|word| u32::from(u16::from_be_bytes(word)));
     let mut sum = (!checksum & 0xffff) + (!before & 0xffff) + after;
     while sum > 0xffff {

@@ -8,8 +8,8 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 use serde::Serialize;
 
 use crate::conditions::Conditions;
+use crate::datagram;
 use crate::endpoint::Endpoint;
-use crate::evidence::post;
 use crate::partition::{LinkState, Partition};
 
 /// What is to become of one frame on one link.
@@ -18,7 +18,7 @@ pub(super) enum Decision<'a> {
     Pass,
     Drop,
     /// It depends on the conditions, and on chance.
-    Subject(&'a Conditions),
+    Shape(&'a Conditions),
 }
 
 /// What a link has carried since the network was made.
@@ -67,11 +67,11 @@ pub(super) enum Count {
     Passed,
     PassedBytes,
     /// Of those that passed, probes of ours.
-    Ours,
-    OursBytes,
+    Probes,
+    ProbeBytes,
     Dropped,
     /// Of those that were dropped, probes of ours.
-    OursDropped,
+    ProbesDropped,
     Refused,
     Delayed,
     Lost,
@@ -104,7 +104,7 @@ pub(crate) struct Links {
 struct Rules {
     links: Vec<Rule>,
     /// How often conditions have changed.
-    edition: u64,
+    generation: u64,
 }
 
 /// How one link treats frames.
@@ -113,19 +113,19 @@ struct Rule {
     state: LinkState,
     conditions: Option<Box<Conditions>>,
     /// Which edition its conditions are of.
-    edition: u64,
+    generation: u64,
 }
 
 #[derive(Debug, Default)]
 struct Counters {
     counts: [AtomicU64; Count::Overflowed as usize + 1],
     /// The nonce of the last probe that vanished on it, by why it did.
-    vanished: [AtomicU64; Vanished::ALL.len()],
+    dropped: [AtomicU64; DropReason::ALL.len()],
 }
 
 /// Why a probe did not arrive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Vanished {
+pub(crate) enum DropReason {
     /// The link was cut.
     Cut,
     /// Chance would have it.
@@ -136,7 +136,7 @@ pub(crate) enum Vanished {
     Corrupted,
 }
 
-impl Vanished {
+impl DropReason {
     pub(crate) const ALL: [Self; 4] = [Self::Cut, Self::Lost, Self::Overflowed, Self::Corrupted];
 }
 
@@ -153,7 +153,7 @@ impl Links {
             nodes,
             rules: RwLock::new(Rules {
                 links: std::iter::repeat_with(Rule::default).take(nodes * nodes).collect(),
-                edition: 0,
+                generation: 0,
             }),
             counters: std::iter::repeat_with(Counters::default).take(nodes * nodes).collect(),
         }
@@ -182,13 +182,13 @@ impl Links {
     /// Gives exactly these links conditions, all at once, as [`Links::set`] cuts them.
     pub(crate) fn set_conditions(&self, conditions: &BTreeMap<(usize, usize), Conditions>) {
         let mut rules = self.rules.write().unwrap_or_else(PoisonError::into_inner);
-        rules.edition += 1;
-        let edition = rules.edition;
+        rules.generation += 1;
+        let generation = rules.generation;
         for (at, rule) in rules.links.iter_mut().enumerate() {
             let wanted = self.wanted(conditions, at);
             if rule.conditions.as_deref() != wanted {
                 rule.conditions = wanted.copied().map(Box::new);
-                rule.edition = edition;
+                rule.generation = generation;
             }
         }
     }
@@ -206,7 +206,7 @@ impl Links {
         conditions: &'a BTreeMap<(usize, usize), Conditions>,
         at: usize,
     ) -> Option<&'a Conditions> {
-        conditions.get(&(at / self.nodes, at % self.nodes)).filter(|wanted| !wanted.is_calm())
+        conditions.get(&(at / self.nodes, at % self.nodes)).filter(|wanted| !wanted.is_normal())
     }
 
     pub(super) fn decisions(&self) -> Decisions<'_> {
@@ -220,7 +220,7 @@ impl Links {
             passed_frames: count(Count::Passed),
             passed_bytes: count(Count::PassedBytes),
             dropped_frames: count(Count::Dropped),
-            dropped_probes: count(Count::OursDropped),
+            dropped_probes: count(Count::ProbesDropped),
             refused_frames: count(Count::Refused),
             delayed_frames: count(Count::Delayed),
             lost_frames: count(Count::Lost),
@@ -238,14 +238,14 @@ impl Links {
             self.counters.iter().map(|counters| counters.counts[count as usize].load(Relaxed)).sum()
         };
         // Ours first: one that passes meanwhile must not make the difference negative.
-        let (ours, our_bytes) = (sum(Count::Ours), sum(Count::OursBytes));
-        Traffic { frames: sum(Count::Passed) - ours, bytes: sum(Count::PassedBytes) - our_bytes }
+        let (probes, probe_bytes) = (sum(Count::Probes), sum(Count::ProbeBytes));
+        Traffic { frames: sum(Count::Passed) - probes, bytes: sum(Count::PassedBytes) - probe_bytes }
     }
 
     /// The nonce of the last probe that vanished on the link for this reason, 0
     /// before any.
-    pub(crate) fn last_vanished(&self, source: usize, destination: usize, why: Vanished) -> u64 {
-        self.counters[self.link(source, destination).at].vanished[why as usize].load(Relaxed)
+    pub(crate) fn last_dropped(&self, source: usize, destination: usize, reason: DropReason) -> u64 {
+        self.counters[self.link(source, destination).at].dropped[reason as usize].load(Relaxed)
     }
 
     /// The link from one node to another.
@@ -266,33 +266,33 @@ impl Decisions<'_> {
             Rule { state: LinkState::Open, conditions: None, .. } => Decision::Pass,
             Rule { state: LinkState::Cut, .. } => {
                 self.count(link, Count::Dropped);
-                if post::is_ours(frame) {
-                    self.count(link, Count::OursDropped);
-                    self.note_vanished(link, Vanished::Cut, frame);
+                if datagram::is_probe_traffic(frame) {
+                    self.count(link, Count::ProbesDropped);
+                    self.record_drop(link, DropReason::Cut, frame);
                 }
                 Decision::Drop
             }
             // Probes for cuts ask who reaches whom, and must be answered on slow
             // and lossy links too.
-            Rule { conditions: Some(_), .. } if post::asks_for_cut(frame) => Decision::Pass,
-            Rule { conditions: Some(conditions), .. } => Decision::Subject(conditions),
+            Rule { conditions: Some(_), .. } if datagram::is_reachability_probe(frame) => Decision::Pass,
+            Rule { conditions: Some(conditions), .. } => Decision::Shape(conditions),
         }
     }
 
     /// Whether no link has conditions.
-    pub(super) fn are_calm(&self) -> bool {
+    pub(super) fn all_normal(&self) -> bool {
         self.rules.links.iter().all(|rule| rule.conditions.is_none())
     }
 
     /// How often conditions have changed, on whatever link.
-    pub(super) fn edition(&self) -> u64 {
-        self.rules.edition
+    pub(super) fn generation(&self) -> u64 {
+        self.rules.generation
     }
 
     /// Which edition the conditions of a link are of. Frames that former ones hold
     /// back are let go.
-    pub(super) fn edition_of(&self, link: Link) -> u64 {
-        self.rules.links[link.at].edition
+    pub(super) fn generation_of(&self, link: Link) -> u64 {
+        self.rules.links[link.at].generation
     }
 
     /// Counts something that happened to a frame.
@@ -305,9 +305,9 @@ impl Decisions<'_> {
         if taken {
             self.add(link, Count::Passed, 1);
             self.add(link, Count::PassedBytes, frame.len() as u64);
-            if post::is_ours(frame) {
-                self.add(link, Count::Ours, 1);
-                self.add(link, Count::OursBytes, frame.len() as u64);
+            if datagram::is_probe_traffic(frame) {
+                self.add(link, Count::Probes, 1);
+                self.add(link, Count::ProbeBytes, frame.len() as u64);
             }
         } else {
             self.add(link, Count::Refused, 1);
@@ -315,9 +315,9 @@ impl Decisions<'_> {
     }
 
     /// Remembers that a frame has vanished, if it was a probe.
-    pub(super) fn note_vanished(&self, link: Link, why: Vanished, frame: &[u8]) {
-        if let Some(nonce) = post::nonce_in_frame(frame) {
-            self.links.counters[link.at].vanished[why as usize].store(nonce, Relaxed);
+    pub(super) fn record_drop(&self, link: Link, reason: DropReason, frame: &[u8]) {
+        if let Some(nonce) = datagram::nonce_in_frame(frame) {
+            self.links.counters[link.at].dropped[reason as usize].store(nonce, Relaxed);
         }
     }
 
@@ -363,11 +363,12 @@ mod tests {
         links.set_conditions(&BTreeMap::from([((0, 1), lossy), ((0, 2), lossy)]));
         links.set(&[(Endpoint::Node(0), Endpoint::Node(2))].into_iter().collect());
         let decisions = links.decisions();
-        assert_eq!(decisions.decide(links.link(0, 1), &[0; 60]), Decision::Subject(&lossy));
+        assert_eq!(decisions.decide(links.link(0, 1), &[0; 60]), Decision::Shape(&lossy));
         assert_eq!(decisions.decide(links.link(0, 2), &[0; 60]), Decision::Drop);
         assert_eq!(decisions.decide(links.link(1, 0), &[0; 60]), Decision::Pass);
         // What was said again has not changed.
-        let editions = [(0, 1), (0, 2), (1, 0)].map(|(from, to)| decisions.edition_of(links.link(from, to)));
-        assert_eq!(editions, [1, 2, 0]);
+        let generations =
+            [(0, 1), (0, 2), (1, 0)].map(|(from, to)| decisions.generation_of(links.link(from, to)));
+        assert_eq!(generations, [1, 2, 0]);
     }
 }

@@ -6,22 +6,22 @@
 //! addresses from the start. Frames for a group go to everyone.
 //!
 //! * `links`: what each directed link does to frames, and its counters
-//! * `weather`: frames on links with conditions, decided about in `fate`, changed in
-//!   `damage`, held back in `flight` until an `alarm`, for which `promptness` helps
-//! * `outlets`, `port`: where frames leave: a TAP, or AF_PACKET on a veth pair
+//! * `shaper`: frames on links with conditions, decided about in `outcome`, changed in
+//!   `damage`, held back in `delay_queue` until an `timer`, for which `scheduling` helps
+//! * `ports`, `port`: where frames leave: a TAP, or AF_PACKET on a veth pair
 //! * `capture`, `pcapng`: frames written to files
 
-pub(crate) mod alarm;
 pub(super) mod capture;
 pub(super) mod damage;
-pub(super) mod fate;
-mod flight;
+mod delay_queue;
 pub(super) mod links;
-mod outlets;
+pub(super) mod outcome;
 mod pcapng;
 pub(super) mod port;
-mod promptness;
-mod weather;
+mod port_set;
+mod scheduling;
+mod shaper;
+pub(crate) mod timer;
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -37,9 +37,9 @@ use crate::address::Mac;
 use capture::Capture;
 use damage::ETHERNET_HEADER;
 use links::{Decision, Decisions, Links};
-use outlets::Outlets;
-use promptness::wait_awake;
-use weather::Weather;
+use port_set::PortSet;
+use scheduling::spin_then_wait;
+use shaper::Shaper;
 
 pub use self::links::{LinkCounts, Traffic};
 pub use self::port::{PortBackend, PortError};
@@ -47,12 +47,12 @@ pub use self::port::{PortBackend, PortError};
 /// Frames read from one port before the others have their turn.
 const FRAMES_PER_TURN: usize = 64;
 /// Longer than any frame: the MTU of a node may be raised up to 65535.
-const FRAME_ROOM: usize = 65_536 + 64;
+const FRAME_BUFFER_BYTES: usize = 65_536 + 64;
 
 /// Wakes the switch to look around; ports are known by their node's number.
 const WAKE: u64 = u64::MAX;
 /// Frames in flight are due.
-const ALARM: u64 = u64::MAX - 1;
+const TIMER: u64 = u64::MAX - 1;
 
 /// A running switch. Dropping it stops the thread and closes the ports.
 #[derive(Debug)]
@@ -68,9 +68,9 @@ struct Signal {
 }
 
 /// What the thread works with.
-struct Carrier {
-    outlets: Outlets,
-    weather: Weather,
+struct Forwarder {
+    ports: PortSet,
+    shaper: Shaper,
     links: Arc<Links>,
     epoll: Epoll,
     signal: Arc<Signal>,
@@ -95,11 +95,11 @@ impl Switch {
             stop: AtomicBool::new(false),
         });
         epoll.add(&signal.wake, EpollEvent::new(EpollFlags::EPOLLIN, WAKE))?;
-        let weather = Weather::new(ports.len() * ports.len(), seed)?;
-        epoll.add(&weather, EpollEvent::new(EpollFlags::EPOLLIN, ALARM))?;
-        let outlets = Outlets::new(ports, capture);
-        let carrier = Carrier { outlets, weather, links, epoll, signal: Arc::clone(&signal) };
-        let thread = std::thread::Builder::new().name("switch".to_owned()).spawn(move || carrier.carry())?;
+        let shaper = Shaper::new(ports.len() * ports.len(), seed)?;
+        epoll.add(&shaper, EpollEvent::new(EpollFlags::EPOLLIN, TIMER))?;
+        let ports = PortSet::new(ports, capture);
+        let forwarder = Forwarder { ports, shaper, links, epoll, signal: Arc::clone(&signal) };
+        let thread = std::thread::Builder::new().name("switch".to_owned()).spawn(move || forwarder.run())?;
         Ok(Self { signal, thread: Some(thread) })
     }
 
@@ -120,16 +120,16 @@ impl Drop for Switch {
     }
 }
 
-impl Carrier {
-    fn carry(mut self) {
+impl Forwarder {
+    fn run(mut self) {
         let links = Arc::clone(&self.links);
         let mut events = [EpollEvent::empty(); 32];
-        let mut room = vec![0; FRAME_ROOM];
-        let mut is_calm = true;
+        let mut buffer = vec![0; FRAME_BUFFER_BYTES];
+        let mut is_normal = true;
         loop {
             // With conditions on links it runs before all others, and nobody could have the processor.
-            let ready = match is_calm {
-                true => wait_awake(&self.epoll, &mut events),
+            let ready = match is_normal {
+                true => spin_then_wait(&self.epoll, &mut events),
                 false => self.epoll.wait(&mut events, EpollTimeout::NONE),
             };
             let ready = match ready {
@@ -142,10 +142,10 @@ impl Carrier {
             };
             // One set of rules for the whole batch: see `Links::set`.
             let decisions = links.decisions();
-            is_calm = decisions.are_calm();
+            is_normal = decisions.all_normal();
             // Before new frames, so that none overtakes those that are let go.
-            self.weather.change(&decisions, &mut self.outlets);
-            self.weather.land(&decisions, &mut self.outlets);
+            self.shaper.change(&decisions, &mut self.ports);
+            self.shaper.deliver_due(&decisions, &mut self.ports);
             for event in ready {
                 match event.data() {
                     WAKE => {
@@ -156,22 +156,22 @@ impl Carrier {
                             return;
                         }
                     }
-                    ALARM => self.weather.silence_alarm(),
+                    TIMER => self.shaper.acknowledge_timer(),
                     node => {
-                        self.serve(node as usize, &decisions, &mut room);
-                        self.weather.land(&decisions, &mut self.outlets);
+                        self.serve(node as usize, &decisions, &mut buffer);
+                        self.shaper.deliver_due(&decisions, &mut self.ports);
                     }
                 }
             }
-            self.weather.set_alarm();
+            self.shaper.arm_timer();
         }
     }
 
     /// Carries what `source` has sent.
-    fn serve(&mut self, source: usize, decisions: &Decisions<'_>, room: &mut [u8]) {
+    fn serve(&mut self, source: usize, decisions: &Decisions<'_>, buffer: &mut [u8]) {
         for _ in 0..FRAMES_PER_TURN {
-            match self.outlets.take(source, room) {
-                Ok(length) => self.carry_frame(source, &room[..length], decisions),
+            match self.ports.take(source, buffer) {
+                Ok(length) => self.forward_frame(source, &buffer[..length], decisions),
                 // The node took its interface down; it may come up again.
                 Err(Errno::EAGAIN | Errno::ENETDOWN) => return,
                 Err(Errno::EINTR) => {}
@@ -179,18 +179,18 @@ impl Carrier {
                     // Its interface is gone. Asked again, the kernel would only
                     // say so again, without end.
                     tracing::warn!(node = source + 1, %error, "a node's interface is gone from the switch");
-                    let _ = self.epoll.delete(self.outlets.port(source));
+                    let _ = self.epoll.delete(self.ports.port(source));
                     return;
                 }
             }
         }
     }
 
-    fn carry_frame(&mut self, source: usize, frame: &[u8], decisions: &Decisions<'_>) {
+    fn forward_frame(&mut self, source: usize, frame: &[u8], decisions: &Decisions<'_>) {
         if frame.len() < ETHERNET_HEADER {
             return;
         }
-        let sent_at = self.outlets.time_for_capture();
+        let sent_at = self.ports.time_for_capture();
         let mut address = [0; 6];
         address.copy_from_slice(&frame[..6]);
         let address = Mac(address);
@@ -201,7 +201,7 @@ impl Carrier {
         } else if let Some(destination) = address.peer_node() {
             self.send(source, destination, frame, decisions);
         }
-        self.outlets.note_sent(source, sent_at, frame);
+        self.ports.capture_sent(source, sent_at, frame);
     }
 
     fn send(&mut self, source: usize, destination: usize, frame: &[u8], decisions: &Decisions<'_>) {
@@ -210,10 +210,10 @@ impl Carrier {
         }
         let link = self.links.link(source, destination);
         match decisions.decide(link, frame) {
-            Decision::Pass => self.outlets.deliver(link, frame, decisions),
-            Decision::Drop => self.outlets.remark(link, "cut off"),
-            Decision::Subject(conditions) => {
-                self.weather.send(link, frame, conditions, decisions, &mut self.outlets);
+            Decision::Pass => self.ports.deliver(link, frame, decisions),
+            Decision::Drop => self.ports.comment(link, "cut off"),
+            Decision::Shape(conditions) => {
+                self.shaper.send(link, frame, conditions, decisions, &mut self.ports);
             }
         }
     }

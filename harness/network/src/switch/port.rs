@@ -97,9 +97,9 @@ pub(crate) fn open_packet(link: u32) -> Result<OwnedFd, PortError> {
         .map_err(failed("keep a packet socket from hearing itself"))?;
     // Of both only speed depends, and the second needs privilege in the machine itself.
     let _ = set_option(&port, libc::SOL_PACKET, PACKET_QDISC_BYPASS, 1);
-    let room = 8 << 20;
-    let _ = set_option(&port, libc::SOL_SOCKET, libc::SO_RCVBUFFORCE, room)
-        .or_else(|_| set_option(&port, libc::SOL_SOCKET, libc::SO_RCVBUF, room));
+    let size = 8 << 20;
+    let _ = set_option(&port, libc::SOL_SOCKET, libc::SO_RCVBUFFORCE, size)
+        .or_else(|_| set_option(&port, libc::SOL_SOCKET, libc::SO_RCVBUF, size));
 
     // SAFETY: sockaddr_ll is plain numbers, for which zero is a value.
     let mut address: libc::sockaddr_ll = unsafe { std::mem::zeroed() };
@@ -127,7 +127,7 @@ pub(crate) fn packet_socket() -> Result<OwnedFd, PortError> {
 
 /// Makes the kernel finish the frames it sends on `interface`: checksums filled
 /// in, none longer than the MTU. `socket` is any socket of that namespace.
-pub(crate) fn finish_frames(socket: &impl AsRawFd, interface: &str) -> Result<(), PortError> {
+pub(crate) fn disable_offload(socket: &impl AsRawFd, interface: &str) -> Result<(), PortError> {
     #[repr(C)]
     struct EthtoolValue {
         command: u32,
@@ -164,8 +164,8 @@ fn interface_request(interface: &str) -> libc::ifreq {
     // SAFETY: ifreq is plain numbers and pointers, for which zero is a value.
     let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
     // The last byte stays 0, as the kernel wants it.
-    let room = request.ifr_name.len() - 1;
-    for (to, from) in request.ifr_name[..room].iter_mut().zip(interface.bytes()) {
+    let size = request.ifr_name.len() - 1;
+    for (to, from) in request.ifr_name[..size].iter_mut().zip(interface.bytes()) {
         *to = from as c_char;
     }
     request

@@ -9,24 +9,24 @@ use super::*;
 use crate::cli::args::{AgentArgs, AgentCommand, Cli, Command};
 
 /// What its clock shows beyond the time since its start, when it is right.
-const RIGHT_NS: i64 = 1_700_000_000 * 1_000 * MS;
+const BOOT_TIME_NS: i64 = 1_700_000_000 * 1_000 * MS;
 
 /// A machine that has been up for an hour, always, with a service that keeps its clock right.
-struct Pretended {
+struct FakeMachine {
     shown: AtomicI64,
     commands: Mutex<Vec<String>>,
 }
 
-impl Machine for Pretended {
-    fn shown_ns(&self) -> i64 {
+impl Machine for FakeMachine {
+    fn wall_ns(&self) -> i64 {
         self.shown.load(SeqCst)
     }
 
-    fn up_ns(&self) -> i64 {
+    fn uptime_ns(&self) -> i64 {
         3_600_000 * MS
     }
 
-    fn show(&self, ns: i64) -> Result<(), Errno> {
+    fn set_time(&self, ns: i64) -> Result<(), Errno> {
         self.shown.store(ns, SeqCst);
         Ok(())
     }
@@ -40,12 +40,12 @@ impl Machine for Pretended {
 }
 
 /// The clock of such a machine, on which this process sets it as well.
-fn clock(keeper: &'static str) -> (HostClock, Arc<Pretended>, tempfile::TempDir) {
+fn clock(daemon: &'static str) -> (HostClock, Arc<FakeMachine>, tempfile::TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let home = Home::claim(&dir.path().join("n1")).unwrap();
-    let shown = AtomicI64::new(3_600_000 * MS + RIGHT_NS);
-    let machine = Arc::new(Pretended { shown, commands: Mutex::default() });
-    let permit = HostClockPermit { when: HostClockUse::Needed, keepers: vec![keeper] };
+    let shown = AtomicI64::new(3_600_000 * MS + BOOT_TIME_NS);
+    let machine = Arc::new(FakeMachine { shown, commands: Mutex::default() });
+    let permit = HostClockPermit { when: HostClockUse::Needed, time_daemons: vec![daemon] };
     (HostClock::new(Arc::clone(&machine) as Arc<dyn Machine>, home, Some(permit)), machine, dir)
 }
 
@@ -62,11 +62,11 @@ fn a_clock_goes_wrong_and_right_again_and_what_was_stopped_is_remembered() {
 
     let ahead = clock.set(Some(ClockFault::Offset { offset_ms: 60_000 })).unwrap();
     assert!(matches!(ahead, Answer::Done(seen) if seen["offset_ms"] == 60_000.0));
-    assert!(clock.is_wrong());
+    assert!(clock.has_fault());
     assert!(matches!(clock.set(Some(ClockFault::Offset { offset_ms: -5 })), Ok(Answer::Done(_))));
     assert_eq!(clock.offset_ns(), -5 * MS);
     assert!(matches!(clock.set(None), Ok(Answer::Done(seen)) if seen["offset_ms"] == 0.0));
-    assert!(!clock.is_wrong());
+    assert!(!clock.has_fault());
 
     let commands = machine.commands.lock().unwrap();
     let stops = commands.iter().filter(|command| command.contains(" stop "));
@@ -77,7 +77,7 @@ fn a_clock_goes_wrong_and_right_again_and_what_was_stopped_is_remembered() {
     assert_eq!(undo[0], ["systemctl", "start", "chrony.service"]);
     match Cli::try_parse_from(&undo[1]).expect("a command of ours").command {
         Command::Agent(AgentArgs { command: Some(AgentCommand::MendClock { ahead_ns, .. }), .. }) => {
-            assert_eq!(ahead_ns, RIGHT_NS);
+            assert_eq!(ahead_ns, BOOT_TIME_NS);
         }
         other => panic!("{other:?}"),
     }
@@ -88,18 +88,18 @@ fn whoever_cleans_up_puts_the_clock_right_unless_the_machine_has_started_anew() 
     let (mut clock, machine, _dir) = clock("chronyd");
     clock.set(Some(ClockFault::Strobe { delta_ms: 700, period_ms: 50 })).unwrap();
     drop(clock);
-    mend_on(&*machine, false, RIGHT_NS).unwrap();
-    assert_eq!(machine.shown_ns() - machine.up_ns() - RIGHT_NS, 700 * MS);
-    mend_on(&*machine, true, RIGHT_NS).unwrap();
-    assert_eq!(machine.shown_ns() - machine.up_ns(), RIGHT_NS);
+    restore_on(&*machine, false, BOOT_TIME_NS).unwrap();
+    assert_eq!(machine.wall_ns() - machine.uptime_ns() - BOOT_TIME_NS, 700 * MS);
+    restore_on(&*machine, true, BOOT_TIME_NS).unwrap();
+    assert_eq!(machine.wall_ns() - machine.uptime_ns(), BOOT_TIME_NS);
 }
 
 #[test]
 fn a_clock_that_somebody_else_sets_is_left_alone() {
     let (mut clock, machine, _dir) = clock("ntpd");
     let refused = clock.set(Some(ClockFault::Freeze));
-    assert!(matches!(refused, Err(Refusal::Cannot(reason)) if reason.contains("ntpd")));
-    assert_eq!(machine.shown_ns() - machine.up_ns(), RIGHT_NS);
+    assert!(matches!(refused, Err(FaultError::Cannot(reason)) if reason.contains("ntpd")));
+    assert_eq!(machine.wall_ns() - machine.uptime_ns(), BOOT_TIME_NS);
 }
 
 #[test]

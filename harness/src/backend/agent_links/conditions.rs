@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::{Counts, Mesh};
 use crate::backend::{LinkCheck, LinkConditions, LinkError};
-use crate::net::{CLIENTS, Conditions, Partition, Suffered};
+use crate::net::{CLIENTS, Conditions, Partition, QueueCounts};
 
 /// The number of probes per link and round.
 const SAMPLE: usize = 32;
@@ -32,7 +32,7 @@ impl Mesh {
         let cut: BTreeSet<(&str, &str)> = partition.blocked().collect();
         let mut links = Vec::new();
         for ((from, to), conditions) in link_conditions {
-            if !conditions.is_calm() && !cut.contains(&(from, to)) {
+            if !conditions.is_normal() && !cut.contains(&(from, to)) {
                 let to = self.position(to)?;
                 links.push(DegradedLink {
                     from,
@@ -79,7 +79,7 @@ impl Mesh {
         };
         let clients = asked_by(CLIENTS);
         let nodes = self.probe_all(|at| asked_by(&self.hosts[at].name));
-        let (nodes, clients) = tokio::join!(nodes, self.prober.sound(&clients));
+        let (nodes, clients) = tokio::join!(nodes, self.prober.probe(&clients));
         let answered = nodes?.into_iter().chain([clients]).flat_map(|result| result.answered.into_values());
         Ok(answered.max())
     }
@@ -87,10 +87,10 @@ impl Mesh {
 
 impl DegradedLink<'_> {
     /// Returns how many packets on this link were affected between two snapshots.
-    fn fault_counts(&self, before: &Counts, after: &Counts) -> Suffered {
+    fn fault_counts(&self, before: &Counts, after: &Counts) -> QueueCounts {
         let read = |counts: &Counts| {
             let host = &counts.hosts[self.to];
-            let mut faults = host.suffered.get(&self.address).copied().unwrap_or_default();
+            let mut faults = host.queue_counts.get(&self.address).copied().unwrap_or_default();
             // The firewall applies independent losses without a queue.
             let dropped = host.dropped.as_ref().and_then(|dropped| dropped.from.get(&self.address));
             faults.lost += dropped.copied().unwrap_or(0);
@@ -98,7 +98,7 @@ impl DegradedLink<'_> {
         };
         let (before, after) = (read(before), read(after));
         // The counters restart when a rule is recreated.
-        Suffered {
+        QueueCounts {
             packets: after.packets.saturating_sub(before.packets),
             late: after.late.saturating_sub(before.late),
             lost: after.lost.saturating_sub(before.lost),
@@ -116,8 +116,8 @@ fn count(counts: &BTreeMap<IpAddr, u64>, address: IpAddr) -> u64 {
     counts.get(&address).copied().unwrap_or(0)
 }
 
-fn total(faults: impl Iterator<Item = Suffered>) -> Suffered {
-    faults.fold(Suffered::default(), |sum, one| Suffered {
+fn total(faults: impl Iterator<Item = QueueCounts>) -> QueueCounts {
+    faults.fold(QueueCounts::default(), |sum, one| QueueCounts {
         packets: sum.packets + one.packets,
         late: sum.late + one.late,
         lost: sum.lost + one.lost,
@@ -126,7 +126,7 @@ fn total(faults: impl Iterator<Item = Suffered>) -> Suffered {
 }
 
 /// Returns the expected effects of `conditions` that have not been observed.
-fn unseen(conditions: &Conditions, seen: &Suffered) -> Vec<&'static str> {
+fn unseen(conditions: &Conditions, seen: &QueueCounts) -> Vec<&'static str> {
     let is_late = conditions.delay.is_some_and(|delay| delay.mean_us > 0) || conditions.reorder > 0.0;
     let is_damaged = conditions.corrupt > 0.0 || conditions.tamper > 0.0;
     let expected = [
@@ -155,9 +155,9 @@ mod tests {
             rate_kbit: Some(100),
             ..Conditions::default()
         };
-        let seen = Suffered::default();
+        let seen = QueueCounts::default();
         assert_eq!(unseen(&degraded, &seen), ["late", "lost", "damaged", "slow"]);
-        assert_eq!(unseen(&degraded, &Suffered { packets: 9, late: 5, ..seen }), ["lost", "damaged"]);
+        assert_eq!(unseen(&degraded, &QueueCounts { packets: 9, late: 5, ..seen }), ["lost", "damaged"]);
         assert!(unseen(&Conditions::default(), &seen).is_empty());
     }
 }

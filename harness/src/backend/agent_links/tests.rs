@@ -44,7 +44,7 @@ async fn links() -> (AgentLinks, Vec<Arc<RecordingNode>>) {
     };
     let mesh = Mesh {
         hosts: nodes.iter().enumerate().map(host).collect(),
-        prober: Sounder::open(0).await.expect("a socket"),
+        prober: Prober::open(0).await.expect("a socket"),
         clients: vec![ClientLink { known_as: Some(address(192, 8)), probes_controller: true }; 3],
         controller_host: None,
         secondary_links: BTreeSet::new(),
@@ -131,7 +131,7 @@ async fn link_to_clients_is_checked_only_if_observable() {
     let mesh = Arc::get_mut(&mut links.mesh).expect("no other reference");
     mesh.hosts.truncate(1);
     mesh.clients = vec![ClientLink { known_as: Some(address(192, 8)), probes_controller: false }];
-    let counts = || Counts { hosts: vec![Sounding::default()], clients: Sounding::default() };
+    let counts = || Counts { hosts: vec![ProbeResult::default()], clients: ProbeResult::default() };
     let checked =
         |text| mesh.link_evidence(&partition(text), &counts(), &counts(), &counts()).expect(text).len();
     assert_eq!(checked("n1:clients;clients:n1"), 1, "a node that receives no probes sends no replies");

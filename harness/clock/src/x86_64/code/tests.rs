@@ -12,14 +12,14 @@ use proptest::prelude::*;
 
 use super::super::super::ClockFault;
 use super::super::control::Control;
-use super::super::course::Course;
 use super::super::memory;
-use super::super::prologue::way_to_clock_gettime;
+use super::super::prologue::clock_gettime_trampoline;
+use super::super::skew::Skew;
 use super::super::vdso::Vdso;
 use super::*;
 
 const BEGAN: i64 = 1_700_000_000_000_000_000;
-const FOR_EVER: i64 = i64::MAX;
+const FOREVER: i64 = i64::MAX;
 
 /// The code and its page, in our own memory. They stay until the end; tests have few.
 struct Installed {
@@ -44,26 +44,26 @@ impl Installed {
         let image = memory::read(pid, region.start, (region.end - region.start) as usize).expect("readable");
         let function = Vdso::read(&image).expect("a vDSO").function("clock_gettime").expect("a function");
         let entry = region.start + function.offset as u64;
-        let place = memory::room_near(&map, region.start, 2 * PAGE as u64).expect("room");
+        let location = memory::gap_near(&map, region.start, 2 * PAGE as u64).expect("room");
         let writable = ProtFlags::PROT_READ | ProtFlags::PROT_WRITE;
         let file = memfd_create(c"test", MFdFlags::MFD_CLOEXEC).expect("shared memory").into();
         let control = Control::make(&file, entry).expect("a page");
         let (two, one) = (NonZeroUsize::new(2 * PAGE), NonZeroUsize::new(PAGE).expect("not 0"));
         // SAFETY: nothing else is mapped there, and nobody unmaps it.
         unsafe {
-            let at = NonZeroUsize::new(place as usize);
+            let at = NonZeroUsize::new(location as usize);
             let code =
                 mmap_anonymous(at, two.expect("not 0"), writable, MapFlags::MAP_PRIVATE).expect("memory");
-            let way = |place| {
+            let trampoline = |location| {
                 let beginning = match original {
                     Original::Moved => &image[function.offset..],
                     Original::SystemCall => &[][..],
                 };
-                let way = way_to_clock_gettime(place, entry, beginning);
-                assert_eq!(way.starts_with(&[0xb8]), matches!(original, Original::SystemCall));
-                way
+                let trampoline = clock_gettime_trampoline(location, entry, beginning);
+                assert_eq!(trampoline.starts_with(&[0xb8]), matches!(original, Original::SystemCall));
+                trampoline
             };
-            let bytes = CODE.at(code.addr().get() as u64, way);
+            let bytes = CODE.at(code.addr().get() as u64, trampoline);
             std::ptr::copy_nonoverlapping(bytes.as_ptr(), code.as_ptr().cast(), bytes.len());
             mprotect(code, PAGE, ProtFlags::PROT_READ | ProtFlags::PROT_EXEC).expect("executable");
             let page = NonZeroUsize::new(code.addr().get() + PAGE);
@@ -148,16 +148,16 @@ fn the_code_calculates_as_the_course_says() {
     let installed = Installed::new(Original::SystemCall);
     let moments = prop_oneof![-1_000_000_000_i64..1_000_000_000, 0..1_000_000_000_000_000_i64];
     proptest!(|(fault in any_fault(), elapsed in moments)| {
-        let course = Course::new(fault, BEGAN).expect("a fault that makes sense");
-        installed.control.follow(&course, FOR_EVER);
+        let skew = Skew::new(fault, BEGAN).expect("a fault that makes sense");
+        installed.control.set_skew(&skew, FOREVER);
         let now = BEGAN + elapsed;
-        prop_assert_eq!(installed.shown(now), course.shown_ns(now));
-        prop_assert_eq!(installed.control.shown_ns(now), course.shown_ns(now));
+        prop_assert_eq!(installed.shown(now), skew.shown_ns(now));
+        prop_assert_eq!(installed.control.shown_ns(now), skew.shown_ns(now));
     });
     let hour =
-        Course::new(ClockFault::Offset { offset_ms: 3_600_000 }, BEGAN).expect("a fault that makes sense");
-    installed.control.follow(&hour, FOR_EVER);
-    installed.control.mend();
+        Skew::new(ClockFault::Offset { offset_ms: 3_600_000 }, BEGAN).expect("a fault that makes sense");
+    installed.control.set_skew(&hour, FOREVER);
+    installed.control.heal();
     assert_eq!(installed.shown(BEGAN), BEGAN);
     installed.control.extend(BEGAN + 1);
     assert_ne!(installed.shown(BEGAN), BEGAN);
@@ -172,8 +172,8 @@ fn each_function_is_as_wrong_as_it_should_be() {
         let installed = Installed::new(original);
         for offset in [0, HOUR, -HOUR] {
             let fault = ClockFault::Offset { offset_ms: offset / 1_000_000 };
-            let course = Course::new(fault, BEGAN).expect("a fault that makes sense");
-            installed.control.follow(&course, FOR_EVER);
+            let skew = Skew::new(fault, BEGAN).expect("a fault that makes sense");
+            installed.control.set_skew(&skew, FOREVER);
             for clock in [libc::CLOCK_REALTIME, libc::CLOCK_REALTIME_COARSE, libc::CLOCK_TAI] {
                 let (before, shown, after) = (true_clock(clock), installed.clock(clock), true_clock(clock));
                 assert!((before..=after).contains(&(shown - offset)), "{original:?}: clock {clock}");
@@ -207,15 +207,15 @@ fn whoever_reads_while_the_course_changes_sees_one_or_the_other() {
     // Each number of one course in the place of the other would show.
     let faults =
         [ClockFault::Offset { offset_ms: 1_000_000 }, ClockFault::Strobe { delta_ms: -77, period_ms: 3 }];
-    let courses = faults.map(|fault| Course::new(fault, BEGAN).expect("a fault that makes sense"));
+    let skews = faults.map(|fault| Skew::new(fault, BEGAN).expect("a fault that makes sense"));
     let now = BEGAN + 4_000_000;
-    let expected = courses.map(|course| course.shown_ns(now));
-    installed.control.follow(&courses[0], FOR_EVER);
+    let expected = skews.map(|skew| skew.shown_ns(now));
+    installed.control.set_skew(&skews[0], FOREVER);
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
             for n in 0..200_000 {
-                installed.control.follow(&courses[n % 2], FOR_EVER);
+                installed.control.set_skew(&skews[n % 2], FOREVER);
             }
             done.store(true, Relaxed);
         });

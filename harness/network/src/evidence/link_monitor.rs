@@ -3,27 +3,27 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::post::SAMPLE_FRAME_BYTES;
 use super::symptoms::{LinkSymptoms, Symptom, median};
 use crate::conditions::Conditions;
+use crate::datagram::SAMPLE_FRAME_BYTES;
 use crate::endpoint::Endpoint;
 use crate::fabric::Fabric;
-use crate::switch::fate::{BUCKET_BYTES, carrying_time};
 use crate::switch::links::LinkCounts;
+use crate::switch::outcome::{BUCKET_BYTES, transmission_time};
 
 /// Datagrams in a burst: enough to tell lateness from a hiccup.
 const BURST: usize = 16;
 /// The most in a burst that is to fill the queue of a link with a rate.
-const LONG_BURST: usize = 128;
+const MAX_BURST: usize = 128;
 /// A rate shows when a datagram must wait that long for its turn.
-const TELLING_WAIT: Duration = Duration::from_millis(1);
+const MIN_QUEUE_TIME: Duration = Duration::from_millis(1);
 /// So many datagrams must have come late before a link is called slow.
-const LATE_ENOUGH: usize = 8;
+const MIN_LATE_SAMPLES: usize = 8;
 /// The least time between two bursts on a link: nodes have work to do meanwhile.
 const PAUSE: Duration = Duration::from_millis(4);
 
 /// One link under observation, and what it has shown so far.
-pub(super) struct Watch {
+pub(super) struct LinkMonitor {
     pub(super) source: usize,
     pub(super) destination: usize,
     pub(super) expected: Conditions,
@@ -42,7 +42,7 @@ pub(super) struct Watch {
     pub(super) is_cut: bool,
 }
 
-impl Watch {
+impl LinkMonitor {
     /// Begins to watch a link that is to have these conditions.
     pub(super) fn begin(
         (source, destination): (usize, usize),
@@ -70,32 +70,38 @@ impl Watch {
     pub(super) fn burst(&self) -> usize {
         let Some(rate_kbit) = self.expected.rate_kbit else { return BURST };
         // The bucket must be empty before anybody waits.
-        let telling_bytes = u128::from(rate_kbit) * TELLING_WAIT.as_micros() / 8000;
-        let bytes = BUCKET_BYTES as usize + telling_bytes as usize;
-        (bytes.div_ceil(SAMPLE_FRAME_BYTES) + 2).min(LONG_BURST)
+        let queued_bytes = u128::from(rate_kbit) * MIN_QUEUE_TIME.as_micros() / 8000;
+        let bytes = BUCKET_BYTES as usize + queued_bytes as usize;
+        (bytes.div_ceil(SAMPLE_FRAME_BYTES) + 2).min(MAX_BURST)
     }
 
     /// Takes notice of a burst. The next has to wait until the link has carried
     /// this one, and longer on a slow link, lest samples pile up.
-    pub(super) fn has_sent(&mut self, samples: usize) {
+    pub(super) fn record_burst(&mut self, samples: usize) {
         self.sent += samples as u64;
         let bytes = (samples * SAMPLE_FRAME_BYTES) as u64;
-        let carrying = self.expected.rate_kbit.map_or(0, |rate_kbit| carrying_time(rate_kbit, bytes));
-        let pause = PAUSE.max(Duration::from_nanos(carrying)).max(longest_delay(&self.expected) / 4);
+        let transmission = self.expected.rate_kbit.map_or(0, |rate_kbit| transmission_time(rate_kbit, bytes));
+        let pause = PAUSE.max(Duration::from_nanos(transmission)).max(longest_delay(&self.expected) / 4);
         self.next_burst = Instant::now() + pause;
     }
 
     /// Takes notice of a sample that came for the first time.
-    pub(super) fn has_arrived(&mut self, number: u32, latency: Duration, bytes_before: u64, fabric: &Fabric) {
+    pub(super) fn record_arrival(
+        &mut self,
+        number: u32,
+        latency: Duration,
+        bytes_before: u64,
+        fabric: &Fabric,
+    ) {
         // Where order is to be kept, the counters of the switch say whether it is: a
         // busy kernel sometimes changes it by itself.
         if self.expected.reorder > 0.0 && self.last_arrived.is_some_and(|last| last > number) {
-            self.saw(Symptom::Reorder);
+            self.record(Symptom::Reorder);
         }
         self.last_arrived = self.last_arrived.max(Some(number));
         let latency_us = latency.as_micros() as u64;
         self.latencies_us.push(latency_us);
-        let shows = |symptom: Symptom| symptom.is_of(&self.expected);
+        let shows = |symptom: Symptom| symptom.is_caused_by(&self.expected);
         if !shows(Symptom::Delay) && !shows(Symptom::Rate) {
             return;
         }
@@ -104,22 +110,22 @@ impl Watch {
             return;
         }
         if let Some(rate_kbit) = self.expected.rate_kbit {
-            let wait = carrying_time(rate_kbit, bytes_before.saturating_sub(BUCKET_BYTES));
-            if Duration::from_nanos(wait) >= TELLING_WAIT && latency >= Duration::from_nanos(wait) {
-                self.saw(Symptom::Rate);
+            let wait = transmission_time(rate_kbit, bytes_before.saturating_sub(BUCKET_BYTES));
+            if Duration::from_nanos(wait) >= MIN_QUEUE_TIME && latency >= Duration::from_nanos(wait) {
+                self.record(Symptom::Rate);
             }
         }
         if let Some(delay) = self.expected.delay.filter(|delay| delay.mean_us > 0) {
             self.late += usize::from(latency_us >= delay.mean_us / 2);
             // Of a distribution with a long tail most are early.
-            if self.late >= LATE_ENOUGH && self.late * 4 >= self.latencies_us.len() {
+            if self.late >= MIN_LATE_SAMPLES && self.late * 4 >= self.latencies_us.len() {
                 self.seen.insert(Symptom::Delay, self.late as u64);
             }
         }
     }
 
     /// Takes notice of what a datagram has shown.
-    pub(super) fn saw(&mut self, symptom: Symptom) {
+    pub(super) fn record(&mut self, symptom: Symptom) {
         *self.seen.entry(symptom).or_default() += 1;
     }
 
@@ -128,7 +134,7 @@ impl Watch {
     }
 
     /// Whether enough has arrived to call a link calm.
-    pub(super) fn has_answered(&self) -> bool {
+    pub(super) fn has_enough_samples(&self) -> bool {
         self.latencies_us.len() >= BURST
     }
 

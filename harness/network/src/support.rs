@@ -23,7 +23,7 @@ pub fn packet_port() -> Result<(), NetworkError> {
     let mut netlink = Netlink::open()?;
     let end = |name, node| VethEnd { name, mac: Mac::peer(node) };
     netlink.create_veth(&end("trial0", 0), &end("trial1", 1), here.as_fd())?;
-    port::finish_frames(&port::request_socket()?, "trial1")?;
+    port::disable_offload(&port::request_socket()?, "trial1")?;
     port::open_packet(netlink.link("trial0")?.index)?;
     Ok(())
 }

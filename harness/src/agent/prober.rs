@@ -14,25 +14,25 @@ use tokio::net::UdpSocket;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
-use crate::net::Suffered;
+use crate::net::QueueCounts;
 
 /// Where agents answer. Nodes must reach each other there, by UDP.
 pub const PORT: u16 = 27_077;
 /// How long an answer is waited for.
-const ANSWER_WITHIN: Duration = Duration::from_millis(250);
+const REPLY_TIMEOUT: Duration = Duration::from_millis(250);
 /// A datagram may be lost to a full queue of a busy machine, so it is sent again.
-const SEND_AGAIN_AFTER: Duration = Duration::from_millis(60);
+const RESEND_INTERVAL: Duration = Duration::from_millis(60);
 
 /// What every datagram begins with; the kind, the number and, in an answer, the asker's address follow.
 const MAGIC: [u8; 7] = *b"sgsound";
-const QUESTION: u8 = b'?';
-const ANSWER: u8 = b'!';
+const REQUEST: u8 = b'?';
+const REPLY: u8 = b'!';
 const DATAGRAM_BYTES: usize = 32;
 
 /// What a sounding found, and what was counted so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
-pub(crate) struct Sounding {
+pub(crate) struct ProbeResult {
     /// Who answered, and after how many microseconds; the median, if several were asked for.
     pub(crate) answered: BTreeMap<IpAddr, u64>,
     /// What could not even be sent, with the kernel's answer.
@@ -44,7 +44,8 @@ pub(crate) struct Sounding {
     /// What this machine has dropped so far; `None` if it does not count.
     pub(crate) dropped: Option<Dropped>,
     /// What packets that had to queue have suffered here so far, by sender.
-    pub(crate) suffered: BTreeMap<IpAddr, Suffered>,
+    #[serde(rename = "suffered")]
+    pub(crate) queue_counts: BTreeMap<IpAddr, QueueCounts>,
 }
 
 /// How many packets a machine has dropped.
@@ -57,7 +58,7 @@ pub(crate) struct Dropped {
 }
 
 /// A socket that asks and answers.
-pub(crate) struct Sounder {
+pub(crate) struct Prober {
     socket: Arc<UdpSocket>,
     shared: Arc<Shared>,
     answering: JoinHandle<()>,
@@ -65,12 +66,12 @@ pub(crate) struct Sounder {
 
 #[derive(Default)]
 struct Shared {
-    log: Mutex<Log>,
-    news: Notify,
+    state: Mutex<State>,
+    reply_received: Notify,
 }
 
 #[derive(Default)]
-struct Log {
+struct State {
     next: u64,
     /// Questions that wait for an answer.
     asked: BTreeMap<u64, (IpAddr, Instant)>,
@@ -78,7 +79,7 @@ struct Log {
     heard: BTreeMap<IpAddr, u64>,
 }
 
-impl Sounder {
+impl Prober {
     /// Opens the socket, and answers from now on. Agents use [`PORT`], others any port (0).
     pub(crate) async fn open(port: u16) -> io::Result<Self> {
         let both = UdpSocket::bind((Ipv6Addr::UNSPECIFIED, port)).await;
@@ -92,54 +93,54 @@ impl Sounder {
             let (socket, shared) = (Arc::clone(&socket), Arc::clone(&shared));
             async move { shared.answer_all(&socket).await }
         });
-        Ok(Sounder { socket, shared, answering })
+        Ok(Prober { socket, shared, answering })
     }
 
     /// Asks all of these at once, and says who answered. Ends as soon as all have. Whoever is named
     /// several times is asked as often, and each question is sent only once: a sample.
-    pub(crate) async fn sound(&self, peers: &[IpAddr]) -> Sounding {
+    pub(crate) async fn probe(&self, peers: &[IpAddr]) -> ProbeResult {
         let is_sample = peers.iter().collect::<BTreeSet<_>>().len() < peers.len();
         let numbers: Vec<(u64, IpAddr)> = {
-            let mut log = self.shared.log();
-            peers.iter().map(|&peer| (log.ask(peer), peer)).collect()
+            let mut state = self.shared.state();
+            peers.iter().map(|&peer| (state.ask(peer), peer)).collect()
         };
-        let mut sounding = Sounding::default();
-        let deadline = tokio::time::Instant::now() + ANSWER_WITHIN;
+        let mut result = ProbeResult::default();
+        let deadline = tokio::time::Instant::now() + REPLY_TIMEOUT;
         loop {
             for &(number, peer) in &numbers {
-                if !self.shared.log().answers.contains_key(&number)
+                if !self.shared.state().answers.contains_key(&number)
                     && let Err(error) = self.ask(number, peer).await
                 {
-                    sounding.not_sent.insert(peer, error.to_string());
+                    result.not_sent.insert(peer, error.to_string());
                 }
             }
-            let again = tokio::time::Instant::now() + SEND_AGAIN_AFTER;
+            let again = tokio::time::Instant::now() + RESEND_INTERVAL;
             let again = if is_sample { deadline } else { again.min(deadline) };
-            while !self.shared.log().all_answered(&numbers) {
-                if tokio::time::timeout_at(again, self.shared.news.notified()).await.is_err() {
+            while !self.shared.state().all_answered(&numbers) {
+                if tokio::time::timeout_at(again, self.shared.reply_received.notified()).await.is_err() {
                     break;
                 }
             }
-            if self.shared.log().all_answered(&numbers) || tokio::time::Instant::now() >= deadline {
+            if self.shared.state().all_answered(&numbers) || tokio::time::Instant::now() >= deadline {
                 break;
             }
         }
-        let mut log = self.shared.log();
+        let mut state = self.shared.state();
         let mut latencies = BTreeMap::<IpAddr, Vec<u64>>::new();
         for (number, peer) in numbers {
-            log.asked.remove(&number);
-            if let Some((after_us, known_as)) = log.answers.remove(&number) {
+            state.asked.remove(&number);
+            if let Some((after_us, known_as)) = state.answers.remove(&number) {
                 latencies.entry(peer).or_default().push(after_us);
-                sounding.known_as.insert(peer, known_as);
-                sounding.not_sent.remove(&peer);
+                result.known_as.insert(peer, known_as);
+                result.not_sent.remove(&peer);
             }
         }
         for (peer, mut latencies) in latencies {
             latencies.sort_unstable();
-            sounding.answered.insert(peer, latencies[latencies.len() / 2]);
+            result.answered.insert(peer, latencies[latencies.len() / 2]);
         }
-        sounding.heard = log.heard.clone();
-        sounding
+        result.heard = state.heard.clone();
+        result
     }
 
     async fn ask(&self, number: u64, peer: IpAddr) -> io::Result<()> {
@@ -148,12 +149,12 @@ impl Sounder {
             IpAddr::V4(address) if self.socket.local_addr()?.is_ipv6() => address.to_ipv6_mapped().into(),
             peer => peer,
         };
-        let question = write(QUESTION, number, Ipv6Addr::UNSPECIFIED.into());
-        self.socket.send_to(&question, SocketAddr::new(peer, PORT)).await.map(drop)
+        let request = write(REQUEST, number, Ipv6Addr::UNSPECIFIED.into());
+        self.socket.send_to(&request, SocketAddr::new(peer, PORT)).await.map(drop)
     }
 }
 
-impl Drop for Sounder {
+impl Drop for Prober {
     fn drop(&mut self) {
         self.answering.abort();
     }
@@ -161,34 +162,34 @@ impl Drop for Sounder {
 
 impl Shared {
     async fn answer_all(&self, socket: &UdpSocket) {
-        let mut room = [0; 2 * DATAGRAM_BYTES];
+        let mut buffer = [0; 2 * DATAGRAM_BYTES];
         loop {
             // An error is the network's answer to something sent earlier; it says nothing of what follows.
-            let Ok((length, from)) = socket.recv_from(&mut room).await else {
+            let Ok((length, from)) = socket.recv_from(&mut buffer).await else {
                 tokio::task::yield_now().await;
                 continue;
             };
             let peer = from.ip().to_canonical();
-            match read(&room[..length]) {
-                Some((QUESTION, number, _)) => {
-                    *self.log().heard.entry(peer).or_default() += 1;
-                    let _ = socket.send_to(&write(ANSWER, number, peer), from).await;
+            match read(&buffer[..length]) {
+                Some((REQUEST, number, _)) => {
+                    *self.state().heard.entry(peer).or_default() += 1;
+                    let _ = socket.send_to(&write(REPLY, number, peer), from).await;
                 }
-                Some((ANSWER, number, known_as)) => {
-                    self.log().answered(number, known_as);
-                    self.news.notify_one();
+                Some((REPLY, number, known_as)) => {
+                    self.state().answered(number, known_as);
+                    self.reply_received.notify_one();
                 }
                 _ => {}
             }
         }
     }
 
-    fn log(&self) -> MutexGuard<'_, Log> {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Log {
+impl State {
     fn ask(&mut self, peer: IpAddr) -> u64 {
         self.next += 1;
         self.asked.insert(self.next, (peer, Instant::now()));
@@ -235,7 +236,7 @@ mod tests {
     #[test]
     fn a_datagram_says_what_was_written_and_strangers_say_nothing() {
         let address: IpAddr = "10.0.0.9".parse().unwrap();
-        assert_eq!(read(&write(ANSWER, 7, address)), Some((ANSWER, 7, address)));
+        assert_eq!(read(&write(REPLY, 7, address)), Some((REPLY, 7, address)));
         assert_eq!(read(b"hello"), None);
         assert_eq!(read(&[0; DATAGRAM_BYTES]), None);
     }

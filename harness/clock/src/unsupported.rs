@@ -1,21 +1,21 @@
-//! Where the clock of one process cannot be set apart: every way to a [`Clock`] says so.
+//! Where the clock of one process cannot be set apart: every way to a [`ProcessClock`] says so.
 
 use std::convert::Infallible;
 
 use super::{ClockError, ClockFault, Reading};
 
-const REFUSED: ClockError = ClockError::Architecture { architecture: std::env::consts::ARCH };
+const UNSUPPORTED: ClockError = ClockError::Architecture { architecture: std::env::consts::ARCH };
 
 /// The clock of one process. There is none on this architecture.
-pub struct Clock(Infallible);
+pub struct ProcessClock(Infallible);
 
-impl Clock {
+impl ProcessClock {
     /// Refuses.
     ///
     /// # Errors
     /// Always [`ClockError::Architecture`].
-    pub fn attach(_pid: i32) -> Result<Clock, ClockError> {
-        Err(REFUSED)
+    pub fn attach(_pid: i32) -> Result<ProcessClock, ClockError> {
+        Err(UNSUPPORTED)
     }
 
     /// Leaves the command as it is.
@@ -25,15 +25,15 @@ impl Clock {
     ///
     /// # Errors
     /// Always [`ClockError::Architecture`].
-    pub fn attach_at_exec(_pid: i32) -> Result<Clock, ClockError> {
-        Err(REFUSED)
+    pub fn attach_at_exec(_pid: i32) -> Result<ProcessClock, ClockError> {
+        Err(UNSUPPORTED)
     }
 
     /// Cannot be called.
     ///
     /// # Errors
     /// None.
-    pub fn go_wrong(&self, _fault: ClockFault) -> Result<(), ClockError> {
+    pub fn inject(&self, _fault: ClockFault) -> Result<(), ClockError> {
         match self.0 {}
     }
 
@@ -41,7 +41,7 @@ impl Clock {
     ///
     /// # Errors
     /// None.
-    pub fn mend(&self) -> Result<(), ClockError> {
+    pub fn heal(&self) -> Result<(), ClockError> {
         match self.0 {}
     }
 
@@ -62,17 +62,17 @@ impl Clock {
     ///
     /// # Errors
     /// None.
-    pub fn follow(&self, _other: &Clock) -> Result<(), ClockError> {
+    pub fn follow(&self, _other: &ProcessClock) -> Result<(), ClockError> {
         match self.0 {}
     }
 
     /// Cannot be called.
-    pub fn is_held(&self) -> bool {
+    pub fn is_attached(&self) -> bool {
         match self.0 {}
     }
 
     /// Cannot be called.
-    pub fn is_shown_to(&self, _pid: i32) -> bool {
+    pub fn applies_to(&self, _pid: i32) -> bool {
         match self.0 {}
     }
 }
@@ -90,5 +90,5 @@ pub fn check(_fault: ClockFault) -> Result<(), &'static str> {
 /// # Errors
 /// Always [`ClockError::Architecture`].
 pub fn probe() -> Result<(), ClockError> {
-    Err(REFUSED)
+    Err(UNSUPPORTED)
 }

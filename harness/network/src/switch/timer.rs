@@ -5,7 +5,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 use nix::sys::time::TimeSpec;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 
-use super::fate::Nanos;
+use super::outcome::Nanos;
 
 const SECOND: Nanos = 1_000_000_000;
 
@@ -14,12 +14,12 @@ const SECOND: Nanos = 1_000_000_000;
 /// A timer of the kernel's own: the time limit of `epoll_wait` counts whole
 /// milliseconds.
 #[derive(Debug)]
-pub(crate) struct Alarm {
+pub(crate) struct Timer {
     timer: TimerFd,
     set_to: Option<Nanos>,
 }
 
-impl Alarm {
+impl Timer {
     pub(crate) fn new() -> nix::Result<Self> {
         let flags = TimerFlags::TFD_CLOEXEC | TimerFlags::TFD_NONBLOCK;
         Ok(Self { timer: TimerFd::new(ClockId::CLOCK_MONOTONIC, flags)?, set_to: None })
@@ -38,14 +38,14 @@ impl Alarm {
     }
 
     /// Takes notice of an alarm, so that it is not readable any more.
-    pub(crate) fn silence(&mut self) {
+    pub(crate) fn acknowledge(&mut self) {
         // It is non-blocking: asked too early, it says so, and will come again.
         let _ = self.timer.wait();
         self.set_to = None;
     }
 }
 
-impl AsFd for Alarm {
+impl AsFd for Timer {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.timer.as_fd()
     }
@@ -64,22 +64,22 @@ mod tests {
 
     use super::*;
 
-    fn rings(alarm: &Alarm, limit: PollTimeout) -> bool {
-        poll(&mut [PollFd::new(alarm.as_fd(), PollFlags::POLLIN)], limit) == Ok(1)
+    fn fires(timer: &Timer, limit: PollTimeout) -> bool {
+        poll(&mut [PollFd::new(timer.as_fd(), PollFlags::POLLIN)], limit) == Ok(1)
     }
 
     #[test]
     fn an_alarm_rings_when_it_is_time_and_once() {
-        let mut alarm = Alarm::new().unwrap();
-        assert!(!rings(&alarm, PollTimeout::ZERO));
+        let mut timer = Timer::new().unwrap();
+        assert!(!fires(&timer, PollTimeout::ZERO));
         let moment = now() + 5_000_000;
-        alarm.set(Some(moment));
-        assert!(rings(&alarm, PollTimeout::NONE));
+        timer.set(Some(moment));
+        assert!(fires(&timer, PollTimeout::NONE));
         assert!(now() >= moment);
-        alarm.silence();
-        assert!(!rings(&alarm, PollTimeout::ZERO));
+        timer.acknowledge();
+        assert!(!fires(&timer, PollTimeout::ZERO));
         // A moment that has passed is now.
-        alarm.set(Some(1));
-        assert!(rings(&alarm, PollTimeout::NONE));
+        timer.set(Some(1));
+        assert!(fires(&timer, PollTimeout::NONE));
     }
 }

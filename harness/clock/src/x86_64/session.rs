@@ -1,7 +1,7 @@
 //! Threads of another process, stopped for a moment, and one of them borrowed to work for us.
 //!
 //! All of it happens on one thread of ours, since tracing belongs to a thread. What is stopped here
-//! is let go when the [`Grip`] is dropped, with its registers, signals and waits as they were.
+//! is let go when the [`PtraceSession`] is dropped, with its registers, signals and waits as they were.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -12,26 +12,26 @@ use nix::unistd::gettid;
 
 use super::super::ClockError;
 use super::memory;
-use super::process::{Doing, doing, filters, stack_pointer, threads, tracer};
+use super::process::{ThreadState, filters, stack_pointer, thread_state, threads, tracer};
 use super::ptrace::{self, Filter, Registers, Stop};
 
 /// No operation takes longer.
-pub const PATIENCE: Duration = Duration::from_secs(5);
+pub const TIMEOUT: Duration = Duration::from_secs(5);
 /// But a thread that has registers of ours must get its own back, or it will crash. This is for those
 /// that are frozen or starved at that very moment.
-const LAST_PATIENCE: Duration = Duration::from_secs(60);
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(60);
 /// A tracer before us may just be finishing: so often we try again, and so long we wait in between.
 const TRACER_TRIES: u32 = 500;
 const TRACER_PAUSE: Duration = Duration::from_millis(1);
 /// One that has finished since the last try shows as no tracer at all.
-const REFUSALS: u32 = 3;
+const MAX_DENIALS: u32 = 3;
 /// Stops come within microseconds, so at first we only offer the processor.
-const EAGER_LOOKS: u32 = 50;
-const LOOK_EVERY: Duration = Duration::from_micros(50);
+const YIELDING_POLLS: u32 = 50;
+const POLL_INTERVAL: Duration = Duration::from_micros(50);
 /// How much of a stack is searched for the places where handlers return to, bytes.
 const STACK_SEARCHED: usize = 64 << 10;
 /// A wait that is begun again lasts its whole time again. Longer ones are rather ended early.
-const LONGEST_REPEAT_MS: i32 = 1000;
+const MAX_RESTARTED_WAIT_MS: i32 = 1000;
 /// Signals, a bit each, that only a fault of the running code raises. If one were blocked then, the
 /// kernel would take away its handler.
 const FAULTS: u64 = signal_bit(libc::SIGILL)
@@ -45,7 +45,7 @@ const fn signal_bit(signal: i32) -> u64 {
 }
 
 /// Threads that we have stopped.
-pub struct Grip {
+pub struct PtraceSession {
     pid: i32,
     threads: Vec<Thread>,
     deadline: Cell<Instant>,
@@ -55,29 +55,29 @@ pub struct Grip {
 struct Thread {
     tid: i32,
     /// If not, it is stuck in the kernel and will stop on its way out.
-    at_rest: bool,
+    is_stopped: bool,
 }
 
-impl Grip {
+impl PtraceSession {
     /// Stops every thread. `None` if all are stuck; try again then.
     ///
     /// # Errors
     /// When it cannot be traced, or does not stop.
-    pub fn all(pid: i32) -> Result<Option<Grip>, ClockError> {
-        let mut grip = Grip::none(pid);
+    pub fn all(pid: i32) -> Result<Option<PtraceSession>, ClockError> {
+        let mut session = PtraceSession::none(pid);
         // A thread may start others until it has stopped itself.
         loop {
-            let known = grip.threads.len();
+            let known = session.threads.len();
             for tid in threads(pid) {
-                if !grip.threads.iter().any(|thread| thread.tid == tid) && grip.seize(tid)? {
-                    grip.threads.push(Thread { tid, at_rest: false });
+                if !session.threads.iter().any(|thread| thread.tid == tid) && session.seize(tid)? {
+                    session.threads.push(Thread { tid, is_stopped: false });
                 }
             }
-            if grip.threads.len() == known {
-                return Ok(grip.threads.iter().any(|thread| thread.at_rest).then_some(grip));
+            if session.threads.len() == known {
+                return Ok(session.threads.iter().any(|thread| thread.is_stopped).then_some(session));
             }
-            for n in known..grip.threads.len() {
-                grip.threads[n].at_rest = grip.await_rest(grip.threads[n].tid)?;
+            for n in known..session.threads.len() {
+                session.threads[n].is_stopped = session.await_interrupt(session.threads[n].tid)?;
             }
         }
     }
@@ -86,27 +86,27 @@ impl Grip {
     ///
     /// # Errors
     /// When it cannot be traced, or does not stop.
-    pub fn one(pid: i32) -> Result<Option<Grip>, ClockError> {
-        let mut grip = Grip::none(pid);
+    pub fn one(pid: i32) -> Result<Option<PtraceSession>, ClockError> {
+        let mut session = PtraceSession::none(pid);
         let mut others = Vec::new();
         for tid in threads(pid) {
-            match reluctance(doing(pid, tid)) {
-                Some(0) if grip.stop(tid)? => return Ok(Some(grip)),
-                Some(reluctance) => others.push((reluctance, tid)),
-                None => grip.bury(tid),
+            match stop_cost(thread_state(pid, tid)) {
+                Some(0) if session.stop(tid)? => return Ok(Some(session)),
+                Some(stop_cost) => others.push((stop_cost, tid)),
+                None => session.reap(tid),
             }
         }
         others.sort_unstable();
         for (_, tid) in others {
-            if grip.stop(tid)? {
-                return Ok(Some(grip));
+            if session.stop(tid)? {
+                return Ok(Some(session));
             }
         }
         Ok(None)
     }
 
-    fn none(pid: i32) -> Grip {
-        Grip { pid, threads: Vec::new(), deadline: Cell::new(Instant::now() + PATIENCE) }
+    fn none(pid: i32) -> PtraceSession {
+        PtraceSession { pid, threads: Vec::new(), deadline: Cell::new(Instant::now() + TIMEOUT) }
     }
 
     /// Stops a further thread; false if it is stuck, or has ended.
@@ -114,11 +114,11 @@ impl Grip {
         if !self.seize(tid)? {
             return Ok(false);
         }
-        self.threads.push(Thread { tid, at_rest: false });
-        let at_rest = self.await_rest(tid)?;
+        self.threads.push(Thread { tid, is_stopped: false });
+        let is_stopped = self.await_interrupt(tid)?;
         self.threads.retain(|thread| thread.tid != tid);
-        self.threads.push(Thread { tid, at_rest });
-        Ok(at_rest)
+        self.threads.push(Thread { tid, is_stopped });
+        Ok(is_stopped)
     }
 
     /// Whose threads these are.
@@ -128,11 +128,11 @@ impl Grip {
 
     /// Whether some thread would go on at one of these places, now or when the handler of a signal
     /// returns.
-    pub fn is_in_the_way(&self, places: &[Range<u64>]) -> Result<bool, ClockError> {
-        let is_there = |at: u64| places.iter().any(|place| place.contains(&at));
+    pub fn would_resume_in(&self, locations: &[Range<u64>]) -> Result<bool, ClockError> {
+        let is_there = |at: u64| locations.iter().any(|location| location.contains(&at));
         for thread in &self.threads {
-            let stack = if thread.at_rest {
-                let registers = ptrace::registers(thread.tid).map_err(|source| self.lost(source))?;
+            let stack = if thread.is_stopped {
+                let registers = ptrace::registers(thread.tid).map_err(|source| self.trace_error(source))?;
                 if is_there(registers.rip) {
                     return Ok(true);
                 }
@@ -156,27 +156,33 @@ impl Grip {
     pub fn write(&self, address: u64, bytes: &[u8]) -> Result<(), ClockError> {
         let failed =
             |source| ClockError::Refused { pid: self.pid, action: "have its memory written", source };
-        let hand = self.threads.iter().find(|thread| thread.at_rest).ok_or(unresponsive(self.pid))?;
+        let thread = self.threads.iter().find(|thread| thread.is_stopped).ok_or(unresponsive(self.pid))?;
         for (address, bytes) in (address..).step_by(8).zip(bytes.chunks(8)) {
             let mut word = [0; 8];
             if bytes.len() < 8 {
                 word = memory::read_word(self.pid, address).map_err(failed)?.to_ne_bytes();
             }
             word[..bytes.len()].copy_from_slice(bytes);
-            ptrace::poke(hand.tid, address, word).map_err(failed)?;
+            ptrace::poke(thread.tid, address, word).map_err(failed)?;
         }
         Ok(())
     }
 
     /// A thread to work for us; `None` if all are in the middle of something that cannot wait.
-    pub fn borrow(&self) -> Result<Option<Borrowed<'_>>, ClockError> {
-        for thread in self.threads.iter().filter(|thread| thread.at_rest) {
-            let registers = ptrace::registers(thread.tid).map_err(|source| self.lost(source))?;
+    pub fn borrow(&self) -> Result<Option<BorrowedThread<'_>>, ClockError> {
+        for thread in self.threads.iter().filter(|thread| thread.is_stopped) {
+            let registers = ptrace::registers(thread.tid).map_err(|source| self.trace_error(source))?;
             if in_system_call(&registers) || !self.in_restartable_sequence(thread.tid, registers.rip) {
-                let mask = ptrace::blocked_signals(thread.tid).map_err(|source| self.lost(source))?;
+                let mask = ptrace::blocked_signals(thread.tid).map_err(|source| self.trace_error(source))?;
                 // A handler that ran in between would see registers of ours.
-                ptrace::block_signals(thread.tid, !FAULTS).map_err(|source| self.lost(source))?;
-                return Ok(Some(Borrowed { grip: self, tid: thread.tid, registers, mask, at_rest: true }));
+                ptrace::block_signals(thread.tid, !FAULTS).map_err(|source| self.trace_error(source))?;
+                return Ok(Some(BorrowedThread {
+                    session: self,
+                    tid: thread.tid,
+                    registers,
+                    mask,
+                    is_stopped: true,
+                }));
             }
         }
         Ok(None)
@@ -188,7 +194,7 @@ impl Grip {
         // struct rseq: the second word points to struct rseq_cs, whose second and third are where
         // the sequence begins and how long it is.
         let sequence = || {
-            let registered = ptrace::restartable_sequences(tid).ok().filter(|place| *place != 0)?;
+            let registered = ptrace::restartable_sequences(tid).ok().filter(|location| *location != 0)?;
             let current = memory::read_word(self.pid, registered + 8).ok().filter(|at| *at != 0)?;
             let start = memory::read_word(self.pid, current + 8).ok()?;
             let length = memory::read_word(self.pid, current + 16).ok()?;
@@ -199,32 +205,32 @@ impl Grip {
 
     /// Becomes the tracer of a thread and asks it to stop; false if it has ended.
     fn seize(&self, tid: i32) -> Result<bool, ClockError> {
-        let mut refusals = 0;
+        let mut denials = 0;
         for attempt in 1.. {
-            let refusal = match ptrace::seize(tid) {
+            let error = match ptrace::seize(tid) {
                 // It may kill the process for calls that we make in its place. What we live behind
                 // ourselves, as in a container, does not.
-                Ok(Filter::InForce) if filters(tid) > filters(gettid().as_raw()) => {
+                Ok(Filter::Active) if filters(tid) > filters(gettid().as_raw()) => {
                     return Err(ClockError::Filtered { pid: self.pid });
                 }
                 Ok(_) => match ptrace::interrupt(tid) {
                     Ok(()) => return Ok(true),
-                    Err(refusal) => refusal,
+                    Err(error) => error,
                 },
-                Err(refusal) => refusal,
+                Err(error) => error,
             };
-            if refusal == Errno::ESRCH {
+            if error == Errno::ESRCH {
                 return Ok(false);
             }
-            if doing(self.pid, tid) == Doing::Nothing {
-                self.bury(tid);
+            if thread_state(self.pid, tid) == ThreadState::Gone {
+                self.reap(tid);
                 return Ok(false);
             }
             match tracer(tid) {
                 // From an earlier attempt, when it was stuck.
-                own if own == gettid().as_raw() => return Ok(ptrace::interrupt(tid).is_ok()),
-                0 if refusals == REFUSALS => return Err(not_allowed(self.pid, refusal)),
-                0 => refusals += 1,
+                this_thread if this_thread == gettid().as_raw() => return Ok(ptrace::interrupt(tid).is_ok()),
+                0 if denials == MAX_DENIALS => return Err(not_allowed(self.pid, error)),
+                0 => denials += 1,
                 tracer if attempt >= TRACER_TRIES => {
                     return Err(ClockError::Traced { pid: self.pid, tracer });
                 }
@@ -236,16 +242,16 @@ impl Grip {
     }
 
     /// Waits until a thread stops as we asked; false if it is stuck, or has ended.
-    fn await_rest(&self, tid: i32) -> Result<bool, ClockError> {
+    fn await_interrupt(&self, tid: i32) -> Result<bool, ClockError> {
         loop {
             match self.await_stop(tid)? {
-                Some(Stop::Rest) => return Ok(true),
+                Some(Stop::Interrupt) => return Ok(true),
                 // What was on its way arrives first, as it would have.
                 Some(Stop::Signal(signal)) => {
-                    let _ = ptrace::interrupt(tid).and_then(|()| ptrace::go_on(tid, signal));
+                    let _ = ptrace::interrupt(tid).and_then(|()| ptrace::resume(tid, signal));
                 }
                 Some(Stop::SystemCall) => {
-                    let _ = ptrace::interrupt(tid).and_then(|()| ptrace::go_on(tid, 0));
+                    let _ = ptrace::interrupt(tid).and_then(|()| ptrace::resume(tid, 0));
                 }
                 None => return Ok(false),
             }
@@ -254,41 +260,41 @@ impl Grip {
 
     /// Waits until a thread stops for whatever reason; `None` if it is stuck, or has ended.
     fn await_stop(&self, tid: i32) -> Result<Option<Stop>, ClockError> {
-        for look in 0.. {
+        for poll in 0.. {
             if let Ok(Some(stop)) = ptrace::stop(tid) {
                 return Ok(Some(stop));
             }
-            if look < EAGER_LOOKS {
+            if poll < YIELDING_POLLS {
                 std::thread::yield_now();
                 continue;
             }
-            let doing = doing(self.pid, tid);
-            if matches!(doing, Doing::Nothing | Doing::Stuck) {
+            let thread_state = thread_state(self.pid, tid);
+            if matches!(thread_state, ThreadState::Gone | ThreadState::Uninterruptible) {
                 // It may have stopped since we looked.
                 let stop = ptrace::stop(tid).ok().flatten();
-                if doing == Doing::Nothing && stop.is_none() {
-                    self.bury(tid);
+                if thread_state == ThreadState::Gone && stop.is_none() {
+                    self.reap(tid);
                 }
                 return Ok(stop);
             }
             if Instant::now() >= self.deadline.get() {
                 break;
             }
-            std::thread::sleep(LOOK_EVERY);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Err(unresponsive(self.pid))
     }
 
     /// Lets a thread go that has ended while it was ours, as one may that was stuck. The end of the first
     /// one is its parent's business.
-    fn bury(&self, tid: i32) {
+    fn reap(&self, tid: i32) {
         if tid != self.pid {
-            ptrace::bury(tid);
+            ptrace::reap(tid);
         }
     }
 
     /// A thread that had stopped does not obey: it was killed, and the rest with it.
-    fn lost(&self, source: Errno) -> ClockError {
+    fn trace_error(&self, source: Errno) -> ClockError {
         match source {
             Errno::ESRCH => ClockError::Gone { pid: self.pid },
             source => ClockError::System { action: "trace a stopped thread", source },
@@ -296,35 +302,38 @@ impl Grip {
     }
 }
 
-impl Drop for Grip {
+impl Drop for PtraceSession {
     fn drop(&mut self) {
         for thread in &self.threads {
             // One that was stuck may have stopped meanwhile. If not, it stays ours until this thread
             // of ours ends, which lets it go.
-            let stop =
-                if thread.at_rest { Some(Stop::Rest) } else { ptrace::stop(thread.tid).ok().flatten() };
+            let stop = if thread.is_stopped {
+                Some(Stop::Interrupt)
+            } else {
+                ptrace::stop(thread.tid).ok().flatten()
+            };
             let signal = match stop {
                 None => continue,
                 Some(Stop::Signal(signal)) => signal,
                 Some(_) => 0,
             };
-            spare_the_interruption(thread.tid);
+            restart_epoll_wait(thread.tid);
             let _ = ptrace::detach(thread.tid, signal);
         }
     }
 }
 
 /// A stopped thread that works for us. Afterwards it is as it was.
-pub struct Borrowed<'a> {
-    grip: &'a Grip,
+pub struct BorrowedThread<'a> {
+    session: &'a PtraceSession,
     /// Its number.
     pub tid: i32,
     registers: Registers,
     mask: u64,
-    at_rest: bool,
+    is_stopped: bool,
 }
 
-impl Borrowed<'_> {
+impl BorrowedThread<'_> {
     /// Makes a system call in its place, with the instruction at `instruction`.
     ///
     /// # Errors
@@ -341,7 +350,7 @@ impl Borrowed<'_> {
         let answer = self.run(&call, instruction, instruction + 2)?.cast_signed();
         if (-4095..0).contains(&answer) {
             let source = Errno::from_raw(-answer as i32);
-            return Err(ClockError::Refused { pid: self.grip.pid, action, source });
+            return Err(ClockError::Refused { pid: self.session.pid, action, source });
         }
         Ok(answer as u64)
     }
@@ -359,64 +368,64 @@ impl Borrowed<'_> {
 
     /// Runs from `start` through the system call that ends at `end`, and returns its answer.
     fn run(&mut self, registers: &Registers, start: u64, end: u64) -> Result<u64, ClockError> {
-        let (tid, grip) = (self.tid, self.grip);
-        let lost = |source| grip.lost(source);
+        let (tid, session) = (self.tid, self.session);
+        let trace_error = |source| session.trace_error(source);
         // No system call, so that the kernel does not begin the interrupted one again.
         let registers = Registers { rip: start, orig_rax: u64::MAX, ..*registers };
-        ptrace::set_registers(tid, &registers).map_err(lost)?;
-        self.at_rest = false;
+        ptrace::set_registers(tid, &registers).map_err(trace_error)?;
+        self.is_stopped = false;
         let mut signal = 0;
         loop {
-            ptrace::go_on_to_system_call(tid, signal).map_err(lost)?;
-            signal = match grip.await_stop(tid)? {
-                Some(Stop::SystemCall) if ptrace::registers(tid).map_err(lost)?.rip == end => break,
+            ptrace::resume_until_syscall(tid, signal).map_err(trace_error)?;
+            signal = match session.await_stop(tid)? {
+                Some(Stop::SystemCall) if ptrace::registers(tid).map_err(trace_error)?.rip == end => break,
                 // Another call of the code, or a stop of the whole process, in which we go on.
-                Some(Stop::SystemCall | Stop::Rest) => 0,
+                Some(Stop::SystemCall | Stop::Interrupt) => 0,
                 Some(Stop::Signal(libc::SIGSTOP)) => libc::SIGSTOP,
                 // All others are blocked.
                 Some(Stop::Signal(_)) => {
                     return Err(ClockError::Vdso {
-                        pid: grip.pid,
+                        pid: session.pid,
                         reason: "its functions crash when called",
                     });
                 }
-                None => return Err(self.vanished()),
+                None => return Err(self.stop_error()),
             };
         }
         // Through the call and to rest, where the kernel will look at the interrupted one again.
-        ptrace::interrupt(tid).and_then(|()| ptrace::go_on(tid, 0)).map_err(lost)?;
-        if !grip.await_rest(tid)? {
-            return Err(self.vanished());
+        ptrace::interrupt(tid).and_then(|()| ptrace::resume(tid, 0)).map_err(trace_error)?;
+        if !session.await_interrupt(tid)? {
+            return Err(self.stop_error());
         }
-        self.at_rest = true;
-        Ok(ptrace::registers(tid).map_err(lost)?.rax)
+        self.is_stopped = true;
+        Ok(ptrace::registers(tid).map_err(trace_error)?.rax)
     }
 
-    fn vanished(&self) -> ClockError {
-        match doing(self.grip.pid, self.tid) {
-            Doing::Nothing => ClockError::Gone { pid: self.grip.pid },
-            _ => unresponsive(self.grip.pid),
+    fn stop_error(&self) -> ClockError {
+        match thread_state(self.session.pid, self.tid) {
+            ThreadState::Gone => ClockError::Gone { pid: self.session.pid },
+            _ => unresponsive(self.session.pid),
         }
     }
 
     /// Whose thread it is.
     pub fn pid(&self) -> i32 {
-        self.grip.pid
+        self.session.pid
     }
 }
 
-impl Drop for Borrowed<'_> {
+impl Drop for BorrowedThread<'_> {
     fn drop(&mut self) {
         // After a mishap it may still be under way, or have stopped elsewhere.
-        if !self.at_rest && ptrace::interrupt(self.tid).is_ok() {
-            let _ = ptrace::go_on(self.tid, 0);
-            let give_up = Instant::now() + LAST_PATIENCE;
-            self.grip.deadline.set(give_up);
-            while !matches!(self.grip.await_rest(self.tid), Ok(true))
-                && doing(self.grip.pid, self.tid) != Doing::Nothing
+        if !self.is_stopped && ptrace::interrupt(self.tid).is_ok() {
+            let _ = ptrace::resume(self.tid, 0);
+            let give_up = Instant::now() + RESTORE_TIMEOUT;
+            self.session.deadline.set(give_up);
+            while !matches!(self.session.await_interrupt(self.tid), Ok(true))
+                && thread_state(self.session.pid, self.tid) != ThreadState::Gone
                 && Instant::now() < give_up
             {
-                std::thread::sleep(LOOK_EVERY);
+                std::thread::sleep(POLL_INTERVAL);
             }
         }
         let _ = ptrace::set_registers(self.tid, &self.registers);
@@ -429,11 +438,11 @@ fn in_system_call(registers: &Registers) -> bool {
 }
 
 /// How much a thread minds being stopped; `None` if it cannot be.
-fn reluctance(doing: Doing) -> Option<u8> {
-    match doing {
-        Doing::Nothing => None,
+fn stop_cost(thread_state: ThreadState) -> Option<u8> {
+    match thread_state {
+        ThreadState::Gone => None,
         // The kernel goes on with these waits by itself, for the time that is left.
-        Doing::Sleeping(
+        ThreadState::Sleeping(
             libc::SYS_futex
             | libc::SYS_nanosleep
             | libc::SYS_clock_nanosleep
@@ -445,17 +454,17 @@ fn reluctance(doing: Doing) -> Option<u8> {
             | libc::SYS_wait4
             | libc::SYS_waitid,
         ) => Some(0),
-        Doing::Running => Some(1),
+        ThreadState::Running => Some(1),
         // Some of these end with EINTR.
-        Doing::Sleeping(_) => Some(2),
-        Doing::Stuck => Some(3),
+        ThreadState::Sleeping(_) => Some(2),
+        ThreadState::Uninterruptible => Some(3),
     }
 }
 
 /// A wait for events ends with EINTR when its thread is stopped, unlike most waits, and not every
 /// program is prepared for that. Has the kernel begin it again, unless a signal with a handler is
 /// due, as it does with the others.
-fn spare_the_interruption(tid: i32) {
+fn restart_epoll_wait(tid: i32) {
     const ERESTARTNOHAND: i64 = 514;
     let Ok(registers) = ptrace::registers(tid) else { return };
     let longest_ms = match registers.orig_rax.cast_signed() {
@@ -463,14 +472,14 @@ fn spare_the_interruption(tid: i32) {
         libc::SYS_epoll_pwait2 if registers.r10 == 0 => -1,
         _ => return,
     };
-    if registers.rax.cast_signed() == -i64::from(libc::EINTR) && longest_ms <= LONGEST_REPEAT_MS {
+    if registers.rax.cast_signed() == -i64::from(libc::EINTR) && longest_ms <= MAX_RESTARTED_WAIT_MS {
         let again = Registers { rax: (-ERESTARTNOHAND).cast_unsigned(), ..registers };
         let _ = ptrace::set_registers(tid, &again);
     }
 }
 
 fn unresponsive(pid: i32) -> ClockError {
-    ClockError::Unresponsive { pid, seconds: PATIENCE.as_secs() }
+    ClockError::Unresponsive { pid, seconds: TIMEOUT.as_secs() }
 }
 
 fn not_allowed(pid: i32, source: Errno) -> ClockError {

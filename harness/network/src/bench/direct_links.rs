@@ -4,54 +4,54 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::AsFd;
 
-use super::{End, Way};
+use super::{End, Route};
 use crate::address::Mac;
 use crate::netlink::{Netlink, NetlinkError, VethEnd};
 use crate::network::Network;
 
 /// A veth pair from each node to the next: what the kernel can do at best.
 #[derive(Debug)]
-pub struct Wires<'a> {
+pub struct DirectLinks<'a> {
     network: &'a Network,
 }
 
-impl<'a> Wires<'a> {
+impl<'a> DirectLinks<'a> {
     /// Lays the wires. They go with the nodes.
     ///
     /// # Errors
     ///
     /// When the kernel refuses one.
-    pub fn lay(network: &'a Network) -> io::Result<Self> {
+    pub fn create(network: &'a Network) -> io::Result<Self> {
         for node in 0..network.len() {
             let next = (node + 1) % network.len();
             let [near, far] = [node, next].map(|end| network.node(end).namespace());
-            let laid: Result<(), NetlinkError> = near.run(|| {
+            let created: Result<(), NetlinkError> = near.run(|| {
                 let mut netlink = Netlink::open()?;
-                let end = |name| VethEnd { name, mac: Mac::NOBODY };
+                let end = |name| VethEnd { name, mac: Mac::UNASSIGNED };
                 netlink.create_veth(&VethEnd { name: "next", mac: MAC }, &end("last"), far.as_fd())?;
                 let link = netlink.link("next")?;
                 netlink.add_address(link, address(node, 1), PREFIX)?;
                 netlink.set_up("next")
             })?;
-            laid.map_err(io::Error::other)?;
-            let laid: Result<(), NetlinkError> = far.run(|| {
+            created.map_err(io::Error::other)?;
+            let created: Result<(), NetlinkError> = far.run(|| {
                 let mut netlink = Netlink::open()?;
                 let link = netlink.link("last")?;
                 netlink.add_address(link, address(node, 2), PREFIX)?;
                 netlink.set_up("last")
             })?;
-            laid.map_err(io::Error::other)?;
+            created.map_err(io::Error::other)?;
         }
         Ok(Self { network })
     }
 
     /// The way from a node to the next, or from the last to the first.
-    pub fn from(&self, node: usize) -> Way<'a> {
+    pub fn from(&self, node: usize) -> Route<'a> {
         let end = |number: usize, host| End {
             namespace: self.network.node(number % self.network.len()).namespace(),
             address: address(node, host),
         };
-        Way { from: end(node, 1), to: end(node + 1, 2) }
+        Route { from: end(node, 1), to: end(node + 1, 2) }
     }
 }
 
@@ -59,6 +59,6 @@ const PREFIX: u8 = 30;
 /// Any will do on a wire that has two ends.
 const MAC: Mac = Mac([0x02, 0, 0, 0, 3, 1]);
 
-fn address(wire: usize, host: u8) -> Ipv4Addr {
-    Ipv4Addr::new(10, 79, wire as u8, host)
+fn address(pair: usize, host: u8) -> Ipv4Addr {
+    Ipv4Addr::new(10, 79, pair as u8, host)
 }

@@ -11,35 +11,35 @@ use std::sync::mpsc::{Sender, channel};
 type Work = Box<dyn FnOnce() + Send>;
 
 /// The thread. It ends when this is dropped.
-pub(super) struct Outside(Sender<Work>);
+pub(super) struct HelperThread(Sender<Work>);
 
-impl std::fmt::Debug for Outside {
+impl std::fmt::Debug for HelperThread {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Outside")
+        f.write_str("HelperThread")
     }
 }
 
-impl Outside {
+impl HelperThread {
     /// Starts it with the descriptors of the calling thread, which must not have the device.
     pub(super) fn start() -> io::Result<Self> {
-        let (orders, received) = channel::<Work>();
-        let obey = move || received.into_iter().for_each(|work| work());
-        std::thread::Builder::new().name("disk-outside".to_owned()).spawn(obey)?;
-        Ok(Outside(orders))
+        let (jobs, received) = channel::<Work>();
+        let run_jobs = move || received.into_iter().for_each(|work| work());
+        std::thread::Builder::new().name("disk-helper".to_owned()).spawn(run_jobs)?;
+        Ok(HelperThread(jobs))
     }
 
     /// Has something done there and waits for it, which SIGKILL can end. Nothing that holds a descriptor may
     /// come back: its number means another file here. `None` if it panicked.
     pub(super) fn wait_for<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
         let (answer, answered) = channel();
-        self.start_on(move || {
+        self.submit(move || {
             let _ = answer.send(work());
         });
         answered.recv().ok()
     }
 
     /// Has something done there after all that was asked for before, and does not wait for it.
-    pub(super) fn start_on(&self, work: impl FnOnce() + Send + 'static) {
+    pub(super) fn submit(&self, work: impl FnOnce() + Send + 'static) {
         // If the thread is gone, so is the work, and with it whoever would answer.
         let _ = self.0.send(Box::new(work));
     }

@@ -7,32 +7,36 @@ use nix::sys::stat::{FileStat, SFlag};
 use nix::sys::time::TimeSpec;
 
 use super::attributes;
-use super::below::{Below, kind, permissions};
+use super::backing_file::{BackingFile, kind, permissions};
 
 /// Gives a file that may have no name any more this one. Returns it if it had to be made anew.
-pub(super) fn revive(file: &Below, directory: &Below, name: &OsStr) -> io::Result<Option<Below>> {
+pub(super) fn undelete(
+    file: &BackingFile,
+    directory: &BackingFile,
+    name: &OsStr,
+) -> io::Result<Option<BackingFile>> {
     let stat = file.stat()?;
     if stat.st_nlink > 0 && kind(&stat) != SFlag::S_IFDIR {
-        directory.add_name(name, file)?;
+        directory.hard_link(name, file)?;
         return Ok(None);
     }
     match kind(&stat) {
         SFlag::S_IFDIR => directory.create_directory(name, permissions(&stat))?,
-        SFlag::S_IFLNK => directory.create_link_to(name, &file.target()?)?,
+        SFlag::S_IFLNK => directory.create_symlink(name, &file.target()?)?,
         SFlag::S_IFREG => {
             let mut copy = directory.create(name, permissions(&stat))?;
             io::copy(&mut file.open(false)?, &mut copy)?;
         }
         _ => directory.create_node(name, stat.st_mode, stat.st_rdev)?,
     }
-    let anew = directory.child(name)?;
-    dress(&anew, &stat)?;
-    attributes::copy(file, &anew)?;
-    Ok(Some(anew))
+    let recreated = directory.child(name)?;
+    restore_metadata(&recreated, &stat)?;
+    attributes::copy(file, &recreated)?;
+    Ok(Some(recreated))
 }
 
 /// Gives a file the owner, permissions and times that another one had.
-pub(super) fn dress(file: &Below, stat: &FileStat) -> io::Result<()> {
+pub(super) fn restore_metadata(file: &BackingFile, stat: &FileStat) -> io::Result<()> {
     let now = file.stat()?;
     if (now.st_uid, now.st_gid) != (stat.st_uid, stat.st_gid) {
         file.set_owner(Some(stat.st_uid), Some(stat.st_gid))?;

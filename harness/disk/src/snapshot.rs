@@ -14,30 +14,30 @@ use nix::errno::Errno;
 use nix::sys::stat::{FileStat, Mode, SFlag};
 use nix::unistd::{Whence, lseek};
 
-use super::below::{Below, kind, permissions};
+use super::backing_file::{BackingFile, kind, permissions};
 use super::damage::matches;
-use super::revive::dress;
+use super::undelete::restore_metadata;
 use super::walk;
 
 /// How much is copied at a time.
-const PIECE: u64 = 1 << 20;
+const CHUNK_BYTES: u64 = 1 << 20;
 
 /// What a directory held at one moment.
 #[derive(Debug)]
-pub(super) struct DirectoryCopy {
-    files: Vec<Copied>,
+pub(super) struct Snapshot {
+    files: Vec<SnapshotEntry>,
     contents: File,
 }
 
 #[derive(Debug)]
-struct Copied {
+struct SnapshotEntry {
     path: PathBuf,
     stat: FileStat,
-    what: What,
+    contents: Contents,
 }
 
 #[derive(Debug)]
-enum What {
+enum Contents {
     /// Where the parts that are no holes begin in the file, and where they are in the copy.
     File(Vec<(u64, Range<u64>)>),
     Link(OsString),
@@ -46,23 +46,23 @@ enum What {
     Node,
 }
 
-impl DirectoryCopy {
-    pub(super) fn of(root: &Below) -> io::Result<Self> {
-        let mut copy = DirectoryCopy { files: Vec::new(), contents: nameless(root)? };
+impl Snapshot {
+    pub(super) fn of(root: &BackingFile) -> io::Result<Self> {
+        let mut snapshot = Snapshot { files: Vec::new(), contents: unnamed_file(root)? };
         let mut end = 0;
-        for found in walk::everything(root)? {
-            let what = match kind(&found.stat) {
-                SFlag::S_IFREG => What::File(copy.add(&found.below(root)?, &mut end)?),
-                SFlag::S_IFLNK => What::Link(found.below(root)?.target()?),
-                SFlag::S_IFDIR => What::Directory,
-                _ => What::Node,
+        for found in walk::entries(root)? {
+            let contents = match kind(&found.stat) {
+                SFlag::S_IFREG => Contents::File(snapshot.add(&found.backing(root)?, &mut end)?),
+                SFlag::S_IFLNK => Contents::Link(found.backing(root)?.target()?),
+                SFlag::S_IFDIR => Contents::Directory,
+                _ => Contents::Node,
             };
-            copy.files.push(Copied { path: found.path, stat: found.stat, what });
+            snapshot.files.push(SnapshotEntry { path: found.path, stat: found.stat, contents });
         }
-        Ok(copy)
+        Ok(snapshot)
     }
 
-    fn add(&self, file: &Below, end: &mut u64) -> io::Result<Vec<(u64, Range<u64>)>> {
+    fn add(&self, file: &BackingFile, end: &mut u64) -> io::Result<Vec<(u64, Range<u64>)>> {
         let file = file.open(false)?;
         let mut parts = Vec::new();
         let mut at = 0;
@@ -80,15 +80,15 @@ impl DirectoryCopy {
     }
 
     /// Makes all that fits `pattern` what it was, and returns the paths that were touched.
-    pub(super) fn restore(&self, root: &Below, pattern: &Pattern) -> io::Result<Vec<PathBuf>> {
+    pub(super) fn restore(&self, root: &BackingFile, pattern: &Pattern) -> io::Result<Vec<PathBuf>> {
         let mut touched = Vec::new();
         // What is in a directory comes after it, so from the end everything is empty in its turn.
-        for found in walk::everything(root)?.iter().rev().filter(|found| matches(pattern, &found.path)) {
+        for found in walk::entries(root)?.iter().rev().filter(|found| matches(pattern, &found.path)) {
             let (directory, name) = walk::parent(root, &found.path)?;
             if !found.is_directory() {
                 directory.remove(name)?;
                 touched.push(found.path.clone());
-            } else if !self.files.iter().any(|copied| copied.path.starts_with(&found.path)) {
+            } else if !self.files.iter().any(|entry| entry.path.starts_with(&found.path)) {
                 match directory.remove_directory(name) {
                     // Something in it does not fit the pattern.
                     Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => {}
@@ -96,10 +96,10 @@ impl DirectoryCopy {
                 }
             }
         }
-        for copied in self.files.iter().filter(|copied| matches(pattern, &copied.path)) {
-            self.put_back(root, copied)?;
-            if !matches!(copied.what, What::Directory) {
-                touched.push(copied.path.clone());
+        for entry in self.files.iter().filter(|entry| matches(pattern, &entry.path)) {
+            self.restore_saved(root, entry)?;
+            if !matches!(entry.contents, Contents::Directory) {
+                touched.push(entry.path.clone());
             }
         }
         touched.sort_unstable();
@@ -107,30 +107,30 @@ impl DirectoryCopy {
         Ok(touched)
     }
 
-    fn put_back(&self, root: &Below, copied: &Copied) -> io::Result<()> {
-        for directory in copied.path.ancestors().skip(1).collect::<Vec<_>>().into_iter().rev().skip(1) {
+    fn restore_saved(&self, root: &BackingFile, entry: &SnapshotEntry) -> io::Result<()> {
+        for directory in entry.path.ancestors().skip(1).collect::<Vec<_>>().into_iter().rev().skip(1) {
             let (parent, name) = walk::parent(root, directory)?;
             make_directory(&parent, name)?;
         }
-        let (directory, name) = walk::parent(root, &copied.path)?;
-        match &copied.what {
-            What::Directory => make_directory(&directory, name)?,
-            What::Link(target) => directory.create_link_to(name, target)?,
-            What::Node => directory.create_node(name, copied.stat.st_mode, copied.stat.st_rdev)?,
-            What::File(parts) => {
-                let file = directory.create(name, permissions(&copied.stat))?;
+        let (directory, name) = walk::parent(root, &entry.path)?;
+        match &entry.contents {
+            Contents::Directory => make_directory(&directory, name)?,
+            Contents::Link(target) => directory.create_symlink(name, target)?,
+            Contents::Node => directory.create_node(name, entry.stat.st_mode, entry.stat.st_rdev)?,
+            Contents::File(parts) => {
+                let file = directory.create(name, permissions(&entry.stat))?;
                 for (at, part) in parts {
                     let length = part.end - part.start;
                     transfer(&self.contents, part.start, &file, *at..*at + length)?;
                 }
-                file.set_len(copied.stat.st_size.unsigned_abs())?;
+                file.set_len(entry.stat.st_size.unsigned_abs())?;
             }
         }
-        dress(&directory.child(name)?, &copied.stat)
+        restore_metadata(&directory.child(name)?, &entry.stat)
     }
 }
 
-fn make_directory(parent: &Below, name: &std::ffi::OsStr) -> io::Result<()> {
+fn make_directory(parent: &BackingFile, name: &std::ffi::OsStr) -> io::Result<()> {
     match parent.create_directory(name, Mode::S_IRWXU) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
         made => made,
@@ -138,22 +138,22 @@ fn make_directory(parent: &Below, name: &std::ffi::OsStr) -> io::Result<()> {
 }
 
 /// Copies bytes of one file, from `at` on, to this place in another.
-fn transfer(from: &File, at: u64, to: &File, place: Range<u64>) -> io::Result<()> {
-    let mut piece = vec![0; (place.end - place.start).min(PIECE) as usize];
+fn transfer(from: &File, at: u64, to: &File, range: Range<u64>) -> io::Result<()> {
+    let mut chunk = vec![0; (range.end - range.start).min(CHUNK_BYTES) as usize];
     let mut done = 0;
-    while done < place.end - place.start {
-        let length = (place.end - place.start - done).min(PIECE) as usize;
-        from.read_exact_at(&mut piece[..length], at + done)?;
-        to.write_all_at(&piece[..length], place.start + done)?;
+    while done < range.end - range.start {
+        let length = (range.end - range.start - done).min(CHUNK_BYTES) as usize;
+        from.read_exact_at(&mut chunk[..length], at + done)?;
+        to.write_all_at(&chunk[..length], range.start + done)?;
         done += length as u64;
     }
     Ok(())
 }
 
 /// A file on the same file system that is gone when it is closed.
-fn nameless(root: &Below) -> io::Result<File> {
+fn unnamed_file(root: &BackingFile) -> io::Result<File> {
     let owner_only = Mode::S_IRUSR | Mode::S_IWUSR;
-    match root.create_nameless(owner_only) {
+    match root.create_unnamed(owner_only) {
         Err(error) if matches!(error.raw_os_error(), Some(libc::EOPNOTSUPP | libc::EISDIR)) => {}
         file => return file,
     }

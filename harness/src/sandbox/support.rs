@@ -4,7 +4,7 @@
 use super::{Privilege, SandboxError, namespaces};
 
 /// Enters all namespaces, and keeps what is mounted there from the machine.
-pub(crate) fn enter_room() -> Result<Privilege, SandboxError> {
+pub(crate) fn enter_namespaces() -> Result<Privilege, SandboxError> {
     let privilege = namespaces::unshare()?;
     namespaces::keep_mounts_private()?;
     Ok(privilege)
@@ -16,6 +16,6 @@ pub(crate) fn enter_user_namespace() -> Result<(), SandboxError> {
 }
 
 /// Makes the namespaces fit to live in; the caller is process 1 of them.
-pub(crate) fn furnish() -> Result<(), SandboxError> {
-    namespaces::furnish(false)
+pub(crate) fn set_up() -> Result<(), SandboxError> {
+    namespaces::set_up(false)
 }

@@ -9,18 +9,18 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, SockaddrIn, bind, sock
 use crate::switch::damage::ETHERNET_HEADER;
 
 /// What everything begins with that posts send.
-pub(crate) const OURS: [u8; 4] = *b"sgpr";
+pub(crate) const PROBE_PREFIX: [u8; 4] = *b"sgpr";
 /// What a probe for cuts begins with; its nonce follows.
 pub(crate) const MAGIC: [u8; 8] = *b"sgprobe\x01";
 const PROBE_BYTES: usize = 16;
 /// A probe for conditions is its nonce, again and again: whichever bit of it
 /// flips, it can still be told which it was. The nonce begins with this.
-const SAMPLE_MAGIC: u64 = (u32::from_be_bytes(OURS) as u64) << 32;
+const SAMPLE_MAGIC: u64 = (u32::from_be_bytes(PROBE_PREFIX) as u64) << 32;
 /// With headers it fits into the smallest MTU that there is.
-pub(super) const SAMPLE_BYTES: usize = 512;
+pub(crate) const SAMPLE_BYTES: usize = 512;
 const PROBE_FRAME_BYTES: usize = HEADERS + PROBE_BYTES;
 /// The same as a frame.
-pub(super) const SAMPLE_FRAME_BYTES: usize = HEADERS + SAMPLE_BYTES;
+pub(crate) const SAMPLE_FRAME_BYTES: usize = HEADERS + SAMPLE_BYTES;
 
 const IP_HEADER: usize = 20;
 const UDP_HEADER: usize = 8;
@@ -30,7 +30,7 @@ pub(crate) const PROBE_IN_PACKET: usize = IP_HEADER + UDP_HEADER;
 
 /// A socket and where it can be reached.
 #[derive(Debug)]
-pub(super) struct Post {
+pub(crate) struct ProbeSocket {
     pub(crate) socket: UdpSocket,
     pub(crate) address: SocketAddr,
 }
@@ -41,7 +41,7 @@ pub(crate) fn open_socket() -> Result<OwnedFd, Errno> {
     socket(AddressFamily::Inet, SockType::Datagram, SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK, None)
 }
 
-impl Post {
+impl ProbeSocket {
     pub(crate) fn bind(socket: OwnedFd, address: Ipv4Addr) -> std::io::Result<Self> {
         let [a, b, c, d] = address.octets();
         // Any free port: the one that a server under test wants must stay free.
@@ -55,8 +55,8 @@ impl Post {
     ///
     /// Errors are either an empty queue or the network's answer to something that
     /// was sent earlier; neither says anything of what follows.
-    pub(crate) fn receive(&self, room: &mut [u8]) -> Option<usize> {
-        self.socket.recv(room).ok()
+    pub(crate) fn receive(&self, buffer: &mut [u8]) -> Option<usize> {
+        self.socket.recv(buffer).ok()
     }
 }
 
@@ -69,13 +69,13 @@ pub(crate) fn probe(nonce: u64) -> [u8; PROBE_BYTES] {
 }
 
 /// The nonce of a probe for cuts.
-pub(super) fn read_probe(datagram: &[u8]) -> Option<u64> {
+pub(crate) fn read_probe(datagram: &[u8]) -> Option<u64> {
     let nonce = datagram.strip_prefix(&MAGIC)?.try_into().ok()?;
     Some(u64::from_be_bytes(nonce))
 }
 
 /// A probe that asks for a link's conditions.
-pub(super) fn sample(number: u32) -> [u8; SAMPLE_BYTES] {
+pub(crate) fn sample(number: u32) -> [u8; SAMPLE_BYTES] {
     let mut bytes = [0; SAMPLE_BYTES];
     for word in bytes.chunks_exact_mut(8) {
         word.copy_from_slice(&sample_nonce(number).to_be_bytes());
@@ -84,17 +84,17 @@ pub(super) fn sample(number: u32) -> [u8; SAMPLE_BYTES] {
 }
 
 /// What the switch calls a probe for conditions.
-pub(super) fn sample_nonce(number: u32) -> u64 {
+pub(crate) fn sample_nonce(number: u32) -> u64 {
     SAMPLE_MAGIC | u64::from(number)
 }
 
 /// Whether the switch means a probe for conditions by this nonce.
-pub(super) fn is_sample(nonce: u64) -> bool {
+pub(crate) fn is_sample(nonce: u64) -> bool {
     nonce & !u64::from(u32::MAX) == SAMPLE_MAGIC
 }
 
 /// The number of a probe for conditions, and whether it has arrived as it was sent.
-pub(super) fn read_sample(datagram: &[u8]) -> Option<(u32, bool)> {
+pub(crate) fn read_sample(datagram: &[u8]) -> Option<(u32, bool)> {
     if datagram.len() != SAMPLE_BYTES {
         return None;
     }
@@ -113,15 +113,15 @@ pub(crate) fn nonce_in_frame(frame: &[u8]) -> Option<u64> {
 }
 
 /// Whether an ethernet frame carries a probe for cuts.
-pub(crate) fn asks_for_cut(frame: &[u8]) -> bool {
+pub(crate) fn is_reachability_probe(frame: &[u8]) -> bool {
     datagram_in_frame(frame).and_then(read_probe).is_some()
 }
 
 /// Whether a frame was sent by a post, and not by a program of the nodes.
-pub(crate) fn is_ours(frame: &[u8]) -> bool {
+pub(crate) fn is_probe_traffic(frame: &[u8]) -> bool {
     // Most frames are told by their length alone: this is asked of every one.
     matches!(frame.len(), PROBE_FRAME_BYTES | SAMPLE_FRAME_BYTES)
-        && datagram_in_frame(frame).is_some_and(|datagram| datagram.starts_with(&OURS))
+        && datagram_in_frame(frame).is_some_and(|datagram| datagram.starts_with(&PROBE_PREFIX))
 }
 
 fn datagram_in_frame(frame: &[u8]) -> Option<&[u8]> {
@@ -152,11 +152,13 @@ mod tests {
         assert_eq!(nonce_in_frame(&frame(&[])), None);
         let mut probe = frame(&probe(0xfeed));
         assert_eq!(nonce_in_frame(&probe), Some(0xfeed));
-        assert!(asks_for_cut(&probe) && is_ours(&probe) && is_ours(&frame(&sample(7))));
-        assert!(!is_ours(&frame(&[0; SAMPLE_BYTES])));
+        assert!(
+            is_reachability_probe(&probe) && is_probe_traffic(&probe) && is_probe_traffic(&frame(&sample(7)))
+        );
+        assert!(!is_probe_traffic(&frame(&[0; SAMPLE_BYTES])));
         let sample = frame(&sample(7));
         assert_eq!(nonce_in_frame(&sample), Some(sample_nonce(7)));
-        assert!(!asks_for_cut(&sample));
+        assert!(!is_reachability_probe(&sample));
         assert_eq!(sample.len(), SAMPLE_FRAME_BYTES);
         probe[14 + 9] = 6;
         assert_eq!(nonce_in_frame(&probe), None);

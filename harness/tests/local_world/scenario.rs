@@ -14,31 +14,31 @@ use crate::{
 };
 
 /// First argument of a program that is to play a scene.
-pub const FLAG: &str = "--scene";
+pub const FLAG: &str = "--scenario";
 
 /// Exit code of a scene that this machine cannot play.
-const CANNOT: u8 = 77;
+const SKIPPED: u8 = 77;
 /// No scene takes longer, unless it hangs.
 const TIME_LIMIT: Duration = Duration::from_secs(60);
 /// Nor does it if it has the night.
-const NIGHT: Duration = Duration::from_secs(4 * 60 * 60);
+const NIGHTLY_TIME_LIMIT: Duration = Duration::from_secs(4 * 60 * 60);
 /// Some user who is not root; needs no entry in /etc/passwd.
-const ORDINARY_USER: u32 = 64_321;
+const UNPRIVILEGED_UID: u32 = 64_321;
 
 /// Why a test was not run.
 pub struct Skip(pub String);
 
 /// Enters the sandbox and plays. Called in the started program.
-pub fn play(name: &str, arguments: &[String]) -> ExitCode {
+pub fn run(name: &str, arguments: &[String]) -> ExitCode {
     match name {
-        "late-entry" => return sandbox_tests::play_late_entry(),
-        "doctor" => return doctor::play(),
-        "clock-probe" => return clock::play_probe(),
-        "clock-behind-a-filter" => return clock::play_behind_a_filter(),
-        "clock-writers" => return clock_servers::play_writers(),
-        "clock-controller" => return clock::play_controller(arguments),
+        "late-entry" => return sandbox_tests::run_late_entry(),
+        "doctor" => return doctor::run(),
+        "clock-probe" => return clock::run_probe(),
+        "clock-behind-a-filter" => return clock::run_behind_a_filter(),
+        "clock-writers" => return clock_servers::run_writers(),
+        "clock-controller" => return clock::run_controller(arguments),
         _ => {
-            if let Some(ending) = clock_programs::play(name) {
+            if let Some(ending) = clock_programs::run(name) {
                 return ending;
             }
         }
@@ -47,75 +47,75 @@ pub fn play(name: &str, arguments: &[String]) -> ExitCode {
         Ok(sandbox) => sandbox,
         Err(error) => {
             println!("no sandbox on this machine: {error}");
-            return ExitCode::from(CANNOT);
+            return ExitCode::from(SKIPPED);
         }
     };
     match name {
-        "leave" => ExitCode::from(arguments[0].parse::<u8>().expect("an exit code")),
-        "crowd" => sandbox_tests::play_crowd(),
-        "signals" => sandbox_tests::play_signals(),
-        "faults" => ended(network::play_faults(&sandbox, &arguments[0])),
-        "lone-clients" => ended(network::play_lone_clients()),
-        "fall-backs" => ended(network::play_fall_backs()),
-        "conditions" => ended(network_conditions::play_conditions(network::backend_named(&arguments[0]))),
-        "no-conditions" => ended(network_conditions::play_refusals()),
-        "clock-probe-inside" => clock::play_probe(),
-        "disk" => ended(disk::play(&arguments[0], Path::new(&arguments[1]))),
+        "exit" => ExitCode::from(arguments[0].parse::<u8>().expect("an exit code")),
+        "daemons" => sandbox_tests::run_daemons(),
+        "signals" => sandbox_tests::run_signals(),
+        "faults" => exit_code(network::run_faults(&sandbox, &arguments[0])),
+        "lone-clients" => exit_code(network::run_lone_clients()),
+        "fall-backs" => exit_code(network::run_fall_backs()),
+        "conditions" => exit_code(network_conditions::run_conditions(network::backend_named(&arguments[0]))),
+        "no-conditions" => exit_code(network_conditions::run_unsupported()),
+        "clock-probe-inside" => clock::run_probe(),
+        "disk" => exit_code(disk::run(&arguments[0], Path::new(&arguments[1]))),
         _ => panic!("no scene {name:?}"),
     }
 }
 
-fn ended(scene: Result<(), Skip>) -> ExitCode {
-    match scene {
+fn exit_code(scenario: Result<(), Skip>) -> ExitCode {
+    match scenario {
         Ok(()) => ExitCode::SUCCESS,
         Err(Skip(reason)) => {
             println!("{reason}");
-            ExitCode::from(CANNOT)
+            ExitCode::from(SKIPPED)
         }
     }
 }
 
 /// How many random sequences are tried: what the suite has time for, or what the night has.
 pub fn sequences(usual: u32) -> u32 {
-    at_night(usual, 10_000)
+    if_nightly(usual, 10_000)
 }
 
 /// How much of something is done: what the suite has time for, or what the night has.
-pub fn at_night<T>(usual: T, night: T) -> T {
-    if is_night() { night } else { usual }
+pub fn if_nightly<T>(usual: T, nightly: T) -> T {
+    if is_nightly() { nightly } else { usual }
 }
 
-fn is_night() -> bool {
+fn is_nightly() -> bool {
     std::env::var_os("STORMGLASS_NIGHTLY").is_some()
 }
 
 /// Who plays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Player {
+pub enum User {
     /// The user who runs the tests.
-    Us,
+    Current,
     /// Somebody without privileges.
-    OrdinaryUser,
+    Unprivileged,
 }
 
 /// A command that plays a scene, with its output in pipes.
-pub struct Scene {
+pub struct Scenario {
     pub command: Command,
     /// Holds a copy of the program where everybody may read it.
     _copy: Option<tempfile::TempDir>,
 }
 
 /// A scene that is being played.
-pub struct Playing {
+pub struct RunningScenario {
     pub child: Child,
     _copy: Option<tempfile::TempDir>,
 }
 
-impl Scene {
-    pub fn new(player: Player, name: &str, arguments: &[&str]) -> Self {
+impl Scenario {
+    pub fn new(user: User, name: &str, arguments: &[&str]) -> Self {
         let program = std::env::current_exe().expect("our own program");
-        let we_are_root = nix::unistd::geteuid().is_root();
-        let (program, copy) = if player == Player::OrdinaryUser && we_are_root {
+        let is_root = nix::unistd::geteuid().is_root();
+        let (program, copy) = if user == User::Unprivileged && is_root {
             let (program, copy) = readable_copy(&program);
             (program, Some(copy))
         } else {
@@ -130,14 +130,14 @@ impl Scene {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
         if copy.is_some() {
-            command.uid(ORDINARY_USER).gid(ORDINARY_USER).current_dir("/");
+            command.uid(UNPRIVILEGED_UID).gid(UNPRIVILEGED_UID).current_dir("/");
         }
         Self { command, _copy: copy }
     }
 
-    pub fn start(mut self) -> Playing {
+    pub fn start(mut self) -> RunningScenario {
         let child = self.command.spawn().expect("the scene starts");
-        Playing { child, _copy: self._copy }
+        RunningScenario { child, _copy: self._copy }
     }
 
     /// Plays to the end and returns the exit status and what was written.
@@ -146,7 +146,7 @@ impl Scene {
     }
 }
 
-impl Playing {
+impl RunningScenario {
     /// Waits for the end; a scene that hangs is killed, and the test fails.
     pub fn finish(mut self) -> Result<(ExitStatus, String), Skip> {
         let mut readers = Vec::new();
@@ -162,22 +162,22 @@ impl Playing {
             }));
         }
         let child = &mut self.child;
-        let ended = wait_until(if is_night() { NIGHT } else { TIME_LIMIT }, || {
+        let result = wait_until(if is_nightly() { NIGHTLY_TIME_LIMIT } else { TIME_LIMIT }, || {
             child.try_wait().expect("a child of ours")
         });
-        if ended.is_none() {
+        if result.is_none() {
             let _ = self.child.kill();
         }
         let text: String = readers.into_iter().map(|reader| reader.join().expect("a reader")).collect();
-        let status = ended.unwrap_or_else(|| panic!("the scene hangs; it wrote:\n{text}"));
-        if status.code() == Some(CANNOT.into()) {
+        let status = result.unwrap_or_else(|| panic!("the scene hangs; it wrote:\n{text}"));
+        if status.code() == Some(SKIPPED.into()) {
             return Err(Skip(text.trim().to_owned()));
         }
         Ok((status, text))
     }
 }
 
-impl Drop for Playing {
+impl Drop for RunningScenario {
     fn drop(&mut self) {
         // Of a test that has failed; the sandbox goes with its stub.
         let _ = self.child.kill();
@@ -200,12 +200,12 @@ pub fn wait_until<T>(limit: Duration, mut condition: impl FnMut() -> Option<T>) 
 }
 
 fn readable_copy(program: &Path) -> (PathBuf, tempfile::TempDir) {
-    let folder =
+    let directory =
         tempfile::Builder::new().prefix("stormglass-test-").tempdir_in("/tmp").expect("a temporary folder");
     let open_to_all = std::fs::Permissions::from_mode(0o755);
-    std::fs::set_permissions(folder.path(), open_to_all.clone()).expect("our own folder");
-    let copy = folder.path().join("program");
+    std::fs::set_permissions(directory.path(), open_to_all.clone()).expect("our own folder");
+    let copy = directory.path().join("program");
     std::fs::copy(program, &copy).expect("a copy of the program");
     std::fs::set_permissions(&copy, open_to_all).expect("our own file");
-    (copy, folder)
+    (copy, directory)
 }

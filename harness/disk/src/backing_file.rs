@@ -20,15 +20,15 @@ use nix::unistd::{Gid, LinkatFlags, Uid, UnlinkatFlags, fchownat, linkat, symlin
 
 /// Something below the layer.
 #[derive(Debug)]
-pub(super) struct Below(OwnedFd);
+pub(super) struct BackingFile(OwnedFd);
 
 /// What tells one file from all others that exist at the same time: device and number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(super) struct Key(pub u64, pub u64);
+pub(super) struct FileId(pub u64, pub u64);
 
-impl Key {
+impl FileId {
     pub(super) fn of(stat: &FileStat) -> Self {
-        Key(stat.st_dev, stat.st_ino)
+        FileId(stat.st_dev, stat.st_ino)
     }
 }
 
@@ -42,29 +42,29 @@ pub(super) fn permissions(stat: &FileStat) -> Mode {
     Mode::from_bits_truncate(stat.st_mode & !SFlag::S_IFMT.bits())
 }
 
-impl AsFd for Below {
+impl AsFd for BackingFile {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.0.as_fd()
     }
 }
 
-impl Below {
+impl BackingFile {
     /// Takes hold of a path, from the working directory.
     pub(super) fn at(path: &Path) -> io::Result<Self> {
         let flags = OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
-        Ok(Below(nix::fcntl::open(path, flags, Mode::empty())?))
+        Ok(BackingFile(nix::fcntl::open(path, flags, Mode::empty())?))
     }
 
     /// Takes hold of an open file.
     pub(super) fn of(file: &File) -> io::Result<Self> {
         let flags = OFlag::O_PATH | OFlag::O_CLOEXEC;
-        Ok(Below(nix::fcntl::open(path_of(file.as_fd()).as_c_str(), flags, Mode::empty())?))
+        Ok(BackingFile(nix::fcntl::open(path_of(file.as_fd()).as_c_str(), flags, Mode::empty())?))
     }
 
     /// Takes hold of what has this name here.
     pub(super) fn child(&self, name: &OsStr) -> io::Result<Self> {
         let flags = OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
-        Ok(Below(openat(self, name, flags, Mode::empty())?))
+        Ok(BackingFile(openat(self, name, flags, Mode::empty())?))
     }
 
     pub(super) fn stat(&self) -> io::Result<FileStat> {
@@ -85,7 +85,7 @@ impl Below {
     }
 
     /// Makes a file here that has no name yet.
-    pub(super) fn create_nameless(&self, mode: Mode) -> io::Result<File> {
+    pub(super) fn create_unnamed(&self, mode: Mode) -> io::Result<File> {
         let flags = OFlag::O_RDWR | OFlag::O_TMPFILE | OFlag::O_CLOEXEC;
         Ok(File::from(openat(self, ".", flags, mode)?))
     }
@@ -94,7 +94,7 @@ impl Below {
         Ok(mkdirat(self, name, mode)?)
     }
 
-    pub(super) fn create_link_to(&self, name: &OsStr, target: &OsStr) -> io::Result<()> {
+    pub(super) fn create_symlink(&self, name: &OsStr, target: &OsStr) -> io::Result<()> {
         Ok(symlinkat(target, self, name)?)
     }
 
@@ -104,7 +104,7 @@ impl Below {
     }
 
     /// Gives `file` one more name, which is here.
-    pub(super) fn add_name(&self, name: &OsStr, file: &Below) -> io::Result<()> {
+    pub(super) fn hard_link(&self, name: &OsStr, file: &BackingFile) -> io::Result<()> {
         Ok(linkat(AT_FDCWD, file.path().as_c_str(), self, name, LinkatFlags::AT_SYMLINK_FOLLOW)?)
     }
 
@@ -117,7 +117,13 @@ impl Below {
     }
 
     /// renameat2(2); not every C library has it, every kernel since 3.15 does.
-    pub(super) fn rename(&self, name: &OsStr, to: &Below, new_name: &OsStr, flags: u32) -> io::Result<()> {
+    pub(super) fn rename(
+        &self,
+        name: &OsStr,
+        to: &BackingFile,
+        new_name: &OsStr,
+        flags: u32,
+    ) -> io::Result<()> {
         let (name, new_name) = (CString::new(name.as_bytes())?, CString::new(new_name.as_bytes())?);
         // SAFETY: both descriptors are open and both names are terminated, for the time of the call.
         let answer = unsafe {
@@ -140,14 +146,14 @@ impl Below {
 
     /// The names in this directory, with `.` and `..`, each with its number and, where the file system
     /// tells, its kind.
-    pub(super) fn names(&self) -> io::Result<Vec<Name>> {
+    pub(super) fn names(&self) -> io::Result<Vec<DirEntry>> {
         // By `.`, not by the descriptor's path: that of the root leads to what is mounted there.
         let flags = OFlag::O_RDONLY | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
         let mut directory = Dir::openat(self, ".", flags, Mode::empty())?;
         let mut names = Vec::new();
         for entry in directory.iter() {
             let entry = entry?;
-            names.push(Name {
+            names.push(DirEntry {
                 name: OsString::from_vec(entry.file_name().to_bytes().to_vec()),
                 number: entry.ino(),
                 kind: entry.file_type(),
@@ -183,13 +189,13 @@ impl Below {
 
 /// One line of a directory.
 #[derive(Clone, Debug)]
-pub(super) struct Name {
+pub(super) struct DirEntry {
     pub name: OsString,
     pub number: u64,
     pub kind: Option<nix::dir::Type>,
 }
 
-impl Name {
+impl DirEntry {
     /// Whether it is `.` or `..`.
     pub(super) fn is_dots(&self) -> bool {
         self.name == "." || self.name == ".."

@@ -7,7 +7,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// How often the processes behind waiting requests are looked at.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The bit of SIGKILL in a set of signals.
 const KILLED: u64 = 1 << (libc::SIGKILL - 1);
 
@@ -25,7 +25,7 @@ pub(super) enum Release {
 /// What is done with a request when it need not wait any longer.
 type Answer = Box<dyn FnOnce(Release) + Send>;
 
-struct Waiting {
+struct PendingRequest {
     /// Without one it waits until the fault ends.
     due: Option<Instant>,
     /// The thread that made the request.
@@ -35,95 +35,95 @@ struct Waiting {
 
 /// The requests that wait.
 #[derive(Default)]
-pub(super) struct WaitingRoom {
-    inside: Mutex<Inside>,
+pub(super) struct PendingRequests {
+    state: Mutex<State>,
     changed: Condvar,
 }
 
 #[derive(Default)]
-struct Inside {
-    waiting: Vec<Waiting>,
+struct State {
+    waiting: Vec<PendingRequest>,
     /// Whether there is a fault whose end can be waited for.
     has_fault: bool,
     closed: bool,
 }
 
-impl std::fmt::Debug for WaitingRoom {
+impl std::fmt::Debug for PendingRequests {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("WaitingRoom").field("waiting", &self.len()).finish()
+        f.debug_struct("PendingRequests").field("waiting", &self.len()).finish()
     }
 }
 
-impl WaitingRoom {
+impl PendingRequests {
     /// Opens a room, with the thread that watches over it.
     pub(super) fn open() -> std::io::Result<Arc<Self>> {
-        let room = Arc::new(WaitingRoom::default());
-        let watched = Arc::clone(&room);
-        std::thread::Builder::new().name("disk-waiting".to_owned()).spawn(move || watched.watch())?;
-        Ok(room)
+        let pending = Arc::new(PendingRequests::default());
+        let shared = Arc::clone(&pending);
+        std::thread::Builder::new().name("disk-waiting".to_owned()).spawn(move || shared.run())?;
+        Ok(pending)
     }
 
     /// Lets a request wait until it is due, or without that until the fault ends, if one is in force;
     /// `answer` is called from another thread, or at once if there is no power.
-    pub(super) fn enter(
+    pub(super) fn push(
         &self,
         due: Option<Instant>,
         caller: u32,
         answer: impl FnOnce(Release) + Send + 'static,
     ) {
-        let mut inside = self.inside();
-        if inside.closed {
-            drop(inside);
+        let mut state = self.state();
+        if state.closed {
+            drop(state);
             return answer(Release::PowerLost);
         }
         // The fault may have ended while the request was on its way here.
-        let due = due.or_else(|| (!inside.has_fault).then(Instant::now));
-        inside.waiting.push(Waiting { due, caller, answer: Box::new(answer) });
+        let due = due.or_else(|| (!state.has_fault).then(Instant::now));
+        state.waiting.push(PendingRequest { due, caller, answer: Box::new(answer) });
         self.changed.notify_all();
     }
 
     /// How many wait.
     pub(super) fn len(&self) -> usize {
-        self.inside().waiting.len()
+        self.state().waiting.len()
     }
 
     /// From now on requests can wait for the end of a fault.
-    pub(super) fn begin_of_fault(&self) {
-        self.inside().has_fault = true;
+    pub(super) fn block(&self) {
+        self.state().has_fault = true;
     }
 
     /// Lets everybody go on, whatever they waited for: the fault has ended.
-    pub(super) fn end_of_fault(&self) {
-        let mut inside = self.inside();
-        inside.has_fault = false;
-        for waiting in &mut inside.waiting {
+    pub(super) fn release_all(&self) {
+        let mut state = self.state();
+        state.has_fault = false;
+        for waiting in &mut state.waiting {
             waiting.due = Some(Instant::now());
         }
-        drop(inside);
+        drop(state);
         self.changed.notify_all();
     }
 
     /// Sends everybody away, and whoever comes later. Those who waited have been answered when this returns.
     pub(super) fn close(&self) {
-        let mut inside = self.inside();
-        inside.closed = true;
-        let waiting = std::mem::take(&mut inside.waiting);
-        drop(inside);
+        let mut state = self.state();
+        state.closed = true;
+        let waiting = std::mem::take(&mut state.waiting);
+        drop(state);
         self.changed.notify_all();
         for waiting in waiting {
             (waiting.answer)(Release::PowerLost);
         }
     }
 
-    fn inside(&self) -> MutexGuard<'_, Inside> {
-        self.inside.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn watch(&self) {
-        let mut inside = self.inside();
-        while !inside.closed {
+    fn run(&self) {
+        let mut state = self.state();
+        while !state.closed {
             let now = Instant::now();
-            let released: Vec<(Waiting, Release)> = inside
+            let released: Vec<(PendingRequest, Release)> = state
                 .waiting
                 .extract_if(.., |waiting| {
                     waiting.due.is_some_and(|due| due <= now) || is_killed(waiting.caller)
@@ -134,19 +134,19 @@ impl WaitingRoom {
                 })
                 .collect();
             if !released.is_empty() {
-                drop(inside);
+                drop(state);
                 for (waiting, release) in released {
                     (waiting.answer)(release);
                 }
-                inside = self.inside();
+                state = self.state();
                 continue;
             }
-            inside = if inside.waiting.is_empty() {
-                self.changed.wait(inside).unwrap_or_else(PoisonError::into_inner)
+            state = if state.waiting.is_empty() {
+                self.changed.wait(state).unwrap_or_else(PoisonError::into_inner)
             } else {
-                let next = inside.waiting.iter().filter_map(|waiting| waiting.due).min();
-                let until_next = next.map_or(LOOK_EVERY, |due| due.saturating_duration_since(now));
-                let waited = self.changed.wait_timeout(inside, until_next.min(LOOK_EVERY));
+                let next = state.waiting.iter().filter_map(|waiting| waiting.due).min();
+                let until_next = next.map_or(POLL_INTERVAL, |due| due.saturating_duration_since(now));
+                let waited = self.changed.wait_timeout(state, until_next.min(POLL_INTERVAL));
                 waited.unwrap_or_else(PoisonError::into_inner).0
             };
         }

@@ -6,20 +6,20 @@ use std::sync::Arc;
 use nix::errno::Errno;
 use nix::unistd::{read, write};
 
-use super::capture::{self, Capture, Remark};
+use super::capture::{self, Capture, FrameComment};
 use super::links::{Decisions, Link};
 
 /// The ports of the switch, node by node, and who watches them.
-pub(super) struct Outlets {
+pub(super) struct PortSet {
     ports: Vec<OwnedFd>,
     capture: Option<Arc<Capture>>,
     /// What happened to the frame that is being carried; for the capture alone.
-    remarks: Vec<Remark>,
+    comments: Vec<FrameComment>,
 }
 
-impl Outlets {
+impl PortSet {
     pub(crate) fn new(ports: Vec<OwnedFd>, capture: Option<Arc<Capture>>) -> Self {
-        Self { ports, capture, remarks: Vec::new() }
+        Self { ports, capture, comments: Vec::new() }
     }
 
     pub(crate) fn port(&self, node: usize) -> BorrowedFd<'_> {
@@ -27,8 +27,8 @@ impl Outlets {
     }
 
     /// Takes a frame that `node` has sent, and says how long it is.
-    pub(crate) fn take(&self, node: usize, room: &mut [u8]) -> Result<usize, Errno> {
-        read(&self.ports[node], room)
+    pub(crate) fn take(&self, node: usize, buffer: &mut [u8]) -> Result<usize, Errno> {
+        read(&self.ports[node], buffer)
     }
 
     /// Hands a frame to the node at the end of a link.
@@ -48,17 +48,17 @@ impl Outlets {
     }
 
     /// Says what happened to the frame that is being carried.
-    pub(super) fn remark(&mut self, link: Link, what: &'static str) {
+    pub(super) fn comment(&mut self, link: Link, what: &'static str) {
         if self.capture.is_some() {
-            self.remarks.push(Remark { destination: link.destination, what });
+            self.comments.push(FrameComment { destination: link.destination, what });
         }
     }
 
     /// Notes in the capture that `node` has sent a frame, with all remarks on it.
-    pub(super) fn note_sent(&mut self, node: usize, sent_at: Option<u64>, frame: &[u8]) {
+    pub(super) fn capture_sent(&mut self, node: usize, sent_at: Option<u64>, frame: &[u8]) {
         if let (Some(capture), Some(sent_at)) = (&self.capture, sent_at) {
-            capture.sent(node, sent_at, frame, &self.remarks);
-            self.remarks.clear();
+            capture.sent(node, sent_at, frame, &self.comments);
+            self.comments.clear();
         }
     }
 }

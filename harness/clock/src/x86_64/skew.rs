@@ -8,10 +8,10 @@ use super::super::ClockFault;
 
 /// Farther from the truth than this no clock is led, ns: a hundred years, so that sums stay within
 /// 64 bits.
-const FARTHEST_NS: i64 = 100 * 365 * 86_400 * 1_000_000_000;
+const MAX_OFFSET_NS: i64 = 100 * 365 * 86_400 * 1_000_000_000;
 /// A hundred times too fast is as fast as it gets; slower than standing still is backwards.
-const FASTEST_PPM: i64 = 100_000_000;
-const STANDSTILL_PPM: i64 = -1_000_000;
+const MAX_PPM: i64 = 100_000_000;
+const FROZEN_PPM: i64 = -1_000_000;
 
 /// How a clock goes, as a function of the true time.
 ///
@@ -19,7 +19,7 @@ const STANDSTILL_PPM: i64 = -1_000_000;
 /// `steps` counts periods: it begins with 1, so that the clock is wrong at once.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Course {
+pub struct Skew {
     /// When it began, ns since 1970.
     pub since_ns: i64,
     /// What it gains per ns, in units of 2⁻³².
@@ -29,37 +29,37 @@ pub struct Course {
     /// Which bits of the number of steps count: the last one alone makes the clock flip.
     pub steps_mask: u64,
     /// No more steps than that.
-    pub steps_most: u64,
+    pub max_steps: u64,
     /// How far each step leads, ns.
     pub step_ns: i64,
 }
 
-impl Course {
+impl Skew {
     /// The course of a clock that goes wrong from `now_ns` on.
     ///
     /// # Errors
     /// A reason, for numbers that no clock can follow.
-    pub fn new(fault: ClockFault, now_ns: i64) -> Result<Course, &'static str> {
-        let right = Course { since_ns: now_ns, steps_mask: u64::MAX, ..Course::default() };
+    pub fn new(fault: ClockFault, now_ns: i64) -> Result<Skew, &'static str> {
+        let healthy = Skew { since_ns: now_ns, steps_mask: u64::MAX, ..Skew::default() };
         Ok(match fault {
             ClockFault::Offset { offset_ms } => {
-                Course { step_ns: distance_ns(offset_ms)?, steps_most: 1, ..right }
+                Skew { step_ns: distance_ns(offset_ms)?, max_steps: 1, ..healthy }
             }
             ClockFault::Jump { by_ms, every_ms } => {
                 let step_ns = distance_ns(by_ms)?;
                 // Then it stays where it is, instead of running over.
-                let steps_most = (FARTHEST_NS / step_ns.abs().max(1)).unsigned_abs();
-                Course { step_ns, steps_most, periods_per_ns: per_ns(every_ms)?, ..right }
+                let max_steps = (MAX_OFFSET_NS / step_ns.abs().max(1)).unsigned_abs();
+                Skew { step_ns, max_steps, periods_per_ns: per_ns(every_ms)?, ..healthy }
             }
-            ClockFault::Strobe { delta_ms, period_ms } => Course {
+            ClockFault::Strobe { delta_ms, period_ms } => Skew {
                 step_ns: distance_ns(delta_ms)?,
                 steps_mask: 1,
-                steps_most: 1,
+                max_steps: 1,
                 periods_per_ns: per_ns(period_ms)?,
-                ..right
+                ..healthy
             },
-            ClockFault::Drift { ppm } => Course { rate: rate(ppm)?, ..right },
-            ClockFault::Freeze => Course { rate: rate(STANDSTILL_PPM)?, ..right },
+            ClockFault::Drift { ppm } => Skew { rate: rate(ppm)?, ..healthy },
+            ClockFault::Freeze => Skew { rate: rate(FROZEN_PPM)?, ..healthy },
         })
     }
 
@@ -68,15 +68,15 @@ impl Course {
         let elapsed = true_ns.wrapping_sub(self.since_ns).max(0);
         let gained = (i128::from(elapsed) * i128::from(self.rate)) >> 32;
         let periods = (u128::from(elapsed.unsigned_abs()) * u128::from(self.periods_per_ns)) >> 64;
-        let steps = ((periods as u64 + 1) & self.steps_mask).min(self.steps_most);
-        let led = self.step_ns.wrapping_mul(steps as i64);
-        true_ns.wrapping_add(gained as i64).wrapping_add(led).max(0)
+        let steps = ((periods as u64 + 1) & self.steps_mask).min(self.max_steps);
+        let stepped = self.step_ns.wrapping_mul(steps as i64);
+        true_ns.wrapping_add(gained as i64).wrapping_add(stepped).max(0)
     }
 }
 
 fn distance_ns(ms: i64) -> Result<i64, &'static str> {
     ms.checked_mul(1_000_000)
-        .filter(|ns| ns.abs() <= FARTHEST_NS)
+        .filter(|ns| ns.abs() <= MAX_OFFSET_NS)
         .ok_or("it would be more than a hundred years away; choose a smaller offset")
 }
 
@@ -91,8 +91,8 @@ fn per_ns(period_ms: u64) -> Result<u64, &'static str> {
 
 fn rate(ppm: i64) -> Result<i64, &'static str> {
     match ppm {
-        ..STANDSTILL_PPM => Err("below -1000000 ppm it would run backwards; let it jump backwards instead"),
-        STANDSTILL_PPM..=FASTEST_PPM => Ok(((i128::from(ppm) << 32) / 1_000_000) as i64),
+        ..FROZEN_PPM => Err("below -1000000 ppm it would run backwards; let it jump backwards instead"),
+        FROZEN_PPM..=MAX_PPM => Ok(((i128::from(ppm) << 32) / 1_000_000) as i64),
         _ => Err("it would be more than a hundred times too fast; choose at most 100000000 ppm"),
     }
 }
@@ -106,10 +106,10 @@ mod tests {
 
     /// How far ahead the clock is so many ms after it began to go wrong, ms.
     fn ahead_ms(fault: ClockFault, after_ms: &[i64]) -> Vec<i64> {
-        let course = Course::new(fault, BEGAN).expect("a fault that makes sense");
+        let skew = Skew::new(fault, BEGAN).expect("a fault that makes sense");
         let ahead = |after: &i64| {
             let now = BEGAN + after * MS;
-            (course.shown_ns(now) - now) / MS
+            (skew.shown_ns(now) - now) / MS
         };
         after_ms.iter().map(ahead).collect()
     }
@@ -136,8 +136,8 @@ mod tests {
         let years = ClockFault::Jump { by_ms: 86_400_000, every_ms: 1 };
         assert_eq!(ahead_ms(years, &[60_000, 600_000]), [century; 2]);
         let back = ClockFault::Offset { offset_ms: -century };
-        let course = Course::new(back, BEGAN).expect("a fault that makes sense");
-        assert_eq!(course.shown_ns(BEGAN), 0, "there is no time before 1970");
+        let skew = Skew::new(back, BEGAN).expect("a fault that makes sense");
+        assert_eq!(skew.shown_ns(BEGAN), 0, "there is no time before 1970");
         assert_eq!(ahead_ms(ClockFault::Jump { by_ms: 0, every_ms: 1 }, &[5]), [0]);
     }
 
@@ -152,7 +152,7 @@ mod tests {
             ClockFault::Drift { ppm: -1_000_001 },
             ClockFault::Drift { ppm: i64::MAX },
         ] {
-            assert!(Course::new(fault, BEGAN).is_err(), "{fault:?}");
+            assert!(Skew::new(fault, BEGAN).is_err(), "{fault:?}");
         }
     }
 }

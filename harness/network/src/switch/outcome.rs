@@ -14,7 +14,7 @@ pub(crate) type Nanos = u64;
 pub(crate) const BUCKET_BYTES: u64 = 4500;
 /// How long a frame may wait for its turn on a link with a rate; one that would
 /// wait longer finds the queue full.
-pub(crate) const LONGEST_QUEUE: Nanos = 200 * MILLISECOND;
+pub(crate) const MAX_QUEUE_TIME: Nanos = 200 * MILLISECOND;
 /// For how long frames are held back so that others overtake: longer than it
 /// takes to send the next, shorter than it takes to give up.
 const HOLD: std::ops::RangeInclusive<Nanos> = MILLISECOND..=10 * MILLISECOND;
@@ -24,18 +24,18 @@ const MILLISECOND: Nanos = 1_000_000;
 
 /// What a link remembers from one frame to the next.
 #[derive(Debug, Default)]
-pub(crate) struct Memory {
+pub(crate) struct LinkModel {
     /// Whether it is in the middle of a burst of losses.
     losing: bool,
     /// When it will have carried all it was given, at its rate.
-    carried_at: Nanos,
+    idle_at: Nanos,
     /// When the last frame arrives.
     last_due: Nanos,
 }
 
 /// What becomes of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum FrameOutcome {
     /// It vanishes.
     Lost,
     /// It vanishes because too many wait before it.
@@ -67,7 +67,7 @@ pub(crate) enum Damage {
     Tamper(u64),
 }
 
-impl Memory {
+impl LinkModel {
     /// Decides about a frame of so many bytes that is sent `now`.
     pub(crate) fn decide(
         &mut self,
@@ -75,12 +75,12 @@ impl Memory {
         bytes: usize,
         now: Nanos,
         rng: &mut impl Rng,
-    ) -> Fate {
+    ) -> FrameOutcome {
         if conditions.loss.is_some_and(|loss| self.loses(loss, rng)) {
-            return Fate::Lost;
+            return FrameOutcome::Lost;
         }
         let Some(departure) = self.depart(conditions.rate_kbit, bytes, now) else {
-            return Fate::QueueFull;
+            return FrameOutcome::QueueFull;
         };
         let damage = if happens(conditions.corrupt, rng) {
             Some(Damage::Corrupt(rng.random()))
@@ -95,7 +95,7 @@ impl Memory {
         };
         let again =
             happens(conditions.duplicate, rng).then(|| self.arrive(conditions, departure, rng).max(due));
-        Fate::Arrives(Arrival { due, again, held_back, damage })
+        FrameOutcome::Arrives(Arrival { due, again, held_back, damage })
     }
 
     /// Losses after Gilbert: a link is either good or loses everything. It
@@ -125,13 +125,13 @@ impl Memory {
     /// there is nothing to refill.
     fn depart(&mut self, rate_kbit: Option<u32>, bytes: usize, now: Nanos) -> Option<Nanos> {
         let Some(rate_kbit) = rate_kbit else { return Some(now) };
-        let takes = |bytes: u64| carrying_time(rate_kbit, bytes);
-        let carried_at = self.carried_at.max(now);
-        let departure = carried_at.saturating_sub(takes(BUCKET_BYTES)).max(now);
-        if departure - now > LONGEST_QUEUE {
+        let takes = |bytes: u64| transmission_time(rate_kbit, bytes);
+        let idle_at = self.idle_at.max(now);
+        let departure = idle_at.saturating_sub(takes(BUCKET_BYTES)).max(now);
+        if departure - now > MAX_QUEUE_TIME {
             return None;
         }
-        self.carried_at = carried_at + takes(bytes as u64);
+        self.idle_at = idle_at + takes(bytes as u64);
         Some(departure)
     }
 
@@ -148,13 +148,13 @@ impl Memory {
 }
 
 /// How long a link with that rate is busy with so many bytes.
-pub(crate) fn carrying_time(rate_kbit: u32, bytes: u64) -> Nanos {
+pub(crate) fn transmission_time(rate_kbit: u32, bytes: u64) -> Nanos {
     bytes * 8 * MILLISECOND / u64::from(rate_kbit.max(1))
 }
 
 /// Whether something happens that has this chance.
-fn happens(chance: f64, rng: &mut impl Rng) -> bool {
-    chance > 0.0 && rng.random::<f64>() < chance
+fn happens(probability: f64, rng: &mut impl Rng) -> bool {
+    probability > 0.0 && rng.random::<f64>() < probability
 }
 
 fn delay(delay: Option<Delay>, rng: &mut impl Rng) -> Nanos {
@@ -196,15 +196,15 @@ mod tests {
     use super::*;
 
     /// Sends frames of 1000 bytes, one every `gap`, and returns what became of each.
-    fn send(conditions: &Conditions, frames: usize, gap: Nanos) -> Vec<Fate> {
+    fn send(conditions: &Conditions, frames: usize, gap: Nanos) -> Vec<FrameOutcome> {
         let mut rng = ChaCha8Rng::seed_from_u64(7);
-        let mut memory = Memory::default();
-        (0..frames).map(|n| memory.decide(conditions, 1000, n as Nanos * gap, &mut rng)).collect()
+        let mut model = LinkModel::default();
+        (0..frames).map(|n| model.decide(conditions, 1000, n as Nanos * gap, &mut rng)).collect()
     }
 
-    fn arrivals(fates: &[Fate]) -> impl Iterator<Item = (usize, Arrival)> + '_ {
-        fates.iter().enumerate().filter_map(|(n, fate)| match fate {
-            Fate::Arrives(arrival) => Some((n, *arrival)),
+    fn arrivals(outcomes: &[FrameOutcome]) -> impl Iterator<Item = (usize, Arrival)> + '_ {
+        outcomes.iter().enumerate().filter_map(|(n, outcome)| match outcome {
+            FrameOutcome::Arrives(arrival) => Some((n, *arrival)),
             _ => None,
         })
     }
@@ -217,9 +217,9 @@ mod tests {
     fn delays(delay: Delay) -> (f64, f64, f64) {
         // So far apart that none waits for the one before it.
         let gap = 1000 * MILLISECOND;
-        let fates = send(&Conditions { delay: Some(delay), ..Conditions::default() }, 100_000, gap);
+        let outcomes = send(&Conditions { delay: Some(delay), ..Conditions::default() }, 100_000, gap);
         let delays: Vec<f64> =
-            arrivals(&fates).map(|(n, arrival)| (arrival.due - n as Nanos * gap) as f64 / 1e6).collect();
+            arrivals(&outcomes).map(|(n, arrival)| (arrival.due - n as Nanos * gap) as f64 / 1e6).collect();
         let mean = delays.iter().sum::<f64>() / delays.len() as f64;
         let variance = delays.iter().map(|ms| (ms - mean).powi(2)).sum::<f64>() / delays.len() as f64;
         (mean, variance.sqrt(), delays.into_iter().fold(f64::MAX, f64::min))
@@ -256,9 +256,9 @@ mod tests {
     fn a_link_keeps_the_order_unless_it_is_to_reorder() {
         let jittery = Delay { mean_us: 5000, jitter_us: 5000, distribution: Distribution::Uniform };
         let overtaken = |conditions: &Conditions| {
-            let fates = send(conditions, 10_000, 100 * MICROSECOND);
+            let outcomes = send(conditions, 10_000, 100 * MICROSECOND);
             let mut latest = 0;
-            let late = arrivals(&fates).filter(|(_, arrival)| {
+            let late = arrivals(&outcomes).filter(|(_, arrival)| {
                 latest = latest.max(arrival.due);
                 arrival.due < latest
             });
@@ -269,10 +269,10 @@ mod tests {
         assert!(overtaken(&Conditions { reorder: 0.01, ..keeps }) > 1000);
         // Without jitter, frames overtake only those that are held back.
         let steady = Conditions { reorder: 0.05, ..Conditions::default() };
-        let fates = send(&steady, 10_000, 100 * MICROSECOND);
-        near(arrivals(&fates).filter(|(_, arrival)| arrival.held_back).count() as f64, 500.0, 70.0);
+        let outcomes = send(&steady, 10_000, 100 * MICROSECOND);
+        near(arrivals(&outcomes).filter(|(_, arrival)| arrival.held_back).count() as f64, 500.0, 70.0);
         assert!(
-            arrivals(&fates)
+            arrivals(&outcomes)
                 .all(|(n, arrival)| { arrival.held_back == (arrival.due > n as Nanos * 100 * MICROSECOND) })
         );
     }
@@ -280,10 +280,13 @@ mod tests {
     /// The share of lost frames, and how many are lost in a row.
     fn losses(share: f64, burst: f64) -> (f64, f64) {
         let loss = Conditions { loss: Some(Loss { share, burst }), ..Conditions::default() };
-        let fates = send(&loss, 400_000, MICROSECOND);
-        let lost = fates.iter().filter(|fate| **fate == Fate::Lost).count() as f64;
-        let ends = fates.windows(2).filter(|pair| pair[0] == Fate::Lost && pair[1] != Fate::Lost).count();
-        (lost / fates.len() as f64, lost / ends.max(1) as f64)
+        let outcomes = send(&loss, 400_000, MICROSECOND);
+        let lost = outcomes.iter().filter(|outcome| **outcome == FrameOutcome::Lost).count() as f64;
+        let ends = outcomes
+            .windows(2)
+            .filter(|pair| pair[0] == FrameOutcome::Lost && pair[1] != FrameOutcome::Lost)
+            .count();
+        (lost / outcomes.len() as f64, lost / ends.max(1) as f64)
     }
 
     #[test]
@@ -306,24 +309,24 @@ mod tests {
     fn a_rate_is_kept_and_its_queue_is_bounded() {
         let slow = Conditions { rate_kbit: Some(8000), ..Conditions::default() };
         // 1000 bytes take a millisecond at that rate; twice as many are sent.
-        let fates = send(&slow, 10_000, MILLISECOND / 2);
-        let carried = arrivals(&fates).count();
+        let outcomes = send(&slow, 10_000, MILLISECOND / 2);
+        let carried = arrivals(&outcomes).count();
         near(carried as f64, 5000.0 + 200.0, 10.0);
-        assert!(fates.contains(&Fate::QueueFull));
-        let waits = arrivals(&fates).map(|(n, arrival)| arrival.due - n as Nanos * MILLISECOND / 2);
-        assert!(waits.max().is_some_and(|longest| longest <= LONGEST_QUEUE));
+        assert!(outcomes.contains(&FrameOutcome::QueueFull));
+        let waits = arrivals(&outcomes).map(|(n, arrival)| arrival.due - n as Nanos * MILLISECOND / 2);
+        assert!(waits.max().is_some_and(|longest| longest <= MAX_QUEUE_TIME));
 
         // At half the rate nobody waits.
-        let fates = send(&slow, 1000, 2 * MILLISECOND);
-        assert!(arrivals(&fates).all(|(n, arrival)| arrival.due == n as Nanos * 2 * MILLISECOND));
+        let outcomes = send(&slow, 1000, 2 * MILLISECOND);
+        assert!(arrivals(&outcomes).all(|(n, arrival)| arrival.due == n as Nanos * 2 * MILLISECOND));
     }
 
     #[test]
     fn the_other_shares_are_kept_too() {
         let all = Conditions { duplicate: 0.2, corrupt: 0.1, tamper: 0.3, ..Conditions::default() };
-        let fates = send(&all, 100_000, MICROSECOND);
+        let outcomes = send(&all, 100_000, MICROSECOND);
         let share = |is: fn(&Arrival) -> bool| {
-            arrivals(&fates).filter(|(_, arrival)| is(arrival)).count() as f64 / 100_000.0
+            arrivals(&outcomes).filter(|(_, arrival)| is(arrival)).count() as f64 / 100_000.0
         };
         near(share(|arrival| arrival.again.is_some()), 0.2, 0.01);
         near(share(|arrival| matches!(arrival.damage, Some(Damage::Corrupt(_)))), 0.1, 0.01);

@@ -58,7 +58,7 @@ impl DiskCounts {
 
     /// How many requests did not get what a good disk gives. An fsync that was late and then failed counts
     /// twice.
-    pub fn suffered(self) -> u64 {
+    pub fn affected(self) -> u64 {
         self.failed_reads
             + self.flipped_reads
             + self.failed_writes
@@ -76,7 +76,7 @@ pub(super) enum Event {
     ReadFlipped,
     Write,
     WriteFailed,
-    NoRoom,
+    NoSpace,
     Fsync,
     FsyncFailed,
     FsyncDelayed,
@@ -84,79 +84,79 @@ pub(super) enum Event {
 
 /// What the disk suffers now.
 #[derive(Debug)]
-pub(super) struct Weather {
-    now: RwLock<Now>,
-    chance: Mutex<ChaCha8Rng>,
+pub(super) struct DiskState {
+    active: RwLock<Active>,
+    rng: Mutex<ChaCha8Rng>,
     counts: [AtomicU64; Event::FsyncDelayed as usize + 1],
 }
 
 #[derive(Debug)]
-struct Now {
+struct Active {
     /// Grows with each change, so that "once for each file" can begin anew.
-    number: u64,
+    generation: u64,
     conditions: DiskConditions,
 }
 
 /// What becomes of one fsync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct FsyncFate {
+pub(super) struct FsyncOutcome {
     pub fails: bool,
-    pub ends: Ends,
+    pub completion: Completion,
 }
 
 /// When an fsync returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ends {
-    AtOnce,
+pub(super) enum Completion {
+    Immediate,
     At(Instant),
     /// When the fault ends.
-    WithTheFault,
+    OnHeal,
 }
 
-impl Weather {
+impl DiskState {
     pub(super) fn new(seed: u64) -> Self {
-        Weather {
-            now: RwLock::new(Now { number: 1, conditions: DiskConditions::default() }),
-            chance: Mutex::new(ChaCha8Rng::seed_from_u64(seed)),
+        DiskState {
+            active: RwLock::new(Active { generation: 1, conditions: DiskConditions::default() }),
+            rng: Mutex::new(ChaCha8Rng::seed_from_u64(seed)),
             counts: Default::default(),
         }
     }
 
     /// Puts `conditions` in force, and returns those that were.
     pub(super) fn change(&self, conditions: DiskConditions) -> DiskConditions {
-        let mut now = self.now.write().unwrap_or_else(PoisonError::into_inner);
-        now.number += 1;
-        std::mem::replace(&mut now.conditions, conditions)
+        let mut active = self.active.write().unwrap_or_else(PoisonError::into_inner);
+        active.generation += 1;
+        std::mem::replace(&mut active.conditions, conditions)
     }
 
     pub(super) fn conditions(&self) -> DiskConditions {
-        self.now.read().unwrap_or_else(PoisonError::into_inner).conditions
+        self.active.read().unwrap_or_else(PoisonError::into_inner).conditions
     }
 
     /// Draws whether something happens that does in this share of cases.
-    pub(super) fn strikes(&self, share: f64) -> bool {
+    pub(super) fn draw(&self, share: f64) -> bool {
         // Nothing is drawn where nothing can happen: faults that come later find the same chances.
-        share > 0.0 && self.with_chance(|chance| chance.random_bool(share.min(1.0)))
+        share > 0.0 && self.with_rng(|rng| rng.random_bool(share.min(1.0)))
     }
 
-    pub(super) fn with_chance<T>(&self, draw: impl FnOnce(&mut ChaCha8Rng) -> T) -> T {
-        draw(&mut self.chance.lock().unwrap_or_else(PoisonError::into_inner))
+    pub(super) fn with_rng<T>(&self, draw: impl FnOnce(&mut ChaCha8Rng) -> T) -> T {
+        draw(&mut self.rng.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Decides about an fsync of this file.
-    pub(super) fn fsync(&self, inode: &Inode) -> FsyncFate {
-        let now = self.now.read().unwrap_or_else(PoisonError::into_inner);
-        let fails = match now.conditions.fsync_error {
+    pub(super) fn fsync(&self, inode: &Inode) -> FsyncOutcome {
+        let active = self.active.read().unwrap_or_else(PoisonError::into_inner);
+        let fails = match active.conditions.fsync_error {
             FsyncError::None => false,
-            FsyncError::Once => inode.failed_under.swap(now.number, Relaxed) != now.number,
+            FsyncError::Once => inode.failed_generation.swap(active.generation, Relaxed) != active.generation,
             FsyncError::Always => true,
         };
-        let ends = match now.conditions.fsync_delay_ms {
-            _ if now.conditions.fsync_hangs => Ends::WithTheFault,
-            0 => Ends::AtOnce,
-            delay_ms => Ends::At(Instant::now() + Duration::from_millis(delay_ms)),
+        let completion = match active.conditions.fsync_delay_ms {
+            _ if active.conditions.fsync_hangs => Completion::OnHeal,
+            0 => Completion::Immediate,
+            delay_ms => Completion::At(Instant::now() + Duration::from_millis(delay_ms)),
         };
-        FsyncFate { fails, ends }
+        FsyncOutcome { fails, completion }
     }
 
     pub(super) fn count(&self, inode: &Inode, event: Event) {
@@ -173,7 +173,7 @@ impl Weather {
             flipped_reads: count(Event::ReadFlipped),
             writes: count(Event::Write),
             failed_writes: count(Event::WriteFailed),
-            without_room: count(Event::NoRoom),
+            without_room: count(Event::NoSpace),
             fsyncs: count(Event::Fsync),
             failed_fsyncs: count(Event::FsyncFailed),
             delayed_fsyncs: count(Event::FsyncDelayed),
